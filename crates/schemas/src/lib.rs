@@ -169,6 +169,15 @@ impl Schema {
         }
     }
 
+    /// Checks that the names and namespaces of an Avro schema follow the specification. Parsing is
+    /// more lenient, because other registries hold schemas that do not.
+    pub fn check_names(&self) -> Result<(), SchemaError> {
+        match &self.0 {
+            Format::Avro(schema) => schema.check_names(),
+            Format::Protobuf(_) | Format::Json(_) => Ok(()),
+        }
+    }
+
     /// Checks that each default of an Avro field has the field's type.
     pub fn check_defaults(&self) -> Result<(), SchemaError> {
         match &self.0 {

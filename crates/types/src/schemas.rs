@@ -430,7 +430,7 @@ pub struct RegistryOptions {
     /// Whether the property `confluent:reserved` is enforced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validate_fields: Option<bool>,
-    /// Whether the defaults of new Avro schemas are checked, which they are by default.
+    /// Whether the names and defaults of new Avro schemas are checked, which they are by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validate_new_schemas: Option<bool>,
     /// How strictly JSON Schemas are compared.

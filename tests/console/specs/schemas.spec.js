@@ -150,6 +150,30 @@ test("records of all formats are listed and searched decoded, and keep their byt
   expect(await download(page, button(value, "Download the bytes"))).toEqual(values[0]);
 });
 
+test("decimals, dates and timestamps are shown and searched as text", async ({ page }) => {
+  const logical = (name, type, logicalType, rest) => ({ name, type: { type, logicalType, ...rest } });
+  const fields = [
+    logical("price", "bytes", "decimal", { precision: 9, scale: 2 }),
+    logical("day", "int", "date"),
+    logical("at", "long", "timestamp-millis"),
+  ];
+  const { id } = await register("sales-value", avro("Sale", ...fields));
+  await cluster.createTopic("sales");
+  // The unscaled prices are 1234 and -5, the days 1 and -1, and the milliseconds 1000 and -1.
+  await cluster.produce("sales", [
+    { value: framed(id, [4, 0x04, 0xd2], [2], [0xd0, 0x0f]) },
+    { value: framed(id, [2, 0xfb], [1], [1]) },
+  ]);
+  const shown = [
+    { price: "12.34", day: "1970-01-02", at: "1970-01-01T00:00:01.000Z" },
+    { price: "-0.05", day: "1969-12-31", at: "1969-12-31T23:59:59.999Z" },
+  ].map((sale) => JSON.stringify(sale));
+  await open(page, "topics/sales/records?start=oldest");
+  await expect(column(page, "Records", 5)).toHaveText(shown);
+  await open(page, "topics/sales/records?start=oldest&filter=value.price%3D-0.05");
+  await expect(column(page, "Records", 5)).toHaveText([shown[1]]);
+});
+
 test("a diff keeps the common lines, and treats a very large change as a replacement", async ({ page }) => {
   await open(page, "schemas");
   const diff = (...lists) =>

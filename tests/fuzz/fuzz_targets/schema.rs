@@ -66,6 +66,7 @@ fn check_texts(schema: &Schema) {
     let reparse = |text: &str| Schema::parse(schema.schema_type(), text, &[]);
     let stored = reparse(schema.canonical_text()).expect("the canonical text is valid");
     assert_eq!(stored.canonical_text(), schema.canonical_text());
+    let _ = schema.check_names();
     let _ = schema.check_defaults();
     let _ = schema.formatted_text(TextFormat::Serialized);
     let normalized = schema.normalized_text();

@@ -159,7 +159,7 @@ async fn registration_and_lookup(registry: &Registry<'_>) -> Result<()> {
 
 async fn compatibility(registry: &Registry<'_>) -> Result<()> {
     const REGISTER: &str = "POST /subjects/a/versions";
-    let message = registry.reject(REGISTER, &order("string"), 409).await?;
+    let message = registry.reject(REGISTER, &order("string"), 40901).await?;
     ensure!(
         message.contains("amount") && message.contains("version 2"),
         "{message}"
@@ -185,7 +185,7 @@ async fn compatibility(registry: &Registry<'_>) -> Result<()> {
     registry
         .succeed("PUT /config", &json!({ "compatibility": "FULL" }))
         .await?;
-    registry.reject(REGISTER, &order("double"), 409).await?;
+    registry.reject(REGISTER, &order("double"), 40901).await?;
     registry
         .succeed("PUT /config/a", &json!({ "compatibility": "none" }))
         .await?;
@@ -198,7 +198,7 @@ async fn compatibility(registry: &Registry<'_>) -> Result<()> {
             &json!({ "compatibility": "BACKWARD_TRANSITIVE" }),
         )
         .await?;
-    registry.reject(REGISTER, &order("bytes"), 409).await?;
+    registry.reject(REGISTER, &order("bytes"), 40901).await?;
     registry
         .expect("DELETE /config", level("BACKWARD_TRANSITIVE"))
         .await?;
@@ -318,6 +318,65 @@ async fn modes(registry: &Registry<'_>) -> Result<()> {
         .register("new", &order("bytes"), 101, 1)
         .await
         .map(drop)
+}
+
+#[test]
+fn given_version_must_be_the_next_one_unless_an_import_restores_it() {
+    run(async |registry| {
+        let post = "POST /subjects/a/versions";
+        let numbered = |version: i32| with(order("int"), "version", json!(version));
+        registry.register("a", &numbered(1), 1, 1).await?;
+        registry.reject(post, &numbered(1), 42201).await?;
+        registry.reject(post, &numbered(3), 42201).await?;
+        let config = json!({ "compatibility": "FULL", "normalize": true });
+        registry.succeed("PUT /config/a", &config).await?;
+        let version = registry
+            .succeed("GET /subjects/a/versions/1", NO_BODY)
+            .await?;
+        registry.succeed("DELETE /subjects/a", NO_BODY).await?;
+        registry.reject(post, &version, 42205).await?;
+        registry
+            .succeed("PUT /mode/a", &json!({ "mode": "IMPORT" }))
+            .await?;
+        let deleted = with(version.clone(), "deleted", json!(true));
+        registry.register("a", &deleted, 1, 1).await?;
+        registry.expect("GET /subjects", json!([])).await?;
+        registry.register("a", &version, 1, 1).await?;
+        registry
+            .expect("GET /subjects/a/versions/latest", version)
+            .await?;
+        let config = json!({ "compatibilityLevel": "FULL", "normalize": true });
+        registry.expect("GET /config/a", config).await?;
+        let same_id = with(order("long"), "id", json!(1));
+        registry.reject(post, &same_id, 42205).await.map(drop)
+    });
+}
+
+#[test]
+fn invalid_names_fail_checks_and_registrations_unless_validation_is_off() {
+    run(async |registry| {
+        let body = record("my-shop.Order", json!([]));
+        let check = "POST /compatibility/subjects/a/versions";
+        registry
+            .reject("POST /subjects/a/versions", &body, 42201)
+            .await?;
+        registry.reject(check, &body, 42201).await?;
+        let result = registry
+            .succeed(&format!("{check}?verbose=true"), &body)
+            .await?;
+        let message = result["messages"][0].as_str().unwrap_or_default();
+        ensure!(
+            result["is_compatible"] == false && message.contains("`my-shop`"),
+            "{result}"
+        );
+        registry
+            .succeed("PUT /config", &json!({ "validateNewSchemas": false }))
+            .await?;
+        registry.register("a", &body, 1, 1).await?;
+        // Producers keep finding a version that is already registered.
+        registry.succeed("DELETE /config", NO_BODY).await?;
+        registry.register("a", &body, 1, 1).await.map(drop)
+    });
 }
 
 #[test]
@@ -443,7 +502,7 @@ fn contracts_are_inherited_merged_and_validated() {
             "{second}"
         );
         let post = "POST /subjects/a/versions";
-        registry.reject(post, &order("string"), 409).await?;
+        registry.reject(post, &order("string"), 40901).await?;
         let third = registry
             .register("a", &with(order("string"), "metadata", major(2)), 3, 3)
             .await?;
@@ -491,7 +550,7 @@ fn options_take_effect_or_are_rejected() {
             "POST /subjects/a/versions",
             object(r#""z":{"type":"string"}"#),
         );
-        registry.reject(post, &wider, 409).await?;
+        registry.reject(post, &wider, 40901).await?;
         registry
             .succeed(
                 "PUT /config",
@@ -503,7 +562,7 @@ fn options_take_effect_or_are_rejected() {
             .reject(
                 post,
                 &json!({ "metadata": { "properties": { "confluent:reserved": "z" } } }),
-                409,
+                40901,
             )
             .await?;
         registry

@@ -76,6 +76,7 @@ pub(super) fn violations(
         schemas.effective_options(Some(subject.as_str())),
     );
     if options.validate_new_schemas != Some(false) {
+        schema.check_names().map_err(parse_error)?;
         schema.check_defaults().map_err(parse_error)?;
     }
     let mut messages = match options.validate_fields {

@@ -39,6 +39,8 @@ pub struct ImportedIdentity {
     pub guid: Option<SchemaGuid>,
     /// Whether the schema must become the latest version, even if an earlier one has it.
     pub is_latest: bool,
+    /// Whether the version is soft-deleted at its source, so that the import must not restore it.
+    pub is_deleted: bool,
 }
 
 /// A request to register a schema.
@@ -95,11 +97,15 @@ impl Registration {
         candidate: &mut Candidate,
     ) -> OpResult<Option<VersionEntry>> {
         let (name, identity) = (Some(self.subject.as_str()), self.identity);
+        // A version without an id is a compare-and-set, which an existing version cannot satisfy.
+        let is_exact = identity.id.is_some() && identity.version.is_some();
         let admits = |entry: &VersionEntry| {
             identity.id.is_none_or(|it| it == entry.id)
-                && identity.version.is_none_or(|it| it == entry.version)
+                && identity
+                    .version
+                    .is_none_or(|it| is_exact && it == entry.version)
                 && (!identity.is_latest || Some(*entry) == versions.latest())
-                && (!entry.deleted || identity.id.is_some() && identity.version.is_some())
+                && (!entry.deleted || is_exact && identity.is_deleted)
         };
         // A new version with the client's own indexes is better, if the mode allows one.
         let minimum = match versions.schemas.effective_mode(name) {
@@ -141,11 +147,17 @@ impl Registration {
         if identity.version.is_none() && !identity.is_latest && !candidate.contract.has_version() {
             return Ok(self.submission.text.trim().is_empty().then_some(next));
         }
-        let (mut contract, version) =
-            (candidate.contract.clone(), identity.version.unwrap_or(next));
-        contract.set_version(version);
+        if let Some(version) = identity.version.filter(|it| *it != next) {
+            let subject = &self.subject;
+            let message = format!(
+                "the next version of subject '{subject}' is {next}, not {version}; omit the version"
+            );
+            return Err(registry_error(error_codes::INVALID_SCHEMA, message));
+        }
+        let mut contract = candidate.contract.clone();
+        contract.set_version(next);
         candidate.set_contract(contract)?;
-        Ok(Some(version))
+        Ok(Some(next))
     }
 
     fn plan(&self, schemas: &SchemasImage, cache: &SchemaCache) -> OpResult<Plan> {

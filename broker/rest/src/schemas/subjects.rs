@@ -3,6 +3,7 @@
 use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
 use trimaran_api::rest::schemas::{CompatibilityData, SchemaBody, error_codes};
+use trimaran_broker_ops::Reason;
 use trimaran_broker_ops::schemas::{DeletedVersions, ImportedIdentity};
 use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaVersion};
 
@@ -78,6 +79,7 @@ fn imported_identity(body: &SchemaBody) -> Result<ImportedIdentity, ApiError> {
     let guid = guid.map(str::parse::<SchemaGuid>).transpose();
     Ok(ImportedIdentity {
         is_latest: body.version == Some(-1),
+        is_deleted: body.deleted == Some(true),
         id,
         version,
         guid: guid
@@ -197,7 +199,8 @@ pub(super) async fn delete_version(
     json_response(&deleted.await?.first())
 }
 
-/// Checks a schema against the version in the path, or against those that the level requires.
+/// Checks a schema against the version in the path, or against those that the level requires. As in
+/// Confluent's registry, a verbose check reports an invalid schema as incompatible.
 pub(super) async fn check(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
@@ -208,13 +211,21 @@ pub(super) async fn check(
         "" => None,
         text => Some(request::version(text)?),
     };
-    let submission = request::submission(body, &query)?;
-    let messages = ops
+    let (submission, is_verbose) = (request::submission(body, &query)?, flag(&query, "verbose"));
+    let result = ops
         .schemas
         .check_schema_compatibility(&context, &subject, selector, submission);
-    let messages = messages.await?;
+    let invalid_schema = Some(Reason::Registry {
+        error_code: error_codes::INVALID_SCHEMA,
+    });
+    let messages = match result.await {
+        Err(error) if is_verbose && error.reason == invalid_schema => {
+            vec![format!("Invalid schema: {}", error.message)]
+        }
+        result => result?,
+    };
     json_response(&CompatibilityData {
         is_compatible: messages.is_empty(),
-        messages: flag(&query, "verbose").then_some(messages),
+        messages: is_verbose.then_some(messages),
     })
 }

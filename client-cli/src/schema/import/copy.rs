@@ -111,7 +111,10 @@ impl ImportSummary {
 /// Returns whether the registry has rejected the content of a request, and so has changed nothing.
 pub(super) fn is_rejection(failure: &Failure) -> bool {
     let code = failure.error_code();
-    matches!(code, Some(409 | 413 | 422 | 40400..=40499 | 42200..=42299))
+    matches!(
+        code,
+        Some(409 | 413 | 422 | 40400..=40499 | 40901 | 42200..=42299)
+    )
 }
 
 /// Registers the versions, then soft-deletes those that the source has deleted, and configures them.

@@ -230,6 +230,7 @@ async fn read_subject(registry: Registry<'_>, subject: &str) -> Result<Snapshot>
         let mut body: SchemaBody = registry.version(subject, selector, true).await?;
         body.version = Some(number);
         let is_deleted = !live.contains(&number);
+        body.deleted = is_deleted.then_some(true);
         let version = SourceVersion { body, is_deleted };
         part.versions.insert((subject.to_owned(), number), version);
     }

@@ -3,27 +3,40 @@
 use trimaran_api::controller::{
     RegisterSchema, SchemaOutcome, SchemaRejection, SchemaRejectionKind as Kind,
 };
-use trimaran_metadata::record::{ReservedSchemaIds, Schema, SubjectVersion};
-use trimaran_metadata::{MetadataRecord, SchemasImage, VersionEntry, schema_fingerprint};
+use trimaran_metadata::record::{
+    DeleteSubjectVersions, ReservedSchemaIds, Schema, SchemaCompatibility, SchemaMode,
+    SchemaOptions, SubjectVersion,
+};
+use trimaran_metadata::{
+    MetadataRecord, SchemasImage, StoredSchema, VersionEntry, schema_fingerprint,
+};
 use trimaran_types::limits::IMPORTED_SCHEMA_ID_MAX;
-use trimaran_types::schemas::{ContextName, RegistryMode, SchemaGuid, SchemaId, SchemaVersion};
+use trimaran_types::schemas::{
+    ContextName, RegistryMode, SchemaGuid, SchemaId, SchemaVersion, SubjectName,
+};
 
 use super::{SchemaDecision, done, not_permitted, rejection, require_writable};
 use crate::decide::Decision;
 use crate::decide::budget::RecordBudget;
 
-/// Adds a version, or returns the existing one if the request repeats an earlier registration.
+/// Adds a version, or returns the existing one if the request repeats an earlier registration. An
+/// import of a soft-deleted version restores it.
 pub(super) fn register(registry: &SchemasImage, request: &RegisterSchema) -> SchemaDecision {
     if let Some(entry) = existing_version(registry, request)
         && let Some(schema) = registry.schema(&request.subject.context(), entry.id)
     {
+        let mut records = Vec::new();
+        if entry.deleted {
+            check_mode(registry, request)?;
+            records = restoration(registry, &request.subject, entry.version, schema);
+        }
         return Ok(Decision {
-            records: Vec::new(),
+            records,
             response: SchemaOutcome::Registered {
                 id: entry.id,
                 guid: schema.guid,
                 version: entry.version,
-                created: false,
+                created: entry.deleted,
             },
         });
     }
@@ -69,8 +82,66 @@ pub(super) fn register(registry: &SchemasImage, request: &RegisterSchema) -> Sch
     Ok(Decision { records, response })
 }
 
-/// Returns the version that already satisfies the request. It may be soft-deleted only if the request
-/// names both id and version, so that an interrupted import can be repeated.
+/// Returns the records that make a soft-deleted version live. They remove the version and add it again,
+/// together with what the removal takes along: an unshared schema, and the settings of an empty subject.
+fn restoration(
+    registry: &SchemasImage,
+    subject: &SubjectName,
+    version: SchemaVersion,
+    schema: &StoredSchema,
+) -> Vec<MetadataRecord> {
+    let mut records = vec![MetadataRecord::from(DeleteSubjectVersions {
+        subject: subject.clone(),
+        version: Some(version),
+        permanent: true,
+    })];
+    if registry.uses(schema).nth(1).is_none() {
+        records.push(MetadataRecord::from(Schema {
+            context: schema.context.clone(),
+            id: schema.id,
+            guid: schema.guid,
+            definition: schema.definition.clone(),
+        }));
+    }
+    records.push(MetadataRecord::from(SubjectVersion {
+        subject: subject.clone(),
+        version,
+        id: schema.id,
+        deleted: false,
+    }));
+    let (name, owner) = (Some(subject.as_str()), || Some(subject.clone()));
+    if let level @ Some(_) = registry.level(name) {
+        records.push(
+            SchemaCompatibility {
+                subject: owner(),
+                level,
+            }
+            .into(),
+        );
+    }
+    if let mode @ Some(_) = registry.mode(name) {
+        records.push(
+            SchemaMode {
+                subject: owner(),
+                mode,
+            }
+            .into(),
+        );
+    }
+    if let Some(options) = registry.options(name).filter(|it| !it.is_empty()) {
+        records.push(
+            SchemaOptions {
+                subject: owner(),
+                options,
+            }
+            .into(),
+        );
+    }
+    records
+}
+
+/// Returns the version that has the requested schema. It may be soft-deleted only if the request names
+/// both id and version.
 fn existing_version(registry: &SchemasImage, request: &RegisterSchema) -> Option<VersionEntry> {
     let subject = &request.subject;
     let entry = match (request.version, request.id) {

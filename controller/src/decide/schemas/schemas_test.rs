@@ -182,7 +182,8 @@ fn import_keeps_ids_and_versions() {
         ("add b z 8 5", "NotPermitted"),
         ("add b x 7 2", "id 7 v2"),
         ("delete b 5", "[5]"),
-        ("add b y 9 5", "old id 9 v5"),
+        ("add b y 9 5", "id 9 v5"),
+        ("delete b 5", "[5]"),
         ("purge b 5", "[5]"),
         ("add b z 9", "IdMismatch"),
         ("add b y 9", "id 9 v3"),
@@ -190,6 +191,31 @@ fn import_keeps_ids_and_versions() {
         ("add b x", "old id 7 v2"),
         ("add b z", "id 10 v4"),
     ]);
+}
+
+#[test]
+fn import_restores_a_soft_deleted_version_and_changes_nothing_else() {
+    for shares_schema in [false, true] {
+        let mut cluster = check(&[
+            ("add a x", "id 1 v1"),
+            ("level a FULL", "done"),
+            ("mode a IMPORT force", "done"),
+        ]);
+        if shares_schema {
+            assert_eq!(run(&mut cluster, "add b x"), "id 1 v1");
+        }
+        let before = cluster.image.schemas.clone();
+        for (command, expected) in [
+            ("delete a", "[1]"),
+            ("mode a READWRITE", "done"),
+            ("add a x 1 1", "NotPermitted"),
+            ("mode a IMPORT", "done"),
+            ("add a x 1 1", "id 1 v1"),
+        ] {
+            assert_eq!(run(&mut cluster, command), expected, "{command}");
+        }
+        assert_eq!(cluster.image.schemas, before);
+    }
 }
 
 #[test]

@@ -121,7 +121,7 @@ pub enum SchemaOutcome {
         guid: SchemaGuid,
         /// The version.
         version: SchemaVersion,
-        /// Whether this request added the version.
+        /// Whether this request added or restored the version.
         created: bool,
     },
     /// These versions were deleted, in ascending order.
@@ -183,11 +183,9 @@ impl SchemaRejectionKind {
             Self::SubjectNotSoftDeleted => 40405,
             Self::VersionSoftDeleted => 40406,
             Self::VersionNotSoftDeleted => 40407,
-            Self::ReferenceNotFound => 42201,
-            Self::InvalidVersion => 42202,
-            Self::NotPermitted => 42205,
+            Self::ReferenceNotFound | Self::InvalidVersion => 42201,
+            Self::NotPermitted | Self::IdMismatch => 42205,
             Self::StillReferenced => 42206,
-            Self::IdMismatch => 42207,
             Self::TooLarge => 42209,
             Self::Conflict => 50002,
         }

@@ -24,7 +24,7 @@ pub mod error_codes {
     /// The subject has no mode of its own.
     pub const MODE_NOT_CONFIGURED: u32 = 40409;
     /// The schema is incompatible with a version of the subject.
-    pub const INCOMPATIBLE_SCHEMA: u32 = 409;
+    pub const INCOMPATIBLE_SCHEMA: u32 = 40901;
     /// The schema or one of its references is invalid.
     pub const INVALID_SCHEMA: u32 = 42201;
     /// The version is neither a positive number nor `latest`.
@@ -76,12 +76,17 @@ pub struct SchemaBody {
     /// without a version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<i32>,
-    /// The version to assign, in the mode `IMPORT`. Zero or a negative number means the next one.
+    /// The version to assign. Outside the mode `IMPORT` it must be the next one, which is also what
+    /// zero or a negative number means.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i32>,
     /// The GUID to assign. It applies only together with `id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guid: Option<String>,
+    /// Whether a soft-deleted version with this `id` and `version` stays deleted. Otherwise the
+    /// import restores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted: Option<bool>,
     /// Tags and properties; default: those of the latest version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "super::lenient::optional_json")]
@@ -192,7 +197,7 @@ pub struct OptionsData {
     /// Whether the property `confluent:reserved` is enforced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validate_fields: Option<bool>,
-    /// Whether the defaults of new Avro schemas are checked, which they are by default.
+    /// Whether the names and defaults of new Avro schemas are checked, which they are by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validate_new_schemas: Option<bool>,
     /// How strictly JSON Schemas are compared.

@@ -9,6 +9,7 @@ mod decode;
 mod defaults;
 mod encode;
 mod logical;
+mod names;
 mod nodes;
 mod print;
 #[cfg(test)]
@@ -64,6 +65,10 @@ impl AvroSchema {
         let message = "the schema is nested too deeply to inline its references";
         print::print_inlined(&self.table, Style::Resolved)
             .ok_or_else(|| SchemaError::TooLarge(message.to_owned()))
+    }
+
+    pub(crate) fn check_names(&self) -> Result<(), SchemaError> {
+        names::check(&self.table)
     }
 
     pub(crate) fn check_defaults(&self) -> Result<(), SchemaError> {

@@ -499,3 +499,23 @@ fn defaults_are_checked_as_in_java() {
         );
     }
 }
+
+/// The verdicts are those of Confluent's parser 8.3.1.
+#[test]
+fn names_are_checked_as_in_java() {
+    for (namespace, field, symbol, is_valid) in [
+        ("shop.v2", "_id", "A1", true),
+        ("", "id", "A", true),
+        ("my-shop.v2", "id", "A", false),
+        ("shop.2", "id", "A", false),
+        ("shop", "größe", "A", false),
+        ("shop", "id", "Ä", false),
+    ] {
+        let kind = format!(r#"{{"type":"enum","name":"E","symbols":["{symbol}"]}}"#);
+        let text = format!(
+            r#"{{"type":"record","name":"R","namespace":"{namespace}",
+                "fields":[{{"name":"{field}","type":{kind}}}]}}"#
+        );
+        assert_eq!(parse(&text).check_names().is_ok(), is_valid, "{text}");
+    }
+}

@@ -179,7 +179,8 @@ fn subject_changes() -> Vec<Operation> {
         formatted(post_schema(VERSIONS, "Register a schema"))
             .text(
                 "Needs Write on the subject, and Read on the subjects that the schema refers to. If a \
-                 live version has the schema, the response describes it, so a retry is safe.",
+                 live version has the schema, the response describes it, so a retry is safe. A request with \
+                 a `version` but no `id` succeeds only if that is the next version.",
             )
             .response::<SchemaData>(200)
             .errors(&[409]),
@@ -195,7 +196,7 @@ fn checks() -> Vec<Operation> {
             .query(
                 "verbose",
                 boolean(),
-                "Whether to list the incompatibilities.",
+                "Whether to list the incompatibilities, which then include an invalid schema.",
             )
             .response::<CompatibilityData>(200)
     };

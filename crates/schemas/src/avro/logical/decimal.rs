@@ -26,9 +26,9 @@ impl Decimal {
         let (whole, fraction) = mark
             .and_then(|it| number.split_once(it))
             .unwrap_or((number, ""));
-        let groups: Vec<&str> = whole
-            .split([',', '.', '\'', ' ', '\u{a0}', '\u{202f}'])
-            .collect();
+        // All groups of thousands have the same separator.
+        let separator = whole.chars().find(|it| ",.' \u{a0}\u{202f}".contains(*it));
+        let groups: Vec<&str> = whole.split(|it| Some(it) == separator).collect();
         let digits = groups.concat() + fraction;
         let can_be_grouped = (1..=3).contains(&groups[0].len()) && !whole.starts_with('0');
         if !(1..=DIGITS_MAX).contains(&digits.len())

@@ -137,12 +137,14 @@ impl Temporal {
         let is_compact_date = matches!(digits.len(), 8 | 14)
             && ("1900".."2100").contains(&&digits[..4])
             && parse_date(&[&digits[..4], &digits[4..6], &digits[6..8]].join("-")).is_some();
+        let is_year = !is_json_number && (1900..2100).contains(&count);
         let is_in_calendar = self.format(count).is_some();
         let is_ambiguous = match self.meaning {
             Meaning::Time => !is_in_calendar,
-            Meaning::Date => is_compact_date || i32::try_from(count).is_err(),
+            Meaning::Date => is_year || is_compact_date || i32::try_from(count).is_err(),
             _ => {
-                is_compact_date
+                is_year
+                    || is_compact_date
                     || [0, 3, 6, 9]
                         .into_iter()
                         .any(|it| it != self.places && is_recent_in(it))
