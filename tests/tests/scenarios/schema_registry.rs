@@ -514,6 +514,9 @@ fn contracts_are_inherited_merged_and_validated() {
                 && fourth["metadata"]["properties"] == json!({ "confluent:version": "4" })
         );
         registry.register("a", &order("string"), 4, 4).await?;
+        registry.register("b", &contract, 1, 1).await?;
+        let latest = with(order("int"), "version", json!(-1));
+        registry.register("b", &latest, 5, 2).await?;
         let invalid_default = json!([{ "name": "a", "type": "string", "default": null }]);
         for (body, code) in [
             (json!({ "metadata": { "tags": ["PII"] } }), 42201),

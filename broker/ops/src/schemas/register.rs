@@ -122,7 +122,8 @@ impl Registration {
         }
         versions.inherit(candidate)?;
         let is_searched = is_complete && candidate.contract == self.submission.contract;
-        Ok(if is_searched {
+        // As in Confluent's registry, the version -1 matches only without an inherited contract.
+        Ok(if is_searched || identity.is_latest {
             None
         } else {
             versions.find(candidate, minimum, admits)
