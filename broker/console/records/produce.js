@@ -160,7 +160,7 @@ export function ProduceDialog({ topic, record, onProduced }) {
     (record?.headers ?? []).map(({ name, value }) => ({ name, draft: draftOf(value) })),
   );
   const produce = async () => {
-    const result = await request("POST", v3`/topics/${values.topic}/records`, {
+    const result = await request("POST", v3`/topics/${values.topic}/records?readable=true`, {
       partition_id: values.partition === "" ? undefined : BigInt(values.partition),
       key: payload(key, "key"),
       value: payload(value, "value"),

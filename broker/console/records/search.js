@@ -60,7 +60,8 @@ export function search(topic, body, signal) {
 export async function readRecord(topic, { partition, offset }, fieldBytesMax) {
   const ranges = [{ partition, start: offset, end: BigInt(offset) + 1n }];
   const decode = fieldBytesMax !== undefined;
-  const { records, errors } = await search(topic, { ranges, limit: 1, max_field_bytes: fieldBytesMax, decode });
+  const options = { ranges, limit: 1, max_field_bytes: fieldBytesMax, decode, readable: decode };
+  const { records, errors } = await search(topic, options);
   if (errors.length > 0) throw new Error(errors[0].message);
   if (records.length === 0) throw new ApiError(404, `Partition ${partition} has no record at the offset ${offset}.`);
   return records[0];

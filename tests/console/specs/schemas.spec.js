@@ -150,7 +150,7 @@ test("records of all formats are listed and searched decoded, and keep their byt
   expect(await download(page, button(value, "Download the bytes"))).toEqual(values[0]);
 });
 
-test("decimals, dates and timestamps are shown and searched as text", async ({ page }) => {
+test("decimals, dates and timestamps are shown, searched and produced as text", async ({ page }) => {
   const logical = (name, type, logicalType, rest) => ({ name, type: { type, logicalType, ...rest } });
   const fields = [
     logical("price", "bytes", "decimal", { precision: 9, scale: 2 }),
@@ -172,6 +172,18 @@ test("decimals, dates and timestamps are shown and searched as text", async ({ p
   await expect(column(page, "Records", 5)).toHaveText(shown);
   await open(page, "topics/sales/records?start=oldest&filter=value.price%3D-0.05");
   await expect(column(page, "Records", 5)).toHaveText([shown[1]]);
+  await link(rows(page, "Records"), "1").click();
+  await expect(region(page, "Value").locator("pre")).toContainText('"price": "-0.05"');
+
+  await open(page, "topics/sales/records?start=oldest");
+  await button(page, "Produce").click();
+  await page.getByLabel("Value format").getByText("Schema").click();
+  await fill(page, { Value: shown[0].replace("12.34", "12.345") });
+  await page.getByRole("dialog").locator("[type=submit]").click();
+  await expect(page.getByRole("alert")).toContainText(/price.*2 decimal places/);
+  await submit(page, { Value: shown[0] });
+  const [first, , produced] = await cluster.records("sales");
+  expect(produced.value).toEqual(first.value);
 });
 
 test("a diff keeps the common lines, and treats a very large change as a replacement", async ({ page }) => {

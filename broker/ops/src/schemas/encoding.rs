@@ -292,7 +292,7 @@ impl RecordSchemas {
         access.require(Operation::Read, subject_resource(subject))
     }
 
-    /// Converts JSON into the wire format.
+    /// Converts JSON into the wire format. With `is_readable`, Avro's logical types are given as text.
     ///
     /// # Errors
     /// Fails if the JSON does not match the schema, or if the request's encoded data is too large.
@@ -300,13 +300,20 @@ impl RecordSchemas {
         &mut self,
         writer: &WriterSchema,
         json: &[u8],
+        is_readable: bool,
     ) -> Result<Vec<u8>, RecordError> {
         self.check_encoded_bytes()?;
         let stored = &writer.version.schema;
         let mut out = Vec::with_capacity(json.len() / 2 + 16);
         wire::write_prefix(stored.id.0, stored.definition.schema_type, &[], &mut out);
         let json = std::str::from_utf8(json).map_err(|error| DataError::new(error.to_string()));
-        if let Err(error) = json.and_then(|json| writer.parsed.encode(&[], json, &mut out)) {
+        let result = json.and_then(|json| match stored.definition.schema_type {
+            SchemaType::Avro if is_readable => {
+                writer.parsed.encode_plain(&[], json, None, &mut out)
+            }
+            _ => writer.parsed.encode(&[], json, &mut out),
+        });
+        if let Err(error) = result {
             // The data may match a version that was registered through another broker just now.
             self.has_missed |= writer.is_latest;
             return Err(RecordError::SchemaMismatch {

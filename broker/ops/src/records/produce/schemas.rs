@@ -33,6 +33,8 @@ pub struct JsonField {
     pub selector: SchemaSelector,
     /// The data, or `None` if it is null.
     pub json: Option<Vec<u8>>,
+    /// Whether Avro's logical types are given as text instead of in Avro's JSON encoding.
+    pub is_readable: bool,
 }
 
 /// A key or value in the wire format, and the version that encoded it.
@@ -118,7 +120,8 @@ fn encode_each(
             .or_insert_with(|| schemas.writer_schema(topic, item.field, &item.selector));
         let writer = (writer.as_ref())
             .map_err(|error: &OpError| EncodeError::Schema(nothing_written(error.clone())))?;
-        let bytes = (item.json.as_deref()).map(|json| schemas.encode(writer, json));
+        let bytes =
+            (item.json.as_deref()).map(|json| schemas.encode(writer, json, item.is_readable));
         Ok(EncodedField {
             bytes: bytes.transpose().map_err(EncodeError::Data)?,
             version: writer.version.clone(),
@@ -142,7 +145,7 @@ pub(super) fn encode_and_validate<E>(
     for (index, draft) in body.drafts.iter_mut().enumerate() {
         for (writer, data) in [(&key, &mut draft.key), (&value, &mut draft.value)] {
             if let (Some(writer), Some(data)) = (writer, data) {
-                let bytes = schemas.encode(writer, data);
+                let bytes = schemas.encode(writer, data, false);
                 let bytes =
                     bytes.map_err(|error| ProduceRecordsError::<E>::Record { index, error })?;
                 *data = Cow::Owned(bytes);

@@ -178,6 +178,12 @@ fn produce_operations() -> Vec<Operation> {
                 idempotency_key_schema(),
                 IDEMPOTENCY_KEY_DESCRIPTION,
             )
+            .query(
+                "readable",
+                json!({ "type": "boolean" }),
+                "Whether Avro data has its decimals, dates and UUIDs as text, and may omit the \
+                 wrappers of unions. By default it is in Avro's JSON encoding.",
+            )
     };
     vec![
         post("records", "Write a stream of records")

@@ -16,7 +16,10 @@ use trimaran_rest_body::v3::{Entries, parse_batch};
 use trimaran_types::TopicName;
 
 use super::chunk::{Chunk, ChunkContext};
-use crate::params::{PathParams, check_cluster, idempotency_key, replayed_header, topic_name};
+use super::schema_fields::is_readable;
+use crate::params::{
+    PathParams, QueryArgs, check_cluster, idempotency_key, replayed_header, topic_name,
+};
 use crate::v2::required_acks;
 use crate::v3::response::json;
 use crate::v3::strict_body::check_content_type;
@@ -28,6 +31,7 @@ pub(crate) async fn batch(
     State(app): State<Arc<App>>,
     caller: Caller,
     path: PathParams,
+    query: QueryArgs,
     headers: HeaderMap,
     body: Body,
 ) -> HttpResult {
@@ -43,7 +47,7 @@ pub(crate) async fn batch(
         .await?;
     let context = ChunkContext {
         key: key.map(|key| RequestKey::new(key, &body.bytes)),
-        ..ChunkContext::open(&caller, topic, acks).await?
+        ..ChunkContext::open(&caller, topic, acks, is_readable(&query)?).await?
     };
     let Entries { ids, records } = parse_batch(&body.bytes)?;
     let chunk = Chunk::prepare(&caller, &context, records).await?;

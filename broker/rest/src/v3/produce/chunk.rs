@@ -35,6 +35,8 @@ pub(super) struct Chunk {
 pub(super) struct ChunkContext {
     pub(super) topic: ProduceTopic,
     pub(super) acks: RequiredAcks,
+    /// Whether Avro's logical types are given as text.
+    pub(super) is_readable: bool,
     pub(super) receipts: ReceiptBuilder,
     /// The idempotency key, if the request has one. Such a request is sent as a single chunk.
     pub(super) key: Option<RequestKey>,
@@ -46,6 +48,7 @@ impl ChunkContext {
         caller: &Caller,
         name: TopicName,
         acks: RequiredAcks,
+        is_readable: bool,
     ) -> Result<Self, ApiError> {
         let topic = caller
             .ops
@@ -54,6 +57,7 @@ impl ChunkContext {
         Ok(Self {
             topic: topic.await.map_err(produce_error)?,
             acks,
+            is_readable,
             receipts: ReceiptBuilder {
                 cluster_id: caller.ops.metadata.cluster_id(),
                 topic: name,
@@ -92,7 +96,13 @@ impl Chunk {
     ) -> Result<Self, ApiError> {
         let mut context = caller.context.clone();
         caller.ops.records.restart_produce_timeout(&mut context);
-        let encoded = EncodedFields::new(&caller.ops, &context, &stream.topic, &records);
+        let encoded = EncodedFields::new(
+            &caller.ops,
+            &context,
+            &stream.topic,
+            &records,
+            stream.is_readable,
+        );
         let mut encoded = encoded.await?;
         // A retry with the same idempotency key must build the same batches, so a record that only
         // fails this time cannot be left out.

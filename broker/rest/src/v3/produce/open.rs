@@ -18,8 +18,9 @@ use trimaran_types::TopicName;
 
 use super::chunk::ChunkContext;
 use super::keyed;
+use super::schema_fields::is_readable;
 use super::stream::{ProduceStream, empty_body};
-use crate::params::idempotency_key;
+use crate::params::{QueryArgs, idempotency_key};
 use crate::record_stream::UNBUFFERED;
 use crate::request_body::{TextBody, check_content_encoding, declared_bytes, discard};
 use crate::v2::required_acks;
@@ -31,7 +32,11 @@ use crate::{Caller, HttpResult};
 const UNREAD_MAX: usize = 8;
 
 /// Responds with a body that delivers receipts as the records arrive.
-pub(crate) async fn open(version: Version, request: ClusterRequest) -> HttpResult {
+pub(crate) async fn open(
+    version: Version,
+    query: QueryArgs,
+    request: ClusterRequest,
+) -> HttpResult {
     let name = request.topic();
     let ClusterRequest {
         app,
@@ -41,7 +46,8 @@ pub(crate) async fn open(version: Version, request: ClusterRequest) -> HttpResul
         ..
     } = request;
     let is_empty = body.is_end_stream() || declared_bytes(&headers) == Some(0);
-    let (context, permit) = match validate_and_admit(&caller, name, &headers, is_empty).await {
+    let admitted = validate_and_admit(&caller, name, &headers, &query, is_empty);
+    let (context, permit) = match admitted.await {
         Ok(validated) => validated,
         Err(error) => {
             // The client may still be sending, and would miss the error if the connection closed
@@ -105,6 +111,7 @@ async fn validate_and_admit(
     caller: &Caller,
     name: Result<TopicName, ApiError>,
     headers: &HeaderMap,
+    query: &QueryArgs,
     is_empty: bool,
 ) -> Result<(ChunkContext, Option<OwnedSemaphorePermit>), ApiError> {
     let name = name?;
@@ -115,7 +122,7 @@ async fn validate_and_admit(
     if is_empty {
         return Err(empty_body());
     }
-    let context = ChunkContext::open(caller, name, acks).await?;
+    let context = ChunkContext::open(caller, name, acks, is_readable(query)?).await?;
     let permit = is_stream.then(|| caller.ops.records.admit_produce_stream(&caller.context));
     Ok((context, permit.transpose()?))
 }

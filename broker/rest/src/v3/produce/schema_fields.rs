@@ -12,9 +12,20 @@ use trimaran_rest_body::v3::ParsedRecord;
 
 use super::receipt::{RecordVersions, rejected_record_error};
 use crate::error::schema_error;
+use crate::params::{QueryArgs, bad_request};
 
 /// The REST Proxy's error code for a schema that cannot be found or registered.
 const SCHEMA_LOOKUP_FAILED: u32 = 42207;
+
+/// Reads the query parameter that selects the text form of Avro's logical types.
+pub(super) fn is_readable(query: &QueryArgs) -> Result<bool, ApiError> {
+    let text = query.text("readable").unwrap_or("false");
+    text.to_ascii_lowercase().parse().map_err(|_| {
+        bad_request(format!(
+            "invalid value '{text:.64}' for 'readable': expected true or false"
+        ))
+    })
+}
 
 /// One result for each key and value with a schema, in the order of the records.
 #[derive(Debug)]
@@ -27,8 +38,9 @@ impl EncodedFields {
         context: &RequestContext,
         topic: &ProduceTopic,
         records: &[Result<ParsedRecord<'_>, RecordError>],
+        is_readable: bool,
     ) -> Result<Self, ApiError> {
-        let fields = json_fields(records);
+        let fields = json_fields(records, is_readable);
         let results = match fields.is_empty() {
             true => Vec::new(),
             false => Box::pin(ops.records.encode_fields(context, topic, fields)).await?,
@@ -83,7 +95,10 @@ impl EncodedFields {
     }
 }
 
-fn json_fields(records: &[Result<ParsedRecord<'_>, RecordError>]) -> Vec<JsonField> {
+fn json_fields(
+    records: &[Result<ParsedRecord<'_>, RecordError>],
+    is_readable: bool,
+) -> Vec<JsonField> {
     let mut fields = Vec::new();
     for record in records.iter().flatten() {
         for (field, selector, json) in [
@@ -94,6 +109,7 @@ fn json_fields(records: &[Result<ParsedRecord<'_>, RecordError>]) -> Vec<JsonFie
                 field,
                 selector,
                 json: json.as_deref().map(<[u8]>::to_vec),
+                is_readable,
             }));
         }
     }
