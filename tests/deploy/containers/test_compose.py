@@ -1,7 +1,7 @@
 """Starts Compose files with docker-compose, and uses each cluster from the host and from another container."""
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -9,7 +9,8 @@ import pytest
 import yaml
 from launcher import program
 
-from containers.clients import Client
+from containers import key_material
+from containers.clients import Client, Security, sasl, tls
 from containers.engine import CGROUP_PARENT, Container, Engine
 from support.programs import REPOSITORY, run
 from support.wait import wait_until
@@ -44,7 +45,7 @@ class Project:
 
     def nodes(self) -> list[Container]:
         containers = self.engine.containers(f"label=com.docker.compose.project={PROJECT}")
-        return [container for container in containers if "prometheus" not in container.name]
+        return [container for container in containers if not any(name in container.name for name in ["prometheus", "setup"])]
 
     def clients(self, image: str, from_host: list[str], from_container: list[str]) -> tuple[Client, Client]:
         """Returns a client on the host, and one in a new container on the project's network."""
@@ -106,6 +107,8 @@ ADDRESSES = {
     "apache-isolated": (THREE_FROM_HOST, THREE_FROM_CONTAINER),
     "confluent": (["localhost:9092"], ["broker:29092"]),
     "bitnami": (["localhost:9094"], ["kafka:9092"]),
+    "debezium": (["localhost:9092"], ["kafka:19092"]),
+    "dynamic-quorum": (THREE_FROM_HOST, THREE_FROM_CONTAINER),
 }
 
 
@@ -117,6 +120,58 @@ def test_kafka_compose_file_works_with_only_the_image_changed(engine: Engine, im
     values = exchange_records(clients, class_path)
     if "volumes" in yaml.safe_load(project.file.read_text()):
         assert_records_survive_recreation(project, clients[0], values)
+    assert_stops_cleanly(project)
+
+
+@pytest.fixture(scope="module")
+def secrets(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("secrets")
+    key_material.generate(directory)
+    return directory
+
+
+def start_typical(engine: Engine, image: str, name: str, *variables: str) -> Project:
+    project = Project(engine, TYPICAL / f"{name}.yml", [f"TRIMARAN_IMAGE={image}", *variables])
+    project.up()
+    return project
+
+
+def exchange_secured_records(client: Client, class_path: str) -> list[str]:
+    """Produces and consumes with Java and kcat in an automatically created topic that has a replica on every broker."""
+    wait_until(f"the brokers are {client.brokers}", client.sees_all_brokers)
+    from_kcat, from_java = ([f"{name}-{number}" for number in range(12)] for name in ["kcat", "java"])
+    assert client.java_round_trip(class_path, TOPIC, from_java, len(from_java)) == sorted(from_java)
+    client.produce(TOPIC, from_kcat)
+    expected = sorted([*from_kcat, *from_java])
+    assert client.consume(TOPIC) == expected
+    wait_until("all replicas are in sync", lambda: client.in_sync_replica_counts(TOPIC) == [len(client.brokers)] * 3)
+    return expected
+
+
+def assert_rejected(client: Client, security: Security, error: str) -> None:
+    """Checks that kcat reports `error`, and gets no metadata, with other credentials."""
+    with pytest.raises(AssertionError, match=error):
+        replace(client, security=security).kcat("-L", "-m", "5")
+
+
+@pytest.mark.parametrize("controller_protocol", ["PLAINTEXT", "SSL"])
+def test_jks_stores_with_tls_between_nodes(
+    engine: Engine, image: str, class_path: str, secrets: Path, controller_protocol: str
+) -> None:
+    project = start_typical(engine, image, "jks-cluster", f"SECRETS={secrets}", f"CONTROLLER_PROTOCOL={controller_protocol}")
+    client = Client(engine.command(), THREE_FROM_HOST, tls(secrets, with_certificate=True))
+    exchange_secured_records(client, class_path)
+    assert_rejected(client, tls(secrets), "certificate required")
+    assert_stops_cleanly(project)
+
+
+def test_jaas_users_with_sasl_between_nodes(engine: Engine, image: str, class_path: str) -> None:
+    project = start_typical(engine, image, "jaas-cluster")
+    client = Client(engine.command(), THREE_FROM_HOST, sasl("PLAIN", "admin", "admin-secret"))
+    exchange_secured_records(client, class_path)
+    assert_rejected(client, sasl("PLAIN", "admin", "alice-secret"), "SASL authentication error")
+    with pytest.raises(AssertionError, match="Topic authorization failed"):
+        replace(client, security=sasl("PLAIN", "alice", "alice-secret")).consume(TOPIC)
     assert_stops_cleanly(project)
 
 
