@@ -8,6 +8,7 @@
 # test-console   lint and type-check the web console, and drive it in a browser; ARGS go to Playwright
 # test-deploy    test the image, Compose files, Helm chart, monitoring, workflows, proxies, examples and generated clients, as root; ARGS go to pytest
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
+# test-kafka     run Apache Kafka's own integration tests against trimaran-server; ARGS=--short runs CI's subset
 # sim            simulate SEEDS=1 clusters with faults, each from its seed; PROFILE=dev shares the tests' build; ARGS=--help lists the options
 # sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs; PROFILE=dev builds sooner
 # chaos          inject faults into real processes in network namespaces, as root; ARGS go to tests/chaos/run
@@ -31,7 +32,7 @@ profile_dir = $(CARGO_TARGET_DIR)/$(patsubst dev,debug,$(1))
 # $(call cargo,COMMAND,PROFILE) compiles only the crates whose contents differ from those in the build directory.
 cargo = .ci/cached-build "$(call profile_dir,$(2))" cargo $(1) --locked --profile $(2)
 
-.PHONY: run test test-all test-clients test-console test-deploy conformance sim sim-bugs chaos verify fix bench bench-peers package image fuzz \
+.PHONY: run test test-all test-clients test-console test-deploy test-kafka conformance sim sim-bugs chaos verify fix bench bench-peers package image fuzz \
 	clean tools build build-programs build-tests
 
 tools:
@@ -68,6 +69,9 @@ test-deploy: build-programs
 
 conformance: build-programs
 	tests/conformance/check $(ARGS)
+
+test-kafka: build-programs
+	tests/kafka-suite/check $(ARGS)
 
 chaos: build-programs
 	$(call cargo,build,dev) --workspace --bin check-history
