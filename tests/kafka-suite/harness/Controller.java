@@ -51,7 +51,9 @@ public final class Controller {
 
     public SocketServer socketServer() {
         return new View<>(SocketServer.class)
-            .with("boundPort", call -> port())
+            .with("boundPort", call -> {
+                throw new AssertionError("controllers do not serve the Kafka protocol");
+            })
             .with("config", call -> server.config())
             .build();
     }

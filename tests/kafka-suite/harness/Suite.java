@@ -41,6 +41,10 @@ public final class Suite {
             String argument = rest.next();
             switch (argument) {
                 case "--short" -> names.addAll(new TestList(lists.resolve("short.txt")).names());
+                case "--help" -> {
+                    System.out.println(USAGE);
+                    System.exit(0);
+                }
                 case "--list" -> onlyLists = true;
                 case "--workers" -> workers = Integer.parseInt(rest.next());
                 case "--timeout" -> timeoutSeconds = Integer.parseInt(rest.next());
