@@ -159,7 +159,7 @@ async fn registration_and_lookup(registry: &Registry<'_>) -> Result<()> {
 
 async fn compatibility(registry: &Registry<'_>) -> Result<()> {
     const REGISTER: &str = "POST /subjects/a/versions";
-    let message = registry.reject(REGISTER, &order("string"), 40901).await?;
+    let message = registry.reject(REGISTER, &order("string"), 409).await?;
     ensure!(
         message.contains("amount") && message.contains("version 2"),
         "{message}"
@@ -185,7 +185,7 @@ async fn compatibility(registry: &Registry<'_>) -> Result<()> {
     registry
         .succeed("PUT /config", &json!({ "compatibility": "FULL" }))
         .await?;
-    registry.reject(REGISTER, &order("double"), 40901).await?;
+    registry.reject(REGISTER, &order("double"), 409).await?;
     registry
         .succeed("PUT /config/a", &json!({ "compatibility": "none" }))
         .await?;
@@ -198,7 +198,7 @@ async fn compatibility(registry: &Registry<'_>) -> Result<()> {
             &json!({ "compatibility": "BACKWARD_TRANSITIVE" }),
         )
         .await?;
-    registry.reject(REGISTER, &order("bytes"), 40901).await?;
+    registry.reject(REGISTER, &order("bytes"), 409).await?;
     registry
         .expect("DELETE /config", level("BACKWARD_TRANSITIVE"))
         .await?;
@@ -502,7 +502,7 @@ fn contracts_are_inherited_merged_and_validated() {
             "{second}"
         );
         let post = "POST /subjects/a/versions";
-        registry.reject(post, &order("string"), 40901).await?;
+        registry.reject(post, &order("string"), 409).await?;
         let third = registry
             .register("a", &with(order("string"), "metadata", major(2)), 3, 3)
             .await?;
@@ -553,7 +553,7 @@ fn options_take_effect_or_are_rejected() {
             "POST /subjects/a/versions",
             object(r#""z":{"type":"string"}"#),
         );
-        registry.reject(post, &wider, 40901).await?;
+        registry.reject(post, &wider, 409).await?;
         registry
             .succeed(
                 "PUT /config",
@@ -565,7 +565,7 @@ fn options_take_effect_or_are_rejected() {
             .reject(
                 post,
                 &json!({ "metadata": { "properties": { "confluent:reserved": "z" } } }),
-                40901,
+                409,
             )
             .await?;
         registry

@@ -24,7 +24,7 @@ pub mod error_codes {
     /// The subject has no mode of its own.
     pub const MODE_NOT_CONFIGURED: u32 = 40409;
     /// The schema is incompatible with a version of the subject.
-    pub const INCOMPATIBLE_SCHEMA: u32 = 40901;
+    pub const INCOMPATIBLE_SCHEMA: u32 = 409;
     /// The schema or one of its references is invalid.
     pub const INVALID_SCHEMA: u32 = 42201;
     /// The version is neither a positive number nor `latest`.
