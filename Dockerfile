@@ -55,19 +55,31 @@ RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certifi
 # Removed files would still take space in the base's layer, so the system is copied into a new one.
 FROM scratch
 COPY --from=system / /
-ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bitnami/kafka/bin
 # Group 0 can write to the data directories, because OpenShift runs containers with an arbitrary user in that group.
 # /bitnami/kafka/data is the default data directory if it is on a volume.
 # Testcontainers' modules for Confluent's images call the files in /etc/confluent. The empty ones have nothing to do,
-# because the server reads the variables itself.
+# because the server reads the variables itself. As in Kafka's images, start scripts may change the configuration directories.
 RUN groupadd --gid 1000 trimaran \
     && useradd --uid 1000 --gid 1000 --no-create-home --home-dir /var/lib/kafka trimaran \
     && install -d -o 1000 -g 0 -m 775 /var/lib/kafka /var/lib/kafka/data /bitnami/kafka /bitnami/kafka/data \
-    && install -d /etc/kafka/docker /etc/kafka/secrets /etc/confluent/docker /mnt/shared/config \
-    && install /dev/null /etc/confluent/docker/bash-config \
-    && install /dev/null /etc/confluent/docker/configure \
+    && install -d /etc/kafka/docker /etc/kafka/secrets /mnt/shared/config \
+    && install -d -o 1000 -g 0 -m 775 /etc/kafka /etc/kafka/kraft /etc/confluent/docker \
+        /opt/kafka/config /opt/kafka/config/kraft /opt/bitnami/kafka/config /opt/bitnami/kafka/config/kraft \
+    && for file in bash-config configure ensure; do \
+        install -o 1000 -g 0 -m 775 /dev/null "/etc/confluent/docker/$file" || exit; \
+    done \
+    && install -o 1000 -g 0 -m 664 /dev/null /etc/kafka/kafka.properties \
     && ln -s /etc/kafka/docker/run /etc/confluent/docker/run \
     && ln -s /etc/kafka/docker/run /etc/confluent/docker/launch
+# Under these names, `trimaran` acts as Kafka's scripts. The paths are those of Apache's, Bitnami's and Confluent's images.
+RUN install -d /opt/kafka/bin \
+    && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin \
+    && ln -s /usr/local/bin/trimaran /usr/bin/cub \
+    && for script in acls broker-api-versions cluster configs console-producer metadata-quorum server-start storage topics; do \
+        ln -s /usr/local/bin/trimaran "/opt/kafka/bin/kafka-$script.sh" \
+        && ln -s /usr/local/bin/trimaran "/usr/bin/kafka-$script" || exit; \
+    done
 COPY --chmod=755 deploy/image/run /etc/kafka/docker/run
 COPY --from=selected-programs /programs/ /usr/local/
 

@@ -3,6 +3,8 @@
 //! Start reading at `arguments.rs`, which defines the command line; each subcommand has its own
 //! module. Commands call brokers through `Connection` and write results through `Printer`. A failed
 //! command returns a `Failure`, which determines the error message and the exit code.
+//!
+//! Under the name of one of Kafka's scripts, the program acts as that script: see `scripts`.
 
 mod acl;
 mod arguments;
@@ -41,6 +43,7 @@ mod reassign;
 mod rebalance;
 mod record_json;
 mod schema;
+mod scripts;
 mod top;
 mod topic;
 mod user;
@@ -56,6 +59,9 @@ use crate::failure::{Failure, Result};
 use crate::output::Printer;
 
 fn main() -> ExitCode {
+    if let Some(status) = scripts::run_if_called() {
+        return status;
+    }
     let arguments = Arguments::parse();
     let format = arguments.format();
     let result = match arguments.command {

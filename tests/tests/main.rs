@@ -5,4 +5,5 @@ mod access;
 mod contract;
 mod limits;
 mod scenarios;
+mod scripts;
 mod server;

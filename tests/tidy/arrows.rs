@@ -200,6 +200,11 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
+        name: "kafka-client",
+        internal: &["types", "kafka-wire", "security", "config", "certificates"],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
         name: "logging",
         internal: &["runtime"],
         external: ExternalCrates::Only(&[
@@ -383,6 +388,8 @@ const RULES: &[Rule] = &[
             "metadata",
             "commit-log",
             "config",
+            "kafka-wire",
+            "kafka-client",
         ],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
@@ -401,6 +408,7 @@ const RULES: &[Rule] = &[
         internal: &[
             "test-support",
             "kafka-wire",
+            "kafka-client",
             "types",
             "security",
             "certificates",

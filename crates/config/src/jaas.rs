@@ -1,4 +1,4 @@
-//! Reads the PLAIN users of Java's JAAS configuration. No error repeats the text, which has passwords.
+//! Reads the users and passwords of Java's JAAS configuration. No error repeats the text, which has passwords.
 
 use std::collections::BTreeMap;
 
@@ -32,12 +32,62 @@ pub fn sections(text: &str) -> Result<BTreeMap<String, &str>, &'static str> {
 ///
 /// # Errors
 /// Fails if the entries are malformed, or name a login module that is not built in.
-pub fn plain_users(mut input: &str) -> Result<BTreeMap<String, String>, &'static str> {
+pub fn plain_users(input: &str) -> Result<BTreeMap<String, String>, &'static str> {
+    let entries = entries(input)?.into_iter().filter(|it| it.is_plain);
+    let users = entries
+        .flat_map(|it| it.options)
+        .filter_map(|(option, value)| {
+            let user = option.strip_prefix("user_")?.to_owned();
+            Some(check_password(value).map(|password| (user, password)))
+        });
+    users.collect()
+}
+
+/// Returns the name and the password with which the first entry that has both logs in. For OAUTHBEARER,
+/// they are the client's id and secret.
+///
+/// # Errors
+/// Fails as [`plain_users`] does.
+pub fn own_credentials(input: &str) -> Result<Option<(String, String)>, &'static str> {
+    for Entry { mut options, .. } in entries(input)? {
+        for keys in [["username", "password"], ["clientId", "clientSecret"]] {
+            if let [Some(user), Some(password)] = keys.map(|key| options.remove(key)) {
+                return Ok(Some((user, check_password(password)?)));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the options of the first entry, with which a client logs in.
+///
+/// # Errors
+/// Fails as [`plain_users`] does, or if there is no entry.
+pub fn client_options(input: &str) -> Result<BTreeMap<String, String>, &'static str> {
+    let first = entries(input)?.into_iter().next();
+    first.map(|it| it.options).ok_or("there is no login module")
+}
+
+/// The name of a property must not become the password.
+fn check_password(value: String) -> Result<String, &'static str> {
+    match value.starts_with("${") && value.ends_with('}') {
+        true => Err("a password refers to a system property or an undeclared provider"),
+        false => Ok(value),
+    }
+}
+
+/// The options of one login module.
+struct Entry {
+    is_plain: bool,
+    options: BTreeMap<String, String>,
+}
+
+fn entries(mut input: &str) -> Result<Vec<Entry>, &'static str> {
     const MALFORMED: &str = "expected entries such as MODULE required user_alice=\"password\";";
-    let mut users = BTreeMap::new();
+    let mut entries = Vec::new();
     loop {
         let module = match (token(&mut input)?, token(&mut input)?) {
-            (Token::End, _) => return Ok(users),
+            (Token::End, _) => return Ok(entries),
             (Token::Text(module), Token::Text(_flag)) => module,
             _ => return Err(MALFORMED),
         };
@@ -50,6 +100,7 @@ pub fn plain_users(mut input: &str) -> Result<BTreeMap<String, String>, &'static
                 );
             }
         };
+        let mut options = BTreeMap::new();
         loop {
             let option = match token(&mut input)? {
                 Token::Symbol(';') => break,
@@ -60,14 +111,9 @@ pub fn plain_users(mut input: &str) -> Result<BTreeMap<String, String>, &'static
             else {
                 return Err(MALFORMED);
             };
-            if is_plain && let Some(user) = option.strip_prefix("user_") {
-                // The name of a property must not become the password.
-                if value.starts_with("${") && value.ends_with('}') {
-                    return Err("a password refers to a system property or an undeclared provider");
-                }
-                users.insert(user.to_owned(), value);
-            }
+            options.insert(option, value);
         }
+        entries.push(Entry { is_plain, options });
     }
 }
 
@@ -138,6 +184,10 @@ mod tests {
             .map(|(name, password)| (name.into(), password.into()));
         assert_eq!(plain_users(sections["KafkaServer"]), Ok(users.into()));
         assert!(plain_users(sections["Client"]).is_err());
+        assert_eq!(own_credentials(sections["KafkaServer"]), Ok(None));
+        let entry =
+            format!("{MODULE_PACKAGE}scram.ScramLoginModule required username=a password=b;");
+        assert_eq!(own_credentials(&entry), Ok(Some(("a".into(), "b".into()))));
     }
 
     #[test]

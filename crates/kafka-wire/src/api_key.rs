@@ -21,6 +21,9 @@ pub trait ApiRequest: Codec {
     /// Sets how long the client must pause because it exceeded a quota. This has no effect on a
     /// response without a throttle time.
     fn set_throttle_time(response: &mut Self::Response, ms: i32);
+
+    /// Returns how long the client must pause, or 0 for a response without a throttle time.
+    fn throttle_time(response: &Self::Response) -> i32;
 }
 
 /// Derives [`ApiKey`], [`AnyRequest`], the [`ApiRequest`] implementations and one test for each API.
@@ -114,6 +117,10 @@ macro_rules! apis {
                     if let Some(throttle_time_ms) = response.throttle_time_mut() {
                         *throttle_time_ms = ms;
                     }
+                }
+
+                fn throttle_time(response: &Self::Response) -> i32 {
+                    response.throttle_time()
                 }
             }
         )*

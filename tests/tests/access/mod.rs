@@ -11,7 +11,7 @@ mod message;
 mod routes;
 mod secrets;
 mod streams;
-mod tokens;
+pub(crate) mod tokens;
 
 use std::time::Duration;
 

@@ -26,6 +26,11 @@ pub(crate) trait Struct: Codec {
     fn throttle_time_mut(&mut self) -> Option<&mut i32> {
         None
     }
+
+    /// Returns the field `throttle_time_ms`, or 0 if the struct lacks it.
+    fn throttle_time(&self) -> i32 {
+        0
+    }
 }
 
 /// Implements [`Codec`] for a fixed-width type, through the primitive that represents it.

@@ -83,6 +83,10 @@ macro_rules! messages {
         fn throttle_time_mut(&mut self) -> Option<&mut i32> {
             Some(&mut self.throttle_time_ms)
         }
+
+        fn throttle_time(&self) -> i32 {
+            self.throttle_time_ms
+        }
     };
     (@throttle_time $other_field:ident) => {};
 

@@ -1,0 +1,230 @@
+//! `kafka-acls`: adds and lists ACLs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use trimaran_kafka_client::{Client, Target, check};
+use trimaran_kafka_wire::security::create_acls::{AclCreation, CreateAclsRequest};
+use trimaran_kafka_wire::security::describe_acls::{
+    DescribeAclsRequest, ResponseAcl, ResponseResource,
+};
+use trimaran_security::acl::{CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
+
+use super::{Options, Result, Script, ScriptError, connect};
+
+pub(super) const SCRIPT: Script = Script {
+    name: "kafka-acls",
+    commands: &[],
+    options: "bootstrap-server= command-config= add list topic=* group=* transactional-id=* cluster \
+              resource-pattern-type= operation=* producer consumer idempotent allow-principal=* \
+              allow-host=* deny-principal=* deny-host=* force",
+    alternative: "'trimaran acl'",
+    run: |options| Box::pin(run(options)),
+};
+
+/// The code with which a filter matches every value.
+const ANY: i8 = 1;
+
+type Pattern<'a> = (ResourceType, &'a str, PatternType);
+
+async fn run(options: &Options) -> Result {
+    let action = options.action(&["add", "list"])?;
+    let of_add = [
+        "producer",
+        "consumer",
+        "allow-principal",
+        "allow-host",
+        "deny-principal",
+        "deny-host",
+    ];
+    options.exclude("list", &of_add)?;
+    let patterns = patterns(options)?;
+    if action == "list" {
+        for resource in existing(&mut connect(options)?).await? {
+            if patterns.is_empty() || patterns.iter().any(|it| is_pattern(&resource, *it)) {
+                let (pattern, acls) = (pattern_text(&resource), entries_text(&resource.acls));
+                print_line!("Current ACLs for resource `{pattern}`:\n{acls}");
+            }
+        }
+        return Ok(());
+    }
+    let requested = requested(options, &patterns)?;
+    let client = &mut connect(options)?;
+    let existing = existing(client).await?;
+    for (pattern, mut resource) in requested {
+        let text = pattern_text(&resource);
+        let known = existing.iter().filter(|it| is_pattern(it, pattern));
+        for entry in known.flat_map(|it| &it.acls) {
+            if resource.acls.contains(entry) {
+                let entry_text = entry_text(entry);
+                print_line!("Acl (pattern={text}, entry={entry_text}) already exists.");
+                resource.acls.retain(|it| it != entry);
+            }
+        }
+        if !resource.acls.is_empty() {
+            let acls = entries_text(&resource.acls);
+            print_line!("Adding ACLs for resource `{text}`: \n {acls}");
+            create(client, resource).await?;
+        }
+    }
+    Ok(())
+}
+
+fn patterns(options: &Options) -> Result<Vec<Pattern<'_>>> {
+    let pattern_type = options.value("resource-pattern-type").unwrap_or("literal");
+    let pattern_type = pattern_type.parse().map_err(ScriptError::Usage)?;
+    let mut patterns = Vec::new();
+    for (option, resource_type) in [
+        ("topic", ResourceType::Topic),
+        ("group", ResourceType::Group),
+        ("transactional-id", ResourceType::TransactionalId),
+    ] {
+        let names = options.values(option).into_iter();
+        patterns.extend(names.map(|name| (resource_type, name.trim(), pattern_type)));
+    }
+    if options.has("idempotent") || (options.has("cluster") && pattern_type == PatternType::Literal)
+    {
+        patterns.push((ResourceType::Cluster, CLUSTER_NAME, PatternType::Literal));
+    }
+    Ok(patterns)
+}
+
+/// Returns the operations that the options allow or deny on a type of resource.
+fn operations(options: &Options, resource: ResourceType) -> Result<BTreeSet<Operation>> {
+    use Operation::{All, Create, Describe, IdempotentWrite, Read, Write};
+    let (is_producer, is_consumer) = (options.has("producer"), options.has("consumer"));
+    let mut operations = BTreeSet::new();
+    for name in options.values("operation") {
+        let operation = name.parse().map_err(ScriptError::Usage)?;
+        if operation != All && !resource.operations().contains(&operation) {
+            let message = format!("the operation {operation} does not apply to {resource}");
+            return Err(ScriptError::Usage(message));
+        }
+        operations.insert(operation);
+    }
+    let (of_producer, of_consumer): (&[_], &[_]) = match resource {
+        ResourceType::Topic => (&[Write, Describe, Create], &[Read, Describe]),
+        ResourceType::Group => (&[], &[Read]),
+        ResourceType::TransactionalId => (&[Write, Describe], &[]),
+        _ if options.has("idempotent") => (&[IdempotentWrite], &[]),
+        _ => (&[], &[]),
+    };
+    operations.extend(of_producer.iter().filter(|_| is_producer));
+    operations.extend(of_consumer.iter().filter(|_| is_consumer));
+    if operations.is_empty() && !is_producer && !is_consumer {
+        operations.insert(All);
+    }
+    Ok(operations)
+}
+
+fn requested<'a>(
+    options: &Options,
+    patterns: &[Pattern<'a>],
+) -> Result<BTreeMap<Pattern<'a>, ResponseResource>> {
+    for role in ["producer", "consumer"]
+        .into_iter()
+        .filter(|it| options.has(it))
+    {
+        options.exclude(role, &["operation", "deny-principal", "deny-host"])?;
+        options.required("topic")?;
+    }
+    for (option, companion) in [("consumer", "group"), ("idempotent", "producer")] {
+        if options.has(option) {
+            options.required(companion)?;
+        }
+    }
+    let mut subjects = Vec::new();
+    for (prefix, permission) in [("allow", Permission::Allow), ("deny", Permission::Deny)] {
+        let hosts = Some(options.values(&format!("{prefix}-host"))).filter(|it| !it.is_empty());
+        for principal in options.values(&format!("{prefix}-principal")) {
+            let hosts = hosts.as_deref().unwrap_or(&["*"]).iter();
+            subjects.extend(hosts.map(|host| (principal.trim(), host.trim(), permission)));
+        }
+    }
+    if patterns.is_empty() || subjects.is_empty() {
+        let message = "--add requires a resource, and --allow-principal or --deny-principal";
+        return Err(ScriptError::Usage(message.to_owned()));
+    }
+    let mut requested = BTreeMap::new();
+    for pattern in patterns {
+        let mut resource = ResponseResource {
+            resource_type: pattern.0.code(),
+            resource_name: pattern.1.to_owned(),
+            pattern_type: pattern.2.code(),
+            acls: Vec::new(),
+        };
+        for operation in operations(options, pattern.0)? {
+            let acls = subjects.iter().map(|it| ResponseAcl {
+                principal: it.0.to_owned(),
+                host: it.1.to_owned(),
+                operation: operation.code(),
+                permission_type: it.2.code(),
+            });
+            resource.acls.extend(acls);
+        }
+        requested.insert(*pattern, resource);
+    }
+    Ok(requested)
+}
+
+async fn existing(client: &mut Client) -> Result<Vec<ResponseResource>> {
+    let request = DescribeAclsRequest {
+        resource_type_filter: ANY,
+        pattern_type_filter: ANY,
+        operation: ANY,
+        permission_type: ANY,
+        ..Default::default()
+    };
+    let response = client.call(&Target::Any, &request, |it| {
+        check(it.error_code, &it.error_message)
+    });
+    Ok(response.await?.resources)
+}
+
+async fn create(client: &mut Client, resource: ResponseResource) -> Result {
+    let creations = resource.acls.into_iter().map(|it| AclCreation {
+        resource_type: resource.resource_type,
+        resource_name: resource.resource_name.clone(),
+        resource_pattern_type: resource.pattern_type,
+        principal: it.principal,
+        host: it.host,
+        operation: it.operation,
+        permission_type: it.permission_type,
+    });
+    let creations = creations.collect();
+    let request = CreateAclsRequest { creations };
+    let created = client.call(&Target::Any, &request, |response| {
+        (response.results.iter()).try_for_each(|it| check(it.error_code, &it.error_message))
+    });
+    Ok(created.await.map(drop)?)
+}
+
+fn is_pattern(resource: &ResponseResource, (kind, name, pattern): Pattern<'_>) -> bool {
+    (resource.resource_type, resource.pattern_type) == (kind.code(), pattern.code())
+        && resource.resource_name == name
+}
+
+fn pattern_text(resource: &ResponseResource) -> String {
+    format!(
+        "ResourcePattern(resourceType={}, name={}, patternType={})",
+        ResourceType::from_code(resource.resource_type).map_or("UNKNOWN", ResourceType::name),
+        resource.resource_name,
+        PatternType::from_code(resource.pattern_type).map_or("UNKNOWN", PatternType::name),
+    )
+}
+
+fn entry_text(entry: &ResponseAcl) -> String {
+    format!(
+        "(principal={}, host={}, operation={}, permissionType={})",
+        entry.principal,
+        entry.host,
+        Operation::from_code(entry.operation).map_or("UNKNOWN", Operation::name),
+        Permission::from_code(entry.permission_type).map_or("UNKNOWN", Permission::name),
+    )
+}
+
+fn entries_text(entries: &[ResponseAcl]) -> String {
+    let lines = entries
+        .iter()
+        .map(|it| ["\t", &entry_text(it), "\n"].concat());
+    lines.collect()
+}

@@ -1,0 +1,163 @@
+//! [`ClientConfig`]: the settings of a client, under the names that Kafka's Java client uses.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use java_properties::PropertiesIter;
+use trimaran_security::SecurityProtocol;
+
+use crate::ConfigError;
+use crate::login::Login;
+use crate::tls::Tls;
+
+/// The content of a Java properties file. It has no `Debug` output, because it holds passwords.
+#[derive(Clone, Default)]
+pub struct Properties(pub BTreeMap<String, String>);
+
+impl Properties {
+    /// Reads a file in UTF-8, or else in Java's Latin-1. This function blocks.
+    ///
+    /// # Errors
+    /// Fails if the file is unreadable or malformed.
+    pub fn read(path: &str) -> Result<Self, ConfigError> {
+        let content = std::fs::read(path).map_err(|error| ConfigError::new(path, error))?;
+        let encoding = match str::from_utf8(&content) {
+            Ok(_) => encoding_rs::UTF_8,
+            Err(_) => encoding_rs::WINDOWS_1252,
+        };
+        let mut properties = Self::default();
+        PropertiesIter::new_with_encoding(&content[..], encoding)
+            .read_into(|key, value| properties.set(&key, &value))
+            .map_err(|_| ConfigError::new(path, "it is not a Java properties file"))?;
+        Ok(properties)
+    }
+
+    /// Sets or replaces a value.
+    pub fn set(&mut self, key: &str, value: &str) {
+        self.0.insert(key.to_owned(), value.to_owned());
+    }
+
+    /// Returns a value without the white space around it, unless it is missing or empty.
+    pub fn get(&self, key: &str) -> Option<&str> {
+        let value = self.0.get(key).map(|it| it.trim());
+        value.filter(|it| !it.is_empty())
+    }
+
+    /// Returns a setting in milliseconds.
+    ///
+    /// # Errors
+    /// Fails if the value is not a number.
+    pub fn duration(&self, key: &str, default_ms: u64) -> Result<Duration, ConfigError> {
+        let ms = self.get(key).map_or(Ok(default_ms), str::parse);
+        let ms = ms.map_err(|_| ConfigError::new(key, "expected a number of milliseconds"))?;
+        // Kafka's clients accept Long.MAX_VALUE, which would overflow a deadline.
+        Ok(Duration::from_millis(ms.min(u32::MAX.into())))
+    }
+}
+
+/// The address of a broker.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Endpoint {
+    /// A host name, or an IP address without brackets.
+    pub host: String,
+    /// The port.
+    pub port: u16,
+}
+
+impl Endpoint {
+    /// Returns the address that a response names. An invalid port becomes 0, to which nothing connects.
+    pub fn new(host: &str, port: i32) -> Self {
+        let (host, port) = (host.to_owned(), port.try_into().unwrap_or(0));
+        Self { host, port }
+    }
+
+    /// Parses `[LISTENER://]host:port`.
+    fn parse(text: &str) -> Option<Self> {
+        let address = text.split_once("://").map_or(text, |(_, rest)| rest);
+        let (host, port) = address.rsplit_once(':')?;
+        let (host, port) = (host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?);
+        // Java resolves an empty host to the loopback address.
+        let host = Some(host).filter(|it| !it.is_empty());
+        let host = host.unwrap_or_else(|| "localhost".to_owned());
+        Some(Self { host, port })
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.host.contains(':') {
+            true => write!(formatter, "[{}]:{}", self.host, self.port),
+            false => write!(formatter, "{}:{}", self.host, self.port),
+        }
+    }
+}
+
+/// The validated settings of a client.
+pub struct ClientConfig {
+    pub(crate) bootstrap_servers: Vec<Endpoint>,
+    pub(crate) client_id: String,
+    pub(crate) tls: Option<Tls>,
+    pub(crate) login: Option<Login>,
+    pub(crate) connect_timeout: Duration,
+    /// The limit on one request: `request.timeout.ms`.
+    pub request_timeout: Duration,
+    /// The time after which a [`Client`](crate::Client) stops retrying: `default.api.timeout.ms`.
+    pub retry_timeout: Duration,
+}
+
+impl ClientConfig {
+    /// Validates the settings and reads the stores. As in Kafka, unknown keys have no effect.
+    /// This function blocks.
+    ///
+    /// Without `sasl.jaas.config`, the login is the section `KafkaClient` of `jaas_file`.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid or missing, or if a file cannot be used.
+    pub fn new(properties: &Properties, jaas_file: Option<&str>) -> Result<Self, ConfigError> {
+        const SERVERS: &str = "bootstrap.servers";
+        const PROTOCOL: &str = "security.protocol";
+        let servers = properties.get(SERVERS).unwrap_or_default().split(',');
+        let servers = servers.map(str::trim).filter(|it| !it.is_empty());
+        let servers: Option<Vec<_>> = servers.map(Endpoint::parse).collect();
+        let bootstrap_servers = servers.filter(|it| !it.is_empty()).ok_or_else(|| {
+            ConfigError::new(SERVERS, "expected host:port, or several with commas")
+        })?;
+        let protocol = properties.get(PROTOCOL).unwrap_or("PLAINTEXT").parse();
+        let protocol = protocol.ok().filter(|it: &SecurityProtocol| !it.is_http());
+        let protocol = protocol.ok_or_else(|| {
+            ConfigError::new(PROTOCOL, "use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
+        })?;
+        let tls = protocol.uses_tls().then(|| Tls::new(properties));
+        let login = (protocol.uses_sasl()).then(|| Login::new(properties, jaas_file));
+        Ok(Self {
+            bootstrap_servers,
+            client_id: properties.get("client.id").unwrap_or("trimaran").to_owned(),
+            tls: tls.transpose()?,
+            login: login.transpose()?,
+            connect_timeout: properties.duration("socket.connection.setup.timeout.ms", 10_000)?,
+            request_timeout: properties.duration("request.timeout.ms", 30_000)?,
+            retry_timeout: properties.duration("default.api.timeout.ms", 60_000)?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bootstrap_servers_have_the_forms_that_java_accepts() {
+        for (text, expected) in [
+            ("kafka:9092", Some("kafka:9092")),
+            ("SASL_SSL://kafka:1", Some("kafka:1")),
+            ("[::1]:9092", Some("[::1]:9092")),
+            (":9092", Some("localhost:9092")),
+            ("kafka", None),
+            ("kafka:65536", None),
+        ] {
+            let parsed = Endpoint::parse(text).map(|it| it.to_string());
+            assert_eq!(parsed.as_deref(), expected, "{text}");
+        }
+    }
+}
