@@ -161,3 +161,19 @@ def test_confluent_scripts_start_the_node_as_the_python_and_go_modules_call_them
     node, client = start_node(engine, image, "sh", "-ec", "cd /etc/confluent/docker; . ./bash-config; ./configure; ./launch")
     wait_until("the node logs its start", lambda: "Kafka Server started" in node.logs())
     assert_serves(client)
+
+
+@pytest.mark.short
+def test_kafkas_scripts_are_at_the_paths_of_each_image(engine: Engine, image: str) -> None:
+    cluster_id = "MkU3OEVBNTcwNTJENDM2Qg"
+    storage = f"kafka-storage format --ignore-formatted -t {cluster_id} -c /etc/kafka/kafka.properties"
+    start = f"echo {storage} >> /etc/confluent/docker/ensure; exec /etc/confluent/docker/run"
+    node, client = start_node(engine, image, "sh", "-ec", start)
+    servers = ["--bootstrap-server", "localhost:9092"]
+    node.execute("cub", "kafka-ready", "-b", "localhost:9092", "1", "30")
+    node.execute("/opt/kafka/bin/kafka-topics.sh", *servers, "--create", "--topic", "events")
+    for script in ["/bin/kafka-topics", "/opt/bitnami/kafka/bin/kafka-topics.sh", "kafka-topics.sh"]:
+        assert node.execute(script, *servers, "--list", "--exclude-internal").split() == ["events"]
+    node.execute("/usr/bin/kafka-console-producer", *servers, "--topic", "events", "--sync", stdin="\n".join(VALUES))
+    assert client.consume("events") == VALUES
+    assert node.execute("kafka-cluster", "cluster-id", *servers).split() == ["Cluster", "ID:", cluster_id]

@@ -1,6 +1,6 @@
 //! `kafka-console-producer`, and the client's search for leaders and coordinators.
 
-use anyhow::{Context as _, Result};
+use anyhow::Context as _;
 use trimaran_kafka_client::{Client, ClientConfig, Properties, Target, check};
 use trimaran_kafka_wire::groups::describe_groups::DescribeGroupsRequest;
 use trimaran_records::partition_for_key;
