@@ -6,15 +6,12 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import kafka.network.SocketServer;
-import kafka.raft.KafkaRaftManager;
 import kafka.server.ControllerServer;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.requests.ApiError;
 import org.apache.kafka.controller.ResultOrError;
-import org.apache.kafka.raft.LogOffsetMetadata;
-import org.apache.kafka.raft.RaftLog;
 import org.apache.kafka.server.authorizer.Authorizer;
 import scala.Option;
 
@@ -60,13 +57,6 @@ public final class Controller {
 
     public Option<Plugin<Authorizer>> authorizerPlugin() {
         return AuthorizerView.plugin(server.config(), Cluster::anyBroker);
-    }
-
-    public KafkaRaftManager<?> raftManager() {
-        RaftLog log = new View<>(RaftLog.class)
-            .with("endOffset", call -> new LogOffsetMetadata(Cluster.anyBroker().metadata.quorum().highWatermark()))
-            .build();
-        return new View<>(KafkaRaftManager.class).with("raftLog", call -> log).build();
     }
 
     public org.apache.kafka.controller.Controller controller() {

@@ -1,10 +1,13 @@
 package harness;
 
 import java.io.IOException;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.stream.Collectors;
+import kafka.raft.KafkaRaftManager;
 import kafka.server.SharedServer;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.TopicPartition;
@@ -22,6 +25,10 @@ import org.apache.kafka.image.loader.MetadataLoader;
 import org.apache.kafka.metadata.KRaftMetadataCache;
 import org.apache.kafka.metadata.LeaderAndIsr;
 import org.apache.kafka.metadata.LeaderRecoveryState;
+import org.apache.kafka.raft.KafkaRaftClient;
+import org.apache.kafka.raft.LeaderAndEpoch;
+import org.apache.kafka.raft.LogOffsetMetadata;
+import org.apache.kafka.raft.RaftLog;
 
 /** Answers a test's questions about a broker's metadata with Metadata and DescribeQuorum requests. */
 public final class MetadataView {
@@ -72,7 +79,16 @@ public final class MetadataView {
                 return partition.isEmpty() ? Optional.empty()
                     : aliveBroker(partition.get().leaderId(), call.getArgument(2)).or(() -> Optional.of(Node.noNode()));
             })
+            .with("getPartitionReplicaEndpoints", call -> replicaEndpoints(call.getArgument(0), call.getArgument(1)))
             .build();
+    }
+
+    private Map<Integer, Node> replicaEndpoints(TopicPartition id, ListenerName listener) throws IOException {
+        Map<Integer, Node> endpoints = new HashMap<>();
+        for (int replica : partition(id.topic(), id.partition()).map(MetadataResponsePartition::replicaNodes).orElse(List.of())) {
+            aliveBroker(replica, listener).ifPresent(node -> endpoints.put(replica, node));
+        }
+        return endpoints;
     }
 
     DescribeQuorumResponseData.PartitionData quorum() throws IOException {
@@ -80,6 +96,18 @@ public final class MetadataView {
             DescribeQuorumRequest.singletonRequest(new TopicPartition("__cluster_metadata", 0))).build((short) 1);
         return Connection.requireSuccess(broker.send(request, DescribeQuorumResponse.class))
             .data().topics().get(0).partitions().get(0);
+    }
+
+    /** The body of {@link SharedServer#raftManager}. */
+    public static KafkaRaftManager<?> raftManager() {
+        RaftLog log = new View<>(RaftLog.class)
+            .with("endOffset", call -> new LogOffsetMetadata(Cluster.anyBroker().metadata.quorum().highWatermark()))
+            .build();
+        KafkaRaftClient<?> client = new View<>(KafkaRaftClient.class).with("leaderAndEpoch", call -> {
+            DescribeQuorumResponseData.PartitionData quorum = Cluster.anyBroker().metadata.quorum();
+            return new LeaderAndEpoch(quorum.leaderId() < 0 ? OptionalInt.empty() : OptionalInt.of(quorum.leaderId()), quorum.leaderEpoch());
+        }).build();
+        return new View<>(KafkaRaftManager.class).with("raftLog", call -> log).with("client", call -> client).build();
     }
 
     /** The body of {@link SharedServer#loader}. */

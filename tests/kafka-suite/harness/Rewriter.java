@@ -1,12 +1,17 @@
 package harness;
 
+import java.security.KeyPair;
+import java.security.KeyPairGenerator;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import javassist.CannotCompileException;
 import javassist.ClassPool;
 import javassist.CtClass;
 import javassist.CtMethod;
+import javassist.Modifier;
 import javassist.NotFoundException;
 import javassist.expr.ExprEditor;
 import javassist.expr.MethodCall;
@@ -15,6 +20,7 @@ import org.apache.kafka.common.test.api.Type;
 /** Writes variants of Kafka's classes that use Trimaran's nodes. They precede the originals on the class path. */
 public final class Rewriter {
     private static final String TEST_KIT = "org.apache.kafka.common.test.";
+    private static final Map<String, KeyPair> KEYS = new ConcurrentHashMap<>();
 
     private final ClassPool pool = ClassPool.getDefault();
     private final List<CtClass> changed = new ArrayList<>();
@@ -41,6 +47,11 @@ public final class Rewriter {
         return Arrays.asList(types).contains(Type.KRAFT) ? new Type[] {Type.KRAFT} : types;
     }
 
+    /** Returns one key for all certificates of a JVM, because a test with TLS would generate about ten. */
+    public static KeyPair keyPair(KeyPairGenerator generator) {
+        return KEYS.computeIfAbsent(generator.getAlgorithm(), algorithm -> generator.generateKeyPair());
+    }
+
     private void rewriteServers() throws NotFoundException, CannotCompileException {
         String broker = "kafka.server.BrokerServer";
         delegate(broker, "harness.Cluster.broker($0)", "startup", "shutdown", "awaitShutdown", "isShutdown",
@@ -49,13 +60,18 @@ public final class Rewriter {
         replace(broker, "boundPort", "return harness.Cluster.broker($0).boundPort($1);");
         String controller = "kafka.server.ControllerServer";
         delegate(controller, "harness.Cluster.controller($0)", "startup", "shutdown", "awaitShutdown", "socketServer",
-            "authorizerPlugin", "raftManager", "controller");
+            "authorizerPlugin", "controller");
         for (String server : List.of(broker, controller)) {
             for (String method : List.of("metrics", "quotaManagers", "credentialProvider")) {
                 replace(server, method, "throw harness.Rewriter.unanswered(\"" + method + "\");");
             }
         }
         replace("kafka.server.SharedServer", "loader", "return harness.MetadataView.loader($0);");
+        replace("kafka.server.SharedServer", "raftManager", "return harness.MetadataView.raftManager();");
+        // A view is a subclass.
+        CtClass raftClient = pool.get("org.apache.kafka.raft.KafkaRaftClient");
+        raftClient.setModifiers(Modifier.clear(raftClient.getModifiers(), Modifier.FINAL));
+        changed.add(raftClient);
         prepend("org.apache.kafka.metadata.storage.Formatter", "setScramArguments", "harness.Cluster.addScramUsers($1);");
         prepend("org.apache.kafka.common.network.Selector", "doConnect", "harness.Ports.requireOwn($2);");
     }
@@ -73,6 +89,8 @@ public final class Rewriter {
         replaceCalls(TEST_KIT + "KafkaClusterTestKit$Builder", "build", "createSslConfig",
             "if (this.brokerSecurityProtocol.endsWith(\"SSL\") || this.controllerSecurityProtocol.endsWith(\"SSL\"))"
                 + " $_ = $proceed(); else $_ = java.util.Collections.emptyMap();");
+        replaceCalls("org.apache.kafka.test.TestSslUtils", "generateKeyPair", "genKeyPair", "$_ = harness.Rewriter.keyPair($0);");
+        replaceCalls("org.apache.kafka.test.TestSslUtils", "generateKeyPair", "generateKeyPair", "$_ = harness.Rewriter.keyPair($0);");
         // Every SASL test loads Kafka's Kerberos server, whose libraries are not installed.
         CtClass kerberos = pool.makeClass("org.apache.kafka.security.minikdc.MiniKdc");
         kerberos.addMethod(CtMethod.make("public static java.util.Properties createConfig() { return new java.util.Properties(); }", kerberos));
