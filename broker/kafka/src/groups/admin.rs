@@ -237,13 +237,10 @@ async fn find_consumer_group(
     name: &str,
 ) -> Result<DescribedGroup, ResponseError> {
     let result = ops.groups.describe_consumer_group(caller, name).await;
-    // On this error, tools fall back to `DescribeGroups` to look for a classic group.
-    let not_found = || {
-        let message = format!("no group '{name}' uses the consumer protocol");
-        ResponseError::new(KafkaError::GroupIdNotFound, message)
-    };
     result.map_err(|error| match error.code {
-        KafkaError::GroupIdNotFound => not_found(),
+        // Tools fall back to `DescribeGroups` to look for a classic group. If there is none either,
+        // they print this message, so it must distinguish a missing group from one of another type.
+        KafkaError::GroupIdNotFound => ResponseError::new(error.code, error.message),
         KafkaError::InvalidGroupId | KafkaError::NotCoordinator => {
             let message = format!("this broker does not coordinate a group named '{name}'");
             ResponseError::new(error.code, message)
