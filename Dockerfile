@@ -73,7 +73,9 @@ RUN groupadd --gid 1000 trimaran \
     && ln -s /etc/kafka/docker/run /etc/confluent/docker/run \
     && ln -s /etc/kafka/docker/run /etc/confluent/docker/launch
 # Under these names, `trimaran` acts as Kafka's scripts. The paths are those of Apache's, Bitnami's and Confluent's images.
-RUN install -d /opt/kafka/bin \
+# Start scripts for Confluent's image rely on sh being bash.
+RUN ln -sf bash /usr/bin/sh \
+    && install -d /opt/kafka/bin \
     && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin \
     && ln -s /usr/local/bin/trimaran /usr/bin/cub \
     && for script in acls broker-api-versions cluster configs console-producer metadata-quorum server-start storage topics; do \

@@ -12,7 +12,6 @@ mod config;
 mod connection;
 mod error;
 mod login;
-mod scram;
 mod tls;
 mod token;
 

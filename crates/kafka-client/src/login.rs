@@ -7,11 +7,12 @@ use trimaran_kafka_wire::connection::sasl_authenticate::{
     SaslAuthenticateRequest, SaslAuthenticateResponse,
 };
 use trimaran_kafka_wire::connection::sasl_handshake::SaslHandshakeRequest;
+use trimaran_security::Secret;
 use trimaran_security::sasl::SaslMechanism;
+use trimaran_security::scram_login::ScramLogin;
 use trimaran_security::users::ScramMechanism;
 use trimaran_types::KafkaError;
 
-use crate::scram::Scram;
 use crate::token::TokenSource;
 use crate::{ClientError, ConfigError, Connection, Properties, check};
 
@@ -126,10 +127,10 @@ async fn run_scram(
 ) -> Result<SaslAuthenticateResponse, ClientError> {
     let failed = |cause: &str| ClientError::Login(cause.to_owned());
     handshake(connection, SaslMechanism::Scram(mechanism)).await?;
-    let scram = Scram::new(mechanism, user, format!("{:032x}", rand::random::<u128>()));
+    let scram = ScramLogin::new(mechanism, user, format!("{:032x}", rand::random::<u128>()));
     let challenge = authenticate(connection, scram.first_message()).await?;
-    let proof = scram.prove(&challenge.auth_bytes, password);
-    let (message, signature) = proof.ok_or_else(|| failed("the SCRAM challenge is invalid"))?;
+    let proof = scram.respond(&challenge.auth_bytes, &Secret::new(password));
+    let (message, signature) = proof.map_err(|error| failed(&error.to_string()))?;
     let last = authenticate(connection, message).await?;
     match signature.matches(&last.auth_bytes) {
         true => Ok(last),
