@@ -20,6 +20,7 @@ public final class Cluster {
     private static final List<ServerProcess> PROCESSES = new ArrayList<>();
     private static final List<String> SCRAM_USERS = new ArrayList<>();
     private static final Set<String> LOG_DIRECTORIES = new HashSet<>();
+    private static boolean isClosed;
 
     private Cluster() {}
 
@@ -46,6 +47,9 @@ public final class Cluster {
     }
 
     static synchronized ServerProcess launch(String name, Settings settings) throws IOException {
+        if (isClosed) {
+            throw new IOException("the worker is exiting");
+        }
         Files.createDirectories(directory());
         ServerProcess process = new ServerProcess(PROCESSES.size() + "-" + name, settings.values);
         PROCESSES.add(process);
@@ -70,6 +74,12 @@ public final class Cluster {
     /** Ends all nodes at once, because a cluster that is about to be deleted needs no handover. */
     public static synchronized void kill() {
         PROCESSES.forEach(ServerProcess::kill);
+    }
+
+    /** Ends all nodes, and lets no more start: a test keeps running while the JVM shuts down. */
+    static synchronized void close() {
+        isClosed = true;
+        kill();
     }
 
     static synchronized boolean hasStarted() {

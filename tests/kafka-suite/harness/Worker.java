@@ -38,7 +38,7 @@ public final class Worker implements TestExecutionListener {
     /** Takes the directory for the logs of failed tests. */
     public static void main(String[] arguments) throws IOException {
         System.setOut(System.err);
-        Runtime.getRuntime().addShutdownHook(new Thread(Cluster::kill));
+        Runtime.getRuntime().addShutdownHook(new Thread(Cluster::close));
         ProcessHandle.current().parent().ifPresent(suite -> suite.onExit().thenRun(() -> System.exit(1)));
         Ports.reserve();
         Launcher launcher = LauncherFactory.create();
