@@ -175,6 +175,33 @@ def test_jaas_users_with_sasl_between_nodes(engine: Engine, image: str, class_pa
     assert_stops_cleanly(project)
 
 
+def test_scram_user_from_kafka_storage_over_tls(engine: Engine, image: str, class_path: str, secrets: Path) -> None:
+    project = start_typical(engine, image, "scram-tls", f"SECRETS={secrets}")
+    client = Client(engine.command(), ["localhost:9092"], tls(secrets) | sasl("SCRAM-SHA-512", "admin", "admin-secret"))
+    values = exchange_secured_records(client, class_path)
+    assert_rejected(client, tls(secrets) | sasl("SCRAM-SHA-512", "admin", "wrong"), "SASL authentication error")
+    assert_records_survive_recreation(project, client, values)
+
+
+@pytest.mark.short
+def test_bitnami_client_users(engine: Engine, image: str, class_path: str) -> None:
+    project = start_typical(engine, image, "bitnami-sasl")
+    client = Client(engine.command(), ["localhost:9094"], sasl("PLAIN", "alice", "alice-secret"))
+    values = exchange_secured_records(client, class_path)
+    assert_rejected(client, sasl("PLAIN", "alice", "bob-secret"), "SASL authentication error")
+    assert_records_survive_recreation(project, replace(client, security=sasl("SCRAM-SHA-256", "bob", "bob-secret")), values)
+
+
+@pytest.mark.short
+def test_scripts_in_a_health_check_and_a_setup_service(engine: Engine, image: str) -> None:
+    project = start_typical(engine, image, "scripts")
+    assert Container(engine, f"{PROJECT}-setup-1").exit_status() == 0
+    client = Client(engine.command(), ["localhost:9092"], sasl("SCRAM-SHA-256", "alice", "alice-secret"))
+    assert client.in_sync_replica_counts(TOPIC) == [1, 1, 1]
+    assert client.consume(TOPIC) == ["first", "second"]
+    assert_stops_cleanly(project)
+
+
 @pytest.mark.short
 def test_single_node(engine: Engine, image: str, class_path: str) -> None:
     project = Project(engine, SHIPPED / "single-node.yml", [f"TRIMARAN_IMAGE={image}"])

@@ -1,0 +1,28 @@
+# bitnami/kafka with SASL: variables list the users, for every mechanism. A single node needs no quorum settings.
+services:
+  kafka:
+    image: ${TRIMARAN_IMAGE}
+    ports: ["9094:9094"]
+    volumes: ["kafka_data:/bitnami"]
+    environment:
+      - KAFKA_CLIENT_LISTENER_NAME=EXTERNAL
+      - KAFKA_CLIENT_USERS=alice,bob
+      - KAFKA_CLIENT_PASSWORDS=alice-secret,bob-secret
+      - KAFKA_CONTROLLER_USER=controller
+      - KAFKA_CONTROLLER_PASSWORD=controller-secret
+      - KAFKA_INTER_BROKER_USER=broker
+      - KAFKA_INTER_BROKER_PASSWORD=broker-secret
+      - KAFKA_CFG_NODE_ID=0
+      - KAFKA_CFG_PROCESS_ROLES=controller,broker
+      - KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER
+      - KAFKA_CFG_INTER_BROKER_LISTENER_NAME=INTERNAL
+      - KAFKA_CFG_LISTENERS=INTERNAL://:9092,CONTROLLER://:9093,EXTERNAL://:9094
+      - KAFKA_CFG_ADVERTISED_LISTENERS=INTERNAL://kafka:9092,EXTERNAL://localhost:9094
+      - KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:SASL_PLAINTEXT,INTERNAL:SASL_PLAINTEXT,EXTERNAL:SASL_PLAINTEXT
+      - KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN
+      - KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL=PLAIN
+      - KAFKA_CFG_NUM_PARTITIONS=3
+      - KAFKA_CFG_GROUP_INITIAL_REBALANCE_DELAY_MS=0
+
+volumes:
+  kafka_data:
