@@ -119,10 +119,7 @@ impl ControllerConfig {
             dynamic_quorum: None,
             metadata_directory: PathBuf::from(directory),
             listen_address,
-            cluster_id: settings
-                .optional::<String>("cluster.id")?
-                .as_deref()
-                .map(ClusterId::from_setting),
+            cluster_id: cluster_id(&settings)?,
             allow_insecure: settings.or("allow_insecure", false)?,
             security: SecurityConfig::from_settings(&settings, node_id)?,
             allowed_hosts: settings.list("http.allowed.hosts")?,
@@ -186,6 +183,11 @@ impl ControllerConfig {
     pub fn own_address(&self) -> &str {
         own_address(self.node_id, &self.voters).unwrap_or_default()
     }
+}
+
+fn cluster_id(settings: &Settings) -> Result<Option<ClusterId>, ConfigError> {
+    let text: Option<String> = settings.optional("cluster.id")?;
+    Ok(text.as_deref().map(ClusterId::from_setting))
 }
 
 fn initial_healing_mode(settings: &Settings) -> Result<Option<String>, ConfigError> {

@@ -97,6 +97,7 @@ fn check_group_count(view: &MetadataImage) -> Result<(), DecisionError> {
 #[cfg(test)]
 mod tests {
     use trimaran_api::controller::ConfigEntry;
+    use trimaran_metadata::ShareGroupSettings;
     use trimaran_metadata::settings::GROUP_ID_BYTES_MAX;
 
     use super::*;
