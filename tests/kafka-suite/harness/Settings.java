@@ -27,7 +27,7 @@ final class Settings {
     private static final String PROTOCOL_MAP = "listener.security.protocol.map";
 
     private static final List<String> DROPPED = List.of(
-        "server.max.startup.time.ms", "inter.broker.listener.name", "security.inter.broker.protocol",
+        "inter.broker.listener.name", "security.inter.broker.protocol",
         "controller.quorum.voters", "controller.quorum.bootstrap.servers", "advertised.listeners");
     private static final List<String> DROPPED_ON_CONTROLLERS = List.of(
         "ssl.", "sasl.", "listener.name.", "log.dir", BUILDER);
@@ -112,9 +112,6 @@ final class Settings {
                     inspectedListener = name;
                 }
             }
-        }
-        if (protocols.values().stream().noneMatch(it -> it.endsWith("SSL"))) {
-            values.keySet().removeIf(key -> key.startsWith("ssl."));
         }
         if (!relayedUsers.isEmpty()) {
             values.remove(BUILDER);
