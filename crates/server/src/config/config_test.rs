@@ -268,6 +268,31 @@ fn undeclared_listeners_are_never_more_exposed_than_the_declared_ones() {
 }
 
 #[test]
+fn single_node_opens_its_inter_node_port_unless_an_earlier_release_founded_its_cluster() {
+    let directory = tempfile::tempdir().unwrap();
+    let jaas = directory.path().join("jaas");
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+    let text = format!("KafkaServer {{ {module} required username=a password=b; }};");
+    std::fs::write(&jaas, text).unwrap();
+    let variables = format!(
+        "{} KAFKA_METADATA_LOG_DIR={} KAFKA_OPTS=-Djava.security.auth.login.config={}",
+        SINGLE_NODE.replace("INSIDE:PLAINTEXT", "INSIDE:SASL_PLAINTEXT"),
+        directory.path().display(),
+        jaas.display()
+    );
+    for (properties, expected) in [
+        ("", "*:8083"),
+        ("cluster.id=a\nmetadata.version=9", "*:8083"),
+        ("cluster.id=a\nmetadata.version=6", "localhost:8083"),
+        ("cluster.id=a", "localhost:8083"),
+    ] {
+        std::fs::write(directory.path().join("meta.properties"), properties).unwrap();
+        let listeners = load(&[IN_CONTAINER, &variables]).broker.unwrap().listeners;
+        assert_eq!(listeners.inter_node.listen.to_string(), expected);
+    }
+}
+
+#[test]
 fn broker_uses_the_stores_of_the_controller_listener_for_other_nodes() {
     let config = load(&[
         IN_CONTAINER,

@@ -11,7 +11,7 @@
 //! 4. `roles` passes the result to the parsers of the broker and the controller, which validate it.
 //!    `security` adjusts what Kafka accepts, but their stricter rules would not.
 //!
-//! Only `bootstrap`, `host`, `providers`, `roles` and this file perform I/O.
+//! No step writes a file.
 
 mod bootstrap;
 mod catalog;

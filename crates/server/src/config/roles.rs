@@ -53,8 +53,9 @@ pub(super) fn configure(
         return node.configure(values, topology, notes, true);
     }
     // Further brokers may join the only controller. If this node's credentials do not allow for that,
-    // it still runs alone.
+    // it still runs alone. So does the node of an earlier release, because an upgrade must open no port.
     if node.listeners.is_controller_exposed()
+        && !topology.has_earlier_cluster()
         && let Ok(config) = node.configure(values.clone(), topology.clone(), notes.clone(), true)
     {
         let adds_protection =

@@ -24,6 +24,8 @@ const CONTAINER_DATA_DIRECTORY: &str = "/var/lib/kafka/data";
 const BITNAMI_DATA_DIRECTORY: &str = "/bitnami/kafka/data";
 /// The defaults of Apache's image, with variables and without.
 const TEMPORARY_DIRECTORIES: [&str; 2] = ["/tmp/kafka-logs", "/tmp/kraft-combined-logs"];
+/// The `metadata.version` of the first release whose nodes accept Kafka's credentials.
+const KAFKA_CREDENTIALS_VERSION: u16 = 9;
 
 /// `process.roles`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -193,6 +195,16 @@ impl Topology {
             .derive(METADATA_DIRECTORY, directory.to_string_lossy());
         self.broker.derive("log.dirs", log_dirs);
         Ok(())
+    }
+
+    /// Returns whether the metadata directory has a cluster that was founded before nodes accepted Kafka's
+    /// credentials.
+    pub(super) fn has_earlier_cluster(&self) -> bool {
+        let directory = self.controller.get(METADATA_DIRECTORY).unwrap_or_default();
+        let file = trimaran_config::read_file(&Path::new(directory).join("meta.properties"));
+        let file = file.unwrap_or_default();
+        let version = file.get("metadata.version").and_then(|it| it.parse().ok());
+        file.contains_key("cluster.id") && version.unwrap_or(1) < KAFKA_CREDENTIALS_VERSION
     }
 
     /// Returns a warning for each data directory that would be lost with the container.
