@@ -33,6 +33,9 @@ const KEEPALIVE_PROBE_COUNT: u32 = 4;
 /// node that reads nothing, so it is only slightly shorter than the default session timeout.
 #[cfg(target_os = "linux")]
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(8);
+/// Least time that a TLS handshake or a login may take. The peer's kernel accepts a connection at
+/// once, but these steps need its process, which can be busy.
+const MIN_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens outgoing connections.
 #[derive(Debug, Clone)]
@@ -40,6 +43,7 @@ pub(crate) struct Dialer {
     /// Resolves host names, and tries each address of a host.
     tcp: HttpConnector<Resolver>,
     timeout: Duration,
+    handshake_timeout: Duration,
     pub(crate) tls: Option<NodeTls>,
     pub(crate) login: Option<Arc<Login>>,
 }
@@ -58,13 +62,14 @@ impl Dialer {
         Self {
             tcp,
             timeout,
+            handshake_timeout: timeout.max(MIN_HANDSHAKE_TIMEOUT),
             tls: None,
             login: None,
         }
     }
 
     /// Connects to the node at `uri`, which [`node_uri`] built. The TLS handshake and the login each
-    /// have a timeout of their own, of the same length.
+    /// have a timeout of their own.
     async fn dial(&self, uri: &Uri) -> io::Result<Stream> {
         let mut stream = self.open(uri).await?;
         let Some(login) = &self.login else {
@@ -72,7 +77,7 @@ impl Dialer {
         };
         let address = uri.authority().map_or("", |authority| authority.as_str());
         let exchange = Box::pin(login.log_in(&mut stream, address));
-        let result = tokio::time::timeout(self.timeout, exchange).await;
+        let result = tokio::time::timeout(self.handshake_timeout, exchange).await;
         if let Err(cause) = result.unwrap_or_else(|_| Err(timeout_error())) {
             tracing::warn!(address, %cause, "cannot log in to another node");
             return Err(cause);
@@ -91,7 +96,7 @@ impl Dialer {
         };
         let mut socket = self.connect_tcp(address).await?;
         let handshake = tls.connect(&mut socket, uri.host().unwrap_or_default(), target);
-        let result = tokio::time::timeout(self.timeout, Box::pin(handshake)).await;
+        let result = tokio::time::timeout(self.handshake_timeout, Box::pin(handshake)).await;
         let timed_out = || io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
         match result.unwrap_or_else(|_| Err(timed_out())) {
             Ok(Some(session)) => Ok(Stream::new(socket, Some(session))),

@@ -1,9 +1,11 @@
 //! Tests of connections between nodes: mutual TLS, node identity and the fallback to plaintext.
 
+use std::time::Duration;
+
 use futures_util::StreamExt as _;
 use http::Request;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 use super::fixture::{LONG, Pki, Server, days};
 use crate::{Body, Connector, NodeName, NodeRole, Tls, TlsSettings, TransportError};
@@ -106,4 +108,24 @@ async fn certificate_error_never_falls_back_to_plaintext() {
     let distrusted = connector(Tls::load_for_node(&settings, NodeName::broker(2)).unwrap());
     call(&distrusted, &server, None).await.unwrap_err();
     server.assert_rejected("not issued by a CA").await;
+}
+
+#[tokio::test]
+async fn handshake_with_a_busy_node_may_take_longer_than_the_connect_timeout() {
+    let connect_timeout = Duration::from_millis(500);
+    let pki = Pki::new();
+    let server = Server::http(Some(pki.node("broker-1", false))).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, upstream) = (listener.local_addr().unwrap().to_string(), server.address);
+    tokio::spawn(async move {
+        let (mut caller, _) = listener.accept().await.unwrap();
+        tokio::time::sleep(connect_timeout * 2).await;
+        let mut node = TcpStream::connect(upstream).await.unwrap();
+        tokio::io::copy_bidirectional(&mut caller, &mut node).await
+    });
+    let tls = Some(pki.node("broker-2", false));
+    let connector = Connector::new(connect_timeout).with_tls(tls, NodeRole::Broker);
+    let request = Request::new(Body::empty());
+    let response = connector.send(&address, request, Some(LONG)).await;
+    assert_eq!(response.unwrap().status(), 200);
 }
