@@ -39,7 +39,7 @@ test("a user logs in to a single node with an access token @short", async ({ pag
     await expect(page.getByRole("complementary")).toContainText("operator");
     await expect(page.getByRole("region", { name: "Nodes" })).toContainText("Broker 1");
   } finally {
-    // An open page keeps polling, and would log an error for each request that the stopped node refuses.
+    // An open page keeps polling, and would log an error for each request that it sends to the stopped node.
     await page.close();
     await server.stop();
     rmSync(directory, { recursive: true });

@@ -56,7 +56,7 @@ public final class Broker {
         settings = Settings.ofBroker(server.sharedServer());
         for (String directory : server.config().logDirs()) {
             if (Cluster.isFirstUse(directory)) {
-                // Trimaran refuses a directory that Kafka has formatted.
+                // Trimaran rejects a directory that Kafka has formatted.
                 Files.deleteIfExists(Path.of(directory, "meta.properties"));
             }
         }

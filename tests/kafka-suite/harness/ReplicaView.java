@@ -97,7 +97,7 @@ final class ReplicaView {
         return response.offset();
     }
 
-    /** Uses the replica id with which Kafka's followers answer too. */
+    /** Uses the replica id with which Kafka's followers respond too. */
     private ListOffsetsPartitionResponse listOffset(TopicPartition id, long timestamp) throws IOException {
         ListOffsetsPartition partition = new ListOffsetsPartition().setPartitionIndex(id.partition()).setTimestamp(timestamp);
         ListOffsetsRequest request = ListOffsetsRequest.Builder.forReplica((short) 7, ListOffsetsRequest.DEBUGGING_REPLICA_ID)

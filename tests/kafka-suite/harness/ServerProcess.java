@@ -37,7 +37,7 @@ final class ServerProcess {
         Worker.report("process", Long.toString(process.pid()));
     }
 
-    /** Waits until the server's answer to a health check satisfies {@code isExpected}. */
+    /** Waits until the server's response to a health check satisfies {@code isExpected}. */
     void awaitHealth(Predicate<String> isExpected) throws IOException, InterruptedException {
         while (process.isAlive()) {
             try (SocketChannel channel = SocketChannel.open(UnixDomainSocketAddress.of(healthSocket))) {
