@@ -112,6 +112,29 @@ pub const DIAGNOSIS_QUORUM: &str = "/v1/diagnosis/quorum";
 /// `POST` returns the controllers' views to a broker that cannot reach an active controller itself.
 pub const DIAGNOSIS_VIEWS: &str = "/v1/diagnosis/views";
 
+/// `POST` reports what a mirror of a cluster would copy.
+pub const MIRROR_CHECK: &str = "/v1/mirror-check";
+/// `GET` lists the mirrors, and `POST` creates one.
+pub const MIRRORS: &str = "/v1/mirrors";
+/// `GET` describes a mirror, `PATCH` changes it, and `DELETE` deletes it.
+pub const MIRROR: &str = "/v1/mirrors/{mirror}";
+/// `POST` pauses a mirror.
+pub const MIRROR_PAUSE: &str = "/v1/mirrors/{mirror}/pause";
+/// `POST` resumes a mirror and its stopped partitions.
+pub const MIRROR_RESUME: &str = "/v1/mirrors/{mirror}/resume";
+/// `POST` compares the records of a mirror with those of its source.
+pub const MIRROR_VERIFY: &str = "/v1/mirrors/{mirror}/verify";
+/// `POST` makes mirrored topics writable once they have everything of the source.
+pub const MIRROR_PROMOTE: &str = "/v1/mirrors/{mirror}/promote";
+/// `POST` makes mirrored topics writable without the source.
+pub const MIRROR_FAILOVER: &str = "/v1/mirrors/{mirror}/failover";
+/// `POST` makes the topics of a former source follow the cluster that replaced it.
+pub const MIRROR_REVERSE: &str = "/v1/mirrors/{mirror}/reverse";
+/// `POST` changes the metadata of a mirror. Only controllers serve it, and only to brokers.
+pub const MIRROR_CHANGES: &str = "/v1/mirror-changes";
+/// `GET` returns a broker's progress with all mirrors to another broker.
+pub const MIRROR_REPORT: &str = "/v1/reports/mirrors";
+
 /// `GET` returns the health of the cluster. The client listener serves it.
 pub const HEALTH: &str = "/v1/health";
 /// `GET` explains the state of the quorum.

@@ -5,6 +5,7 @@ pub mod clients;
 mod consumers;
 mod embedded_format;
 pub(crate) mod lenient;
+pub mod mirrors;
 pub mod nodes;
 mod produce_batch;
 pub mod queue_settings;
