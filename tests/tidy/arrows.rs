@@ -201,7 +201,29 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "kafka-client",
-        internal: &["types", "kafka-wire", "security", "config", "certificates"],
+        internal: &[
+            "types",
+            "kafka-wire",
+            "security",
+            "config",
+            "certificates",
+            "transport",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
+        name: "mirror",
+        internal: &[
+            "types",
+            "runtime",
+            "records",
+            "kafka-wire",
+            "kafka-client",
+            "security",
+            "metadata",
+            "commit-log",
+            "data-plane",
+        ],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
@@ -273,6 +295,7 @@ const RULES: &[Rule] = &[
             "metadata",
             "security",
             "commit-log",
+            "mirror",
             "data-plane",
             "coordinator",
             "api",

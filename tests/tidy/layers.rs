@@ -40,7 +40,7 @@ const OPERATIONS: Layering = Layering {
         &["groups", "settings"],
         &["transactions"],
         &["records"],
-        &["consumers", "queues"],
+        &["consumers", "mirrors", "queues"],
         &["cluster", "status"],
         &["diagnosis", "summary"],
         &["subjects"],

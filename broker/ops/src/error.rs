@@ -57,6 +57,10 @@ pub enum Reason {
     ConsumerExists,
     /// The state of the HTTP consumer or of its group does not allow the request.
     ConsumerConflict,
+    /// The state of a mirror or of its source does not allow the request.
+    MirrorConflict,
+    /// A request to a mirror's source failed.
+    SourceFailed,
     /// The schema registry rejected the request.
     Registry {
         /// The `error_code` of Confluent's registry API.
@@ -165,6 +169,8 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
         Reason::NoController => (50302, true),
         Reason::ConsumerExists => (40902, true),
         Reason::ConsumerConflict => (40903, true),
+        Reason::MirrorConflict => (409, false),
+        Reason::SourceFailed => (502, false),
         Reason::Registry { error_code } => (error_code, false),
         Reason::Relayed {
             error_code,

@@ -25,6 +25,7 @@ use crate::groups::GroupOps;
 use crate::leaders::Leaders;
 use crate::memory::MemoryBudgets;
 use crate::metadata::BrokerMetadata;
+use crate::mirrors::MirrorOps;
 use crate::queues::QueueOps;
 use crate::records::RecordOps;
 use crate::schemas::{RegistryState, SchemaOps};
@@ -94,6 +95,7 @@ pub struct Ops {
     pub records: Arc<RecordOps>,
     pub consumers: Arc<ConsumerOps>,
     pub queues: Arc<QueueOps>,
+    pub mirrors: Arc<MirrorOps>,
     pub cluster: Arc<ClusterOps>,
     pub summary: Arc<SummaryOps>,
     pub diagnosis: Arc<DiagnosisOps>,
@@ -249,6 +251,17 @@ impl Ops {
             unrelated_counts: Arc::default(),
             share_sessions: Arc::default(),
         });
+        let mirrors = Arc::new(MirrorOps {
+            metadata: Arc::clone(&metadata),
+            controllers: Arc::clone(&controllers),
+            authorizer: Arc::clone(&authorizer),
+            topics: Arc::clone(&topics),
+            groups: Arc::clone(&groups),
+            router: Arc::clone(&router),
+            peers: parts.peers.clone(),
+            codecs: parts.codecs.clone(),
+            local: Arc::default(),
+        });
         let cluster = Arc::new(ClusterOps {
             metadata: Arc::clone(&metadata),
             controllers: Arc::clone(&controllers),
@@ -293,6 +306,7 @@ impl Ops {
             records,
             consumers,
             queues,
+            mirrors,
             cluster,
             summary,
             diagnosis,

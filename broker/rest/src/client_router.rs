@@ -73,6 +73,7 @@ fn routes(
         .merge(diagnosis::routes())
         .merge(summary::routes())
         .merge(crate::maintenance::routes())
+        .merge(crate::mirrors::routes())
         .merge(search::routes())
         .merge(queues::routes())
         .merge(security::routes())

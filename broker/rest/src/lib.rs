@@ -40,6 +40,7 @@ pub mod inter_node;
 mod maintenance;
 mod memory;
 mod metrics;
+mod mirrors;
 mod openapi;
 mod params;
 mod queues;

@@ -80,7 +80,7 @@ pub(super) struct PathParams {
     /// The id of a schema.
     pub(super) id: String,
     pub(super) guid: String,
-    /// The name of a setting.
+    /// The name of a setting or a mirror.
     pub(super) name: String,
     /// The segments that `{*path}` matches.
     pub(super) remainder: String,
@@ -109,7 +109,7 @@ impl<S: Send + Sync> FromRequestParts<S> for PathParams {
                 "version" => &mut path.version,
                 "id" => &mut path.id,
                 "guid" => &mut path.guid,
-                "name" => &mut path.name,
+                "name" | "mirror" => &mut path.name,
                 "path" => &mut path.remainder,
                 _ => {
                     return Err(ApiError::new(500, format!("unknown path parameter {name}")).into());

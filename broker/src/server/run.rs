@@ -14,6 +14,7 @@ use trimaran_broker_coordinators::runtime::ReplicaGrowth;
 use trimaran_broker_coordinators::transactions::{
     MarkerSender, TransactionCoordinators, TransactionsContext,
 };
+use trimaran_broker_ops::mirrors::MirrorOps;
 use trimaran_broker_ops::queues::QueueOps;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
 use trimaran_broker_ops::security::{Security, SecurityOps};
@@ -222,6 +223,8 @@ async fn start(
     });
     let queue_tasks = QueueOps::clone(&ops.queues).run_queue_tasks();
     tasks.run_forever("queue tasks", &data_plane.stop, queue_tasks);
+    let mirror_tasks = MirrorOps::clone(&ops.mirrors).run_mirror_tasks();
+    tasks.run_forever("mirrors", &data_plane.stop, mirror_tasks);
 
     prepare_logins(config, app, ops, images, tasks, &data_plane.stop).await;
     become_unfenced(readiness, &intent, state.clone()).await;

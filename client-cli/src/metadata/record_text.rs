@@ -3,8 +3,8 @@
 use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{
     BrokerRegistrationChange, Config, ConfigResourceType, DeferredMarker, DeleteSubjectVersions,
-    LogDirectories, Partition, PartitionChange, RegisterBroker, Schema, SoftDeleteTopic,
-    SubjectVersion,
+    LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorPhase, MirrorTopic, Partition,
+    PartitionChange, ProducerIds, RegisterBroker, Schema, SoftDeleteTopic, SubjectVersion,
 };
 use trimaran_types::BrokerId;
 use trimaran_types::heartbeat::SpaceLevel;
@@ -18,12 +18,10 @@ use crate::output::list;
 pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> String {
     let text = match record {
         MetadataRecord::RegisterBroker(registered) => register_broker(registered),
-        MetadataRecord::UnregisterBroker(unregistered) => {
-            format!(
-                "broker-{} left the cluster (epoch {})",
-                unregistered.broker_id, unregistered.broker_epoch
-            )
-        }
+        MetadataRecord::UnregisterBroker(it) => format!(
+            "broker-{} left the cluster (epoch {})",
+            it.broker_id, it.broker_epoch
+        ),
         MetadataRecord::BrokerRegistrationChange(changed) => broker_change(changed),
         MetadataRecord::Topic(topic) => format!("{} created, id {}", topic.name, topic.topic_id),
         MetadataRecord::RemoveTopic(removed) => {
@@ -32,15 +30,8 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
         MetadataRecord::Partition(created) => partition(created, state),
         MetadataRecord::PartitionChange(changed) => partition_change(changed, state),
         MetadataRecord::Config(config) => setting(config),
-        MetadataRecord::ProducerIds(ids) => {
-            format!(
-                "broker-{} holds producer ids below {}",
-                ids.broker_id, ids.next_producer_id
-            )
-        }
-        MetadataRecord::FeatureLevel(feature) => {
-            format!("feature {} at level {}", feature.name, feature.level)
-        }
+        MetadataRecord::ProducerIds(ids) => producer_ids(ids),
+        MetadataRecord::FeatureLevel(it) => format!("feature {} at level {}", it.name, it.level),
         MetadataRecord::SoftDeleteTopic(deleted) => soft_deletion(deleted, state),
         MetadataRecord::RestoreTopic(it) => format!("{} restored", state.topic_name(it.topic_id)),
         MetadataRecord::DeferredMarker(marker) => deferred_marker(marker, state),
@@ -48,9 +39,7 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
         MetadataRecord::Annotation(annotation) => annotation.text.clone(),
         MetadataRecord::NoOp(_) => "no change".to_owned(),
         MetadataRecord::AccessControlEntry(created) => format!("ACL created: {}", created.acl),
-        MetadataRecord::RemoveAccessControlEntry(removed) => {
-            format!("ACL deleted: {}", removed.acl)
-        }
+        MetadataRecord::RemoveAccessControlEntry(it) => format!("ACL deleted: {}", it.acl),
         MetadataRecord::UserScramCredential(set) => format!(
             "user {:?}: {} credential set, {} iterations",
             set.name, set.mechanism, set.credential.iterations
@@ -82,10 +71,65 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
             it.highest, it.context
         ),
         MetadataRecord::SchemaMode(set) => registry_setting(set.subject.as_ref(), "mode", set.mode),
+        MetadataRecord::Mirror(it) => mirror(it),
+        MetadataRecord::RemoveMirror(it) => format!("mirror {} deleted", it.name),
+        MetadataRecord::MirrorTopic(it) => mirror_topic(it),
+        MetadataRecord::MirrorPartition(it) => mirror_partition(it, state),
+        MetadataRecord::MirrorAcl(it) => mirror_acl(it),
     };
     text.chars()
         .map(|c| if c.is_control() { ' ' } else { c })
         .collect()
+}
+
+fn producer_ids(ids: &ProducerIds) -> String {
+    format!(
+        "broker-{} holds producer ids below {}",
+        ids.broker_id, ids.next_producer_id
+    )
+}
+
+fn mirror(mirror: &Mirror) -> String {
+    let state = if mirror.is_paused { ", paused" } else { "" };
+    format!("mirror {} of {}{state}", mirror.name, mirror.source)
+}
+
+fn mirror_topic(link: &MirrorTopic) -> String {
+    let phase = match link.phase {
+        MirrorPhase::Reversing => "reversing",
+        MirrorPhase::Mirroring => "mirroring",
+        MirrorPhase::Promoting => "promoting",
+        MirrorPhase::FailingOver => "failing over",
+        MirrorPhase::Promoted => "promoted",
+        MirrorPhase::FailedOver => "failed over",
+    };
+    format!("{} in mirror {}: {phase}", link.name, link.mirror)
+}
+
+fn mirror_partition(record: &MirrorPartition, replay: &ReplayState) -> String {
+    let state = &record.state;
+    let event = match (&state.end, &state.stop, state.accepts_loss_at, state.cut) {
+        (Some(end), ..) => format!("the copy ends at offset {}", end.offset),
+        (_, Some(stop), ..) => format!("the copy has stopped: {}", stop.cause),
+        (_, _, Some(at), _) => format!("the copy may skip records at offset {at}"),
+        (.., Some(cut)) => format!(
+            "the copy continues after a reversal at offset {}",
+            cut.offset
+        ),
+        _ if state.reversed_from.is_some() => "the reversal begins".to_owned(),
+        _ => "the copy resumes".to_owned(),
+    };
+    let topic = replay.topic_name(record.partition.topic_id);
+    format!("{topic}-{}: {event}", record.partition.partition)
+}
+
+fn mirror_acl(record: &MirrorAcl) -> String {
+    let verb = if record.is_followed {
+        "follows"
+    } else {
+        "no longer follows"
+    };
+    format!("mirror {} {verb} ACL: {}", record.mirror, record.acl)
 }
 
 fn soft_deletion(deleted: &SoftDeleteTopic, state: &ReplayState) -> String {

@@ -109,7 +109,12 @@ impl ReplayState {
             | MetadataRecord::SchemaMode(_)
             | MetadataRecord::SchemaOptions(_)
             | MetadataRecord::ReservedSchemaIds(_)
-            | MetadataRecord::SubjectVersion(_) => {}
+            | MetadataRecord::SubjectVersion(_)
+            | MetadataRecord::Mirror(_)
+            | MetadataRecord::RemoveMirror(_)
+            | MetadataRecord::MirrorTopic(_)
+            | MetadataRecord::MirrorPartition(_)
+            | MetadataRecord::MirrorAcl(_) => {}
         }
     }
 }

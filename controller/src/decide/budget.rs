@@ -4,11 +4,12 @@
 //! can be split uses at most half of each limit; an atomic decision may fill an entry.
 
 use trimaran_metadata::record::{
-    AccessControlEntry, DeleteSubjectVersions, PartitionChange, RegisterBroker,
-    RemoveAccessControlEntry, ReservedSchemaIds, RetiredSchemaId, SchemaCompatibility, SchemaMode,
-    SubjectVersion,
+    AccessControlEntry, DeleteSubjectVersions, Mirror, MirrorPartitionState, Partition,
+    PartitionChange, RegisterBroker, RemoveAccessControlEntry, ReservedSchemaIds, RetiredSchemaId,
+    SchemaCompatibility, SchemaMode, SubjectVersion,
 };
 use trimaran_metadata::{ListenerEndpoint, MetadataRecord};
+use trimaran_security::acl::Acl;
 use trimaran_security::quota::{EntityName, QuotaEntity};
 use trimaran_types::heartbeat::LogDirectory;
 use trimaran_types::limits::{
@@ -20,6 +21,10 @@ use trimaran_types::schemas::SchemaDefinition;
 const FIXED_BYTES_MAX: usize = 512;
 /// One broker id in MessagePack.
 const BROKER_BYTES_MAX: usize = 5;
+/// The length of a string in MessagePack.
+const LENGTH_BYTES_MAX: usize = 5;
+/// A producer id and an offset in MessagePack.
+const TRANSACTION_BYTES_MAX: usize = 19;
 /// One 22-character id in MessagePack.
 const ID_BYTES_MAX: usize = 23;
 /// An upper bound on the field names, length prefixes and protocol of one listener.
@@ -99,15 +104,7 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
             (0, record.directories.as_ref().map_or(0, Vec::len), 0)
         }
         MetadataRecord::Topic(record) => (0, 0, record.name.as_str().len()),
-        MetadataRecord::Partition(record) => {
-            let brokers = record.replicas.len()
-                + record.isr.len()
-                + record.adding_replicas.len()
-                + record.removing_replicas.len()
-                + record.eligible_leader_replicas.len()
-                + record.last_known_eligible.len();
-            (brokers, record.directories.len(), 0)
-        }
+        MetadataRecord::Partition(record) => (broker_count(record), record.directories.len(), 0),
         MetadataRecord::PartitionChange(record) => return change_bytes_max(record),
         MetadataRecord::Config(record) => {
             let value = record.value.as_ref().map_or(0, String::len);
@@ -115,11 +112,9 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         }
         MetadataRecord::FeatureLevel(record) => (0, 0, record.name.len()),
         MetadataRecord::AccessControlEntry(AccessControlEntry { acl })
-        | MetadataRecord::RemoveAccessControlEntry(RemoveAccessControlEntry { acl }) => (
-            0,
-            0,
-            acl.resource_name.len() + acl.principal.len() + acl.host.len(),
-        ),
+        | MetadataRecord::RemoveAccessControlEntry(RemoveAccessControlEntry { acl }) => {
+            (0, 0, acl_bytes(acl))
+        }
         MetadataRecord::UserScramCredential(record) => {
             let credential = &record.credential;
             let keys = credential.stored_key.len() + credential.server_key.len();
@@ -152,6 +147,11 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         MetadataRecord::LogDirectories(record) => {
             (0, 0, record.log_dirs.iter().map(directory_bytes_max).sum())
         }
+        MetadataRecord::Mirror(record) => (0, 0, mirror_bytes_max(record)),
+        MetadataRecord::RemoveMirror(record) => (0, 0, record.name.len()),
+        MetadataRecord::MirrorTopic(it) => (0, 0, it.mirror.len() + it.name.as_str().len()),
+        MetadataRecord::MirrorPartition(record) => (0, 0, state_bytes_max(&record.state)),
+        MetadataRecord::MirrorAcl(record) => (0, 0, record.mirror.len() + acl_bytes(&record.acl)),
         MetadataRecord::UnregisterBroker(_)
         | MetadataRecord::SoftDeleteTopic(_)
         | MetadataRecord::RestoreTopic(_)
@@ -161,6 +161,40 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         | MetadataRecord::NoOp(_) => (0, 0, 0),
     };
     FIXED_BYTES_MAX + brokers * BROKER_BYTES_MAX + ids * ID_BYTES_MAX + texts
+}
+
+const fn broker_count(record: &Partition) -> usize {
+    record.replicas.len()
+        + record.isr.len()
+        + record.adding_replicas.len()
+        + record.removing_replicas.len()
+        + record.eligible_leader_replicas.len()
+        + record.last_known_eligible.len()
+}
+
+const fn acl_bytes(acl: &Acl) -> usize {
+    acl.resource_name.len() + acl.principal.len() + acl.host.len()
+}
+
+fn mirror_bytes_max(mirror: &Mirror) -> usize {
+    let settings = mirror.credentials.iter().flat_map(|it| &it.0);
+    let scope = &mirror.scope;
+    let texts = [&mirror.name, &mirror.source, &mirror.source_cluster_id]
+        .into_iter()
+        .chain(settings.flat_map(|(key, value)| [key, value]))
+        .chain(
+            [&scope.topics, &scope.exclude_topics, &scope.groups]
+                .into_iter()
+                .flatten(),
+        )
+        .chain(&scope.schema_registry);
+    texts.map(|text| LENGTH_BYTES_MAX + text.len()).sum()
+}
+
+fn state_bytes_max(state: &MirrorPartitionState) -> usize {
+    let ends = state.end.iter().chain(&state.reversed_from);
+    let transactions: usize = ends.map(|end| end.open_transactions.len()).sum();
+    transactions * TRANSACTION_BYTES_MAX + state.stop.as_ref().map_or(0, |it| it.cause.len())
 }
 
 const fn directory_bytes_max(directory: &LogDirectory) -> usize {

@@ -158,6 +158,12 @@ fn downgrade_records(
     if to < MetadataVersion::V1 {
         return Err(update_failed(format!("there is no metadata.version {to}")));
     }
+    if let Some(mirror) = view.mirrors.iter().find(|_| to < MetadataVersion::V10) {
+        return Err(update_failed(format!(
+            "metadata.version {to} cannot store mirror '{}'; delete all mirrors before the downgrade",
+            mirror.name
+        )));
+    }
     if to < MetadataVersion::V9 && view.schemas.uses_contexts_or_options() {
         return Err(update_failed(format!(
             "metadata.version {to} cannot store the schema registry's contexts, or configuration other \

@@ -12,6 +12,7 @@
 pub(crate) mod brokers;
 mod budget;
 pub(crate) mod features;
+pub(crate) mod mirrors;
 pub(crate) mod partitions;
 mod producer_ids;
 pub(crate) mod rebalance;

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use trimaran_api::controller::{ProducerIdBlock, ProducerIdsRequest};
 use trimaran_metadata::record::ProducerIds;
-use trimaran_metadata::{MetadataImage, MetadataRecord};
+use trimaran_metadata::{MetadataImage, MetadataRecord, ProducerIdsImage};
 use trimaran_types::{KafkaError, ProducerId};
 
 use super::brokers::registration_with_epoch;
@@ -17,7 +17,7 @@ const BLOCK_SIZE: u64 = 1_000;
 /// The range of a cluster's first id. Kafka counts from 0, and a producer that moves here from another
 /// cluster keeps its id. If a local producer had the same one, their batches would pass for duplicates.
 /// The upper bound keeps ids exact as JSON numbers.
-const FIRST_IDS: Range<u64> = 1 << 40..1 << 52;
+const FIRST_IDS: Range<u64> = ProducerIdsImage::RANDOM_BASE_MIN..1 << 52;
 
 /// Allocates the next block to a broker. Ids are never reused. The random `seed` selects the first block.
 ///

@@ -14,6 +14,7 @@ mod forward;
 mod groups;
 mod identity;
 mod metadata;
+mod mirrors;
 mod page_cache;
 mod partitions;
 mod quorum;

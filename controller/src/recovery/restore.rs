@@ -88,7 +88,7 @@ impl MetadataCopy {
 
     pub(super) fn report(&self) -> RestoreReport {
         let image = &self.image;
-        let lacks_credentials = image.has_blank_credentials();
+        let lacks_credentials = image.has_blank_users();
         let lost_users = image.users.iter().filter(|_| lacks_credentials);
         RestoreReport {
             cluster_id: self.cluster_id,
@@ -102,11 +102,13 @@ impl MetadataCopy {
         }
     }
 
-    /// Durably places the copy in `directory`, without the users whose credentials it lacks.
+    /// Durably places the copy in `directory`, without the users whose credentials it lacks. Mirrors
+    /// that lack theirs are paused.
     pub(super) fn stage(mut self, directory: &Path) -> Result<(), RecoveryError> {
-        if self.image.has_blank_credentials() {
+        if self.image.has_blank_users() {
             self.image.users = Default::default();
         }
+        self.image.mirrors.pause_without_credentials();
         let _lock = MetadataDirectory::create_and_lock(directory)?;
         let staged = directory.join(STAGED_IMAGE);
         let temporary = staged.with_extension("new");

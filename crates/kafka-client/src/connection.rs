@@ -19,6 +19,8 @@ use crate::{ClientConfig, ClientError, Endpoint, check, tls};
 const API_VERSIONS_VERSION: i16 = 3;
 /// The size of the largest response. The first bytes of a TLS alert or of HTTP exceed it.
 const RESPONSE_BYTES_MAX: u32 = 256 * 1024 * 1024;
+/// The most memory that is reserved for a response before it has arrived.
+const RESERVED_BYTES_MAX: u32 = 20 * 1024 * 1024;
 /// The part of a session's lifetime after which the client logs in again, as Java's does.
 const RENEWAL_FRACTION: f64 = 0.85;
 
@@ -156,6 +158,10 @@ async fn connect(
     endpoint: &Endpoint,
 ) -> Result<Box<dyn Stream>, ClientError> {
     let failed = |error| tls::classify(endpoint, &error);
+    if let Some(stream) = trimaran_transport::connect_simulated(&endpoint.host, endpoint.port).await
+    {
+        return Ok(Box::new(stream.map_err(failed)?));
+    }
     let socket = TcpStream::connect((endpoint.host.as_str(), endpoint.port)).await;
     let socket = socket.map_err(failed)?;
     socket.set_nodelay(true).map_err(failed)?;
@@ -173,8 +179,8 @@ async fn transfer(stream: &mut Box<dyn Stream>, mut request: Frame) -> io::Resul
     if length > RESPONSE_BYTES_MAX {
         return Ok(None);
     }
-    // The buffer grows with the bytes that arrive, whatever length the broker claims.
-    let mut frame = Vec::new();
+    // Beyond that, the buffer grows with the bytes that arrive, whatever length the broker claims.
+    let mut frame = Vec::with_capacity(length.min(RESERVED_BYTES_MAX) as usize);
     stream.take(length.into()).read_to_end(&mut frame).await?;
     match frame.len() == length as usize {
         true => Ok(Some(frame.into())),

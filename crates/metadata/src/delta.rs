@@ -26,7 +26,7 @@ pub struct ImageDelta {
     /// Partitions that were created, deleted or changed, sorted by topic id and partition index.
     /// This includes the partitions of deleted topics.
     pub partitions: Vec<PartitionDelta>,
-    /// Topics in either image whose topic-level settings differ.
+    /// Topics in either image whose topic-level settings or whose phases in a mirror differ.
     pub topic_configs: BTreeSet<TopicName>,
     /// Brokers whose broker-level settings differ.
     pub broker_configs: BTreeSet<BrokerId>,
@@ -50,6 +50,8 @@ pub struct ImageDelta {
     pub deleted_topics: bool,
     /// Whether the descriptions of log directories differ.
     pub log_directories: bool,
+    /// Whether the mirrors differ.
+    pub mirrors: bool,
 }
 
 /// A change to a broker's registration.
@@ -89,6 +91,7 @@ impl ImageDelta {
             schemas: old.schemas != new.schemas,
             deleted_topics: old.deleted_topics != new.deleted_topics,
             log_directories: old.log_directories != new.log_directories,
+            mirrors: old.mirrors != new.mirrors,
             ..Self::default()
         };
         for item in old.brokers.map().diff(new.brokers.map()) {
@@ -105,6 +108,13 @@ impl ImageDelta {
         }
         let topics = old.configs.topics_map().diff(new.configs.topics_map());
         delta.topic_configs = topics.map(|item| into_key_old_new(item).0).collect();
+        for item in old.mirrors.topics_map().diff(new.mirrors.topics_map()) {
+            let (id, before, after) = into_key_old_new(item);
+            if old.mirrors.read_only_phase(id) != new.mirrors.read_only_phase(id) {
+                let name = after.or(before).map(|topic| topic.link.name.clone());
+                delta.topic_configs.extend(name);
+            }
+        }
         let brokers = old.configs.brokers_map().diff(new.configs.brokers_map());
         delta.broker_configs = brokers.map(|item| into_key_old_new(item).0).collect();
         let groups = old.configs.groups_map().diff(new.configs.groups_map());

@@ -35,10 +35,10 @@ pub use history::History;
 pub use image::{
     BrokerRegistration, BrokersImage, ConfigsImage, DeletedTopic, DeletedTopicsImage,
     FeaturesImage, ImagePosition, InvalidImage, InvalidPartition, MIN_INSYNC_REPLICAS_DEFAULT,
-    MetadataImage, NO_FINGERPRINT, PartitionLastChange, PartitionRef, PartitionState,
-    ProducerIdBlockOwner, ProducerIdsImage, RegistrationBasis, RegistrationLastChange,
-    SchemasImage, StoredSchema, SubjectImage, TopicImage, TopicsImage, VersionEntry,
-    schema_fingerprint,
+    MetadataImage, MirroredTopic, MirrorsImage, NO_FINGERPRINT, PartitionLastChange, PartitionRef,
+    PartitionState, ProducerIdBlockOwner, ProducerIdsImage, RegistrationBasis,
+    RegistrationLastChange, SchemasImage, StoredSchema, SubjectImage, TopicImage, TopicsImage,
+    VersionEntry, schema_fingerprint,
 };
 pub use image_file::ImageFile;
 pub use metadata_version::MetadataVersion;

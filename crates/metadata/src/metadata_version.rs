@@ -40,8 +40,10 @@ impl MetadataVersion {
     /// Adds the schema registry's contexts, options and reserved ids, incremental checkpoints, the
     /// settings of consumer groups, and the quota on partition changes.
     pub const V9: Self = Self(9);
+    /// Adds mirrors.
+    pub const V10: Self = Self(10);
     /// The newest level that this release supports.
-    pub const LATEST: Self = Self::V9;
+    pub const LATEST: Self = Self::V10;
 
     /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {

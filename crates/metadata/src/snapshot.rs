@@ -101,7 +101,7 @@ impl Snapshot {
 }
 
 /// Returns the records that rebuild `image` from an empty image: features, brokers, each topic with
-/// its partitions, settings, producer ids, ACLs, credentials, quotas and the schema registry.
+/// its partitions, settings, producer ids, ACLs, credentials, quotas, the schema registry and mirrors.
 pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for (name, level) in image.features.iter() {
@@ -162,6 +162,7 @@ pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     }
     append_security_records(image, &mut records);
     image.schemas.append_records(&mut records);
+    image.mirrors.append_records(&mut records);
     records
 }
 

@@ -47,7 +47,9 @@ pub use login::Login;
 pub use node_security::{Caller, NodeSecurity};
 pub use resolver::lookup_ips;
 pub use serve::{Routes, serve};
-pub use simulated::{SimulatedListener, SimulatedNetwork, SimulatedStream, install_network};
+pub use simulated::{
+    SimulatedListener, SimulatedNetwork, SimulatedStream, connect_simulated, install_network,
+};
 pub use stream::Stream;
 pub use streams::{ClientStream, serve_streams};
 pub use tls::{ClientAuth, RejectionObserver, Tls, TlsError, TlsSettings, TlsStatus};

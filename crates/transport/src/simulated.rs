@@ -76,6 +76,19 @@ pub(crate) fn network() -> Option<&'static dyn SimulatedNetwork> {
     NETWORK.get().copied()
 }
 
+/// Connects to a host of the simulated network, for a client that has its own sockets otherwise.
+/// Returns `None` in production.
+pub async fn connect_simulated(
+    host: &str,
+    port: u16,
+) -> Option<io::Result<Box<dyn SimulatedStream>>> {
+    let network = network()?;
+    Some(match resolve(network, host) {
+        Ok(ip) => network.connect(SocketAddr::new(ip, port)).await,
+        Err(error) => Err(error),
+    })
+}
+
 /// Resolves `host`, which is a name or an IP address with optional brackets.
 pub(crate) fn resolve(network: &dyn SimulatedNetwork, host: &str) -> io::Result<IpAddr> {
     let literal = host.trim_matches(['[', ']']).parse::<IpAddr>();

@@ -19,6 +19,7 @@ use self::problems::Problems;
 use self::security::SecurityStatus;
 use crate::groups::GroupOps;
 use crate::memory::MemoryBudgets;
+use crate::mirrors::MirrorOps;
 use crate::queues::QueueOps;
 use crate::readiness::{MissingKeysProbe, OutOfService, Readiness, ReadinessReport};
 use crate::security::{Authorizer, AuthorizerMode, Security, SecurityOps};
@@ -44,6 +45,7 @@ pub(crate) struct StatusSources {
     pub security: Arc<SecurityOps>,
     pub groups: Arc<GroupOps>,
     pub queues: Arc<QueueOps>,
+    pub mirrors: Arc<MirrorOps>,
     pub transactions: Arc<TransactionOps>,
     pub replicas: Arc<Replicas>,
     pub memory: Arc<MemoryBudgets>,
@@ -165,6 +167,7 @@ impl StatusOps {
         let mut problems = self.problems.current();
         if let Some(ops) = self.sources.get() {
             problems.extend(Box::pin(ops.queues.queue_problems()).await);
+            problems.extend(ops.mirrors.mirror_problems());
         }
         problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         problems
@@ -185,6 +188,7 @@ impl StatusOps {
                 let registry = registry.sub_registry_with_prefix("trimaran_broker");
                 ops.security.clients.register_metrics(registry);
                 ops.security.throttles.register_metrics(registry);
+                ops.mirrors.register_metrics(registry);
                 metrics::register_space(registry, &ops.replicas.log_dirs());
                 metrics::register_load(registry, &ops.replicas, &ops.memory);
                 self.metrics

@@ -244,6 +244,11 @@ impl TopicOps {
         }
     }
 
+    /// Returns the replication factor of a new topic, unless the controllers choose it.
+    pub(crate) fn default_replication_factor(&self) -> Option<i64> {
+        self.default_topic_counts().replication_factor
+    }
+
     /// Returns the counts for a new topic whose request specifies none. Cluster-wide settings,
     /// which the controllers apply, take precedence over this broker's configuration file.
     fn default_topic_counts(&self) -> NewTopicCounts {

@@ -22,6 +22,7 @@ use trimaran_broker_ops::forwarding::{Forwarded, GroupOperation};
 use trimaran_broker_ops::groups::{
     ClearOffsets, DeleteGroup, DescribeGroup, ListOffsets, MeasureLag, SetOffsets,
 };
+use trimaran_broker_ops::mirrors::CopyOffsets;
 use trimaran_broker_ops::queues::{
     CorrectLeases, DescribeQueue, Exchange, ReleaseAll, Requeue, SeekQueue,
 };
@@ -45,6 +46,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(route::<ListOffsets>(|ops| &ops.groups))
         .merge(route::<SetOffsets>(|ops| &ops.groups))
         .merge(route::<ClearOffsets>(|ops| &ops.groups))
+        .merge(route::<CopyOffsets>(|ops| &ops.groups))
         .merge(route::<CreateConsumer>(|ops| &ops.consumers))
         .merge(route::<DeleteConsumer>(|ops| &ops.consumers))
         .merge(route::<DescribeConsumer>(|ops| &ops.consumers))

@@ -33,6 +33,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route(paths::GROUP_REPORT, get(group_report))
         .route(paths::USAGE_REPORT, get(usage_report))
         .route(paths::TOP_REPORT, get(top_report))
+        .route(paths::MIRROR_REPORT, get(mirror_report))
         .route(paths::LOAD_REPORT, get(load_report))
         .route(paths::LOG_LEVELS, get(log_levels).post(change_log_levels))
         .route(paths::LOG_DIRS, get(log_dirs).post(move_replica))
@@ -106,6 +107,10 @@ async fn usage_report(StartedOps(ops): StartedOps) -> NodeResult {
 
 async fn top_report(StartedOps(ops): StartedOps) -> NodeResult {
     msgpack_response(&ops.summary.report_top())
+}
+
+async fn mirror_report(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.mirrors.report_mirrors())
 }
 
 async fn load_report(StartedOps(ops): StartedOps) -> Json<LoadReport> {

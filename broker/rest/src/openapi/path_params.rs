@@ -29,6 +29,12 @@ const PARAMS: &[PathParamSpec] = &[
         schema: || json!({ "type": "string", "pattern": "^[a-zA-Z0-9._-]{1,249}$" }),
     },
     PathParamSpec {
+        name: "mirror",
+        description: "The mirror's name.",
+        error_statuses: &[404],
+        schema: || json!({ "type": "string", "pattern": "^[a-zA-Z0-9._-]{1,249}$" }),
+    },
+    PathParamSpec {
         name: "partition",
         description: "The partition index, starting at 0.",
         error_statuses: &[404],

@@ -15,7 +15,6 @@ const V2: MetadataVersion = MetadataVersion::V2;
 const V3: MetadataVersion = MetadataVersion::V3;
 const V4: MetadataVersion = MetadataVersion::V4;
 const V5: MetadataVersion = MetadataVersion::V5;
-const V9: MetadataVersion = MetadataVersion::V9;
 
 /// Returns levels in which three controllers and all brokers support the latest version.
 fn all_support_latest(cluster: &TestCluster) -> SupportedLevels {
@@ -90,9 +89,12 @@ fn upgrade_requires_support_from_every_node() {
 
     let supported = all_support_latest(&cluster);
     let decision = update_features(&cluster.image, &newest, &supported).unwrap();
-    assert_eq!((decision.response.from, decision.response.to), (V1, V9));
+    assert_eq!(
+        (decision.response.from, decision.response.to),
+        (V1, MetadataVersion::LATEST)
+    );
     cluster.commit(decision);
-    assert_eq!(cluster.image.metadata_version(), V9);
+    assert_eq!(cluster.image.metadata_version(), MetadataVersion::LATEST);
     let unsupported = MetadataVersion(MetadataVersion::LATEST.0 + 1);
     assert!(
         error_message(&cluster, &upgrade_to(unsupported), &supported)

@@ -14,9 +14,25 @@ use crate::decide::{Decision, DecisionError};
 /// returns the resulting topic. `seed` determines the placement.
 ///
 /// # Errors
-/// Fails if the topic does not exist, the count is not higher or exceeds the limit, or there are
-/// too few brokers.
+/// Fails if the topic does not exist or is mirrored, the count is not higher or exceeds the limit, or
+/// there are too few brokers.
 pub(crate) fn add_partitions(
+    view: &MetadataImage,
+    name: &TopicName,
+    request: &AddPartitionsRequest,
+    seed: u64,
+) -> Result<Decision<TopicStatus>, DecisionError> {
+    let topic = view.topics.by_name(name);
+    if topic.is_some_and(|it| view.mirrors.read_only_phase(it.topic_id).is_some()) {
+        let message =
+            format!("topic '{name}' is mirrored; add the partitions in its source cluster");
+        return Err(DecisionError::new(KafkaError::PolicyViolation, message));
+    }
+    extend_topic(view, name, request, seed)
+}
+
+/// Like [`add_partitions`], but also for a mirrored topic.
+pub(in crate::decide) fn extend_topic(
     view: &MetadataImage,
     name: &TopicName,
     request: &AddPartitionsRequest,

@@ -9,6 +9,7 @@ mod placement;
 mod status;
 
 pub(crate) use add_partitions::add_partitions;
+pub(super) use add_partitions::extend_topic;
 pub(crate) use alter_configs::alter_topic_configs;
 pub(super) use assignment::DirectoryLoad;
 pub(crate) use deletion::{

@@ -8,6 +8,7 @@ mod configs;
 mod features;
 mod feed;
 mod leaders;
+mod mirrors;
 mod producer_ids;
 mod quorum;
 mod reassignments;
@@ -38,6 +39,9 @@ pub use feed::{
 };
 pub use leaders::{
     ElectLeadersRequest, ElectLeadersResponse, ElectionType, PossibleLoss, UncleanElection,
+};
+pub use mirrors::{
+    MirrorChange, MirrorChangeRequest, MirrorChanged, MirrorEvent, MirrorLeaderReport,
 };
 pub use producer_ids::{ProducerIdBlock, ProducerIdsRequest};
 pub use quorum::{

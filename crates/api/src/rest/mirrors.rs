@@ -5,6 +5,7 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
+use trimaran_metadata::record::MirrorScope;
 use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 
 /// The settings of Kafka's Java client for the source, such as `security.protocol` and
@@ -51,6 +52,28 @@ pub struct MirrorOptions {
     /// The URL of the source's schema registry, whose schemas are copied with their ids.
     pub schema_registry: Option<String>,
 }
+
+/// Converts between the form in the API and the stored one, which has the same fields.
+macro_rules! convert_options {
+    ($from:ident => $to:ident) => {
+        impl From<$from> for $to {
+            fn from(options: $from) -> Self {
+                Self {
+                    topics: options.topics,
+                    exclude_topics: options.exclude_topics,
+                    groups: options.groups,
+                    throttle_bytes_per_second: options.throttle_bytes_per_second,
+                    copy_acls: options.copy_acls,
+                    copy_quotas: options.copy_quotas,
+                    keep_deleted_records: options.keep_deleted_records,
+                    schema_registry: options.schema_registry,
+                }
+            }
+        }
+    };
+}
+convert_options!(MirrorOptions => MirrorScope);
+convert_options!(MirrorScope => MirrorOptions);
 
 /// Body of `POST /v1/mirror-check`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

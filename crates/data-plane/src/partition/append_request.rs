@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use trimaran_commit_log::SnapshotProducer;
+use trimaran_metadata::record::MirrorPhase;
 use trimaran_records::{DecompressLimits, RecordBatch, decompression_effort, scan_records};
 use trimaran_types::{LeaderEpoch, ProducerEpoch, Timestamp};
 
@@ -24,13 +25,20 @@ pub enum AppendOrigin {
     /// markers. A coordinator that stores its state in this partition passes its leader epoch,
     /// because that state is valid only in that epoch.
     Coordinator(Option<LeaderEpoch>),
+    /// A mirror. Its batches keep their offsets.
+    Mirror {
+        /// The leader epoch in which the mirror read the log's end.
+        leader_epoch: LeaderEpoch,
+        /// The phase that the topic must still be in.
+        phase: MirrorPhase,
+    },
 }
 
 impl AppendOrigin {
-    /// Returns whether the append comes from a coordinator.
+    /// Returns whether the append comes from a client.
     #[must_use]
-    pub const fn is_coordinator(self) -> bool {
-        matches!(self, Self::Coordinator(_))
+    pub const fn is_client(self) -> bool {
+        matches!(self, Self::Client | Self::VerifiedClient(_))
     }
 }
 

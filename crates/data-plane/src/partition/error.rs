@@ -142,6 +142,15 @@ pub enum PartitionError {
         /// The partition.
         partition: Arc<str>,
     },
+    /// The topic is read-only, because a mirror copies it from another cluster.
+    #[error(
+        "{partition}: the topic is a read-only mirror of a topic in another cluster; nothing was \
+         written: write to that cluster, or run `trimaran mirror promote`"
+    )]
+    Mirrored {
+        /// The partition.
+        partition: Arc<str>,
+    },
     /// Too many deletions are pending.
     #[error(
         "{partition}: {waiting_max} record deletions are already pending; try again in a moment"
@@ -223,7 +232,7 @@ impl PartitionError {
             Self::OffsetOutOfRange { .. } => KafkaError::OffsetOutOfRange,
             Self::CommittedEndUnknown { .. } | Self::Unconfirmed => KafkaError::OffsetNotAvailable,
             Self::NoReplica { .. } | Self::Deposed { .. } => KafkaError::NotLeaderOrFollower,
-            Self::NotDeletable { .. } => KafkaError::PolicyViolation,
+            Self::NotDeletable { .. } | Self::Mirrored { .. } => KafkaError::PolicyViolation,
             Self::DeletionTimedOut { .. } => KafkaError::RequestTimedOut,
             Self::TimestampsUnreadable { .. } => KafkaError::CorruptMessage,
             Self::WorkFailed(_) => KafkaError::UnknownServerError,

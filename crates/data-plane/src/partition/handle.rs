@@ -111,6 +111,7 @@ impl PartitionStart {
             acks_require_sync: self.settings.durability() == Durability::Synced,
             needs_keys: self.settings.log.compacted,
             lacks_space: false,
+            mirror: self.settings.mirror,
         }
     }
 }
@@ -225,7 +226,7 @@ impl PartitionHandle {
             let partition = Arc::clone(&self.0.name);
             return Err(PartitionError::NoBatches { partition });
         }
-        if self.status().needs_keys && !origin.is_coordinator() {
+        if self.status().needs_keys && origin.is_client() {
             check_keys(&self.0.codecs, &self.0.name, &batches).await?;
         }
         let bytes: usize = batches.iter().map(|batch| batch.bytes().len()).sum();
@@ -353,11 +354,34 @@ impl PartitionHandle {
         before: Offset,
         timeout: Duration,
     ) -> Result<Offset, PartitionError> {
+        self.request_deletion(before, timeout, false).await
+    }
+
+    /// Raises the log start offset of a mirrored partition, whatever its cleanup policy. It returns once
+    /// every in-sync replica has fetched from this leader and has reached that offset.
+    ///
+    /// # Errors
+    /// Fails like [`Self::delete_records`], or if the topic is writable.
+    pub async fn follow_log_start(
+        &self,
+        start: Offset,
+        timeout: Duration,
+    ) -> Result<Offset, PartitionError> {
+        self.request_deletion(start, timeout, true).await
+    }
+
+    async fn request_deletion(
+        &self,
+        before: Offset,
+        timeout: Duration,
+        is_from_mirror: bool,
+    ) -> Result<Offset, PartitionError> {
         let _ = self.ensure_leader()?;
         let deadline = Instant::now() + timeout;
         let (reply, receiver) = oneshot::channel();
         let request = DeleteRecordsRequest {
             before,
+            is_from_mirror,
             deadline,
             reply,
         };

@@ -120,6 +120,8 @@ impl AppendRequest {
 pub(crate) struct DeleteRecordsRequest {
     /// The first record to keep.
     pub(super) before: Offset,
+    /// Whether a mirror follows its source's log start offset.
+    pub(super) is_from_mirror: bool,
     pub(super) deadline: Instant,
     pub(super) reply: oneshot::Sender<Result<Offset, PartitionError>>,
 }

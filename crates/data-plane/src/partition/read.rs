@@ -408,7 +408,7 @@ impl PartitionHandle {
     ///
     /// # Errors
     /// Fails if the runtime is shutting down or `read` panics.
-    pub(crate) async fn read_log<T: Send + 'static>(
+    pub async fn read_log<T: Send + 'static>(
         &self,
         read: impl Fn(&LogReader) -> T + Send + 'static,
     ) -> Result<T, BlockingTaskError> {

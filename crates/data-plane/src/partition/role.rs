@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use trimaran_metadata::record::DeferredMarker;
+use trimaran_metadata::record::{DeferredMarker, MirrorCut};
 use trimaran_metadata::{ChangeReason, LeaderRecovery, MetadataImage, PartitionState};
 use trimaran_replication::follower::Follower;
 use trimaran_replication::leader::{Action, Leader, Suspended};
@@ -45,6 +45,8 @@ pub struct Assignment {
     pub may_lack_records: bool,
     /// The transaction markers that the partition missed while its topic was deleted.
     pub deferred_markers: Vec<DeferredMarker>,
+    /// The truncation with which the partition became the mirror of another cluster.
+    pub cut: Option<MirrorCut>,
 }
 
 impl Assignment {
@@ -84,6 +86,7 @@ impl Assignment {
             peers: state.replicas.iter().filter_map(peer).collect(),
             settings,
             deferred_markers: Vec::new(),
+            cut: None,
             is_new: state.last_change.reason == ChangeReason::Created,
             may_lack_records: state.leader_recovery == LeaderRecovery::Recovering,
         }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
+use trimaran_metadata::record::MirrorPhase;
 use trimaran_types::replica::Isolation;
 use trimaran_types::{LeaderEpoch, Offset};
 
@@ -59,6 +60,8 @@ pub struct LocalReplicaStatus {
     /// Whether the last append failed for lack of disk space or file descriptors. A successful
     /// append clears it, as does free space detected while not leading. A role change does not.
     pub lacks_space: bool,
+    /// The topic's phase in a mirror, while clients cannot write.
+    pub mirror: Option<MirrorPhase>,
 }
 
 impl LocalReplicaStatus {

@@ -5,6 +5,7 @@
 //! as retention.
 
 use trimaran_commit_log::{InvalidLogConfig, LogConfig};
+use trimaran_metadata::record::MirrorPhase;
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_records::TimestampType;
 use trimaran_replication::Durability;
@@ -29,6 +30,8 @@ pub struct TopicSettings {
     pub min_isr: usize,
     /// The settings that were clamped to a supported value.
     pub clamped: Vec<InvalidLogConfig>,
+    /// The topic's phase in a mirror, while clients cannot write.
+    pub mirror: Option<MirrorPhase>,
 }
 
 impl TopicSettings {
@@ -48,9 +51,16 @@ impl TopicSettings {
         if let Some(ms) = expiration.and_then(|ms| ms.parse().ok()) {
             log.producer_id_expiration_ms = ms;
         }
+        let topic_id = image.topics.by_name(topic).map(|it| it.topic_id);
+        let mirror = topic_id.and_then(|id| image.mirrors.read_only_phase(id));
+        if mirror.is_some() && image.producer_ids.counts_from_zero() {
+            // The promotion must reset every producer that a new replica would find in the log.
+            log.producer_id_expiration_ms = i32::MAX.unsigned_abs().into();
+        }
         let (log, clamped) = log.clamped();
         Self {
             log,
+            mirror,
             min_isr: image.min_insync_replicas(topic, state).max(1),
             clamped,
         }

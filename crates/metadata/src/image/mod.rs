@@ -10,6 +10,7 @@ mod configs;
 mod deleted_topics;
 mod features;
 mod log_directories;
+mod mirrors;
 mod partition;
 mod partition_ref;
 mod producer_ids;
@@ -35,6 +36,7 @@ pub(crate) use configs::ConfigResource;
 pub use configs::{ConfigsImage, MIN_INSYNC_REPLICAS_DEFAULT};
 pub use deleted_topics::{DeletedTopic, DeletedTopicsImage};
 pub use features::FeaturesImage;
+pub use mirrors::{MirroredTopic, MirrorsImage};
 pub use partition::{InvalidPartition, PartitionLastChange, PartitionState};
 pub use partition_ref::PartitionRef;
 pub use producer_ids::{ProducerIdBlockOwner, ProducerIdsImage};
@@ -78,6 +80,9 @@ pub struct MetadataImage {
     /// The paths and space levels of each broker's log directories.
     #[serde(skip_serializing_if = "OrdMap::is_empty")]
     pub log_directories: OrdMap<BrokerId, Vec<LogDirectory>>,
+    /// The mirrors. They serialise without their credentials.
+    #[serde(skip_serializing_if = "MirrorsImage::is_empty")]
+    pub mirrors: MirrorsImage,
 }
 
 /// The position in the metadata log up to which an image has been replayed.
@@ -100,9 +105,14 @@ impl MetadataImage {
         MetadataVersion(level).max(MetadataVersion::V1)
     }
 
-    /// Returns whether any credential lacks its salt and keys. Such an image serves for inspection,
-    /// but a node must not use it.
+    /// Returns whether any user or mirror lacks its secrets. Such an image serves for inspection, but
+    /// a node must not use it.
     pub fn has_blank_credentials(&self) -> bool {
+        self.has_blank_users() || self.mirrors.has_blank_credentials()
+    }
+
+    /// Returns whether any user's credential lacks its salt and keys.
+    pub fn has_blank_users(&self) -> bool {
         let mut credentials = self.users.iter().flat_map(|(_, all)| all.values());
         credentials.any(|credential| credential.is_blank())
     }

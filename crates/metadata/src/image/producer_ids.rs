@@ -12,6 +12,16 @@ pub struct ProducerIdsImage {
     pub next_producer_id: u64,
 }
 
+impl ProducerIdsImage {
+    /// The lowest id with which a new cluster begins. Kafka and earlier releases count from 0.
+    pub const RANDOM_BASE_MIN: u64 = 1 << 40;
+
+    /// Returns whether this cluster's ids may equal those of another cluster.
+    pub const fn counts_from_zero(&self) -> bool {
+        0 < self.next_producer_id && self.next_producer_id < Self::RANDOM_BASE_MIN
+    }
+}
+
 /// The broker that received a block of producer ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct ProducerIdBlockOwner {

@@ -13,11 +13,11 @@ use trimaran_types::schemas::SubjectName;
 
 use super::{
     AccessControlEntry, Annotation, BrokerRegistrationChange, ClientQuota, Config,
-    ConfigResourceType, DeferredMarker, DeleteSubjectVersions, FeatureLevel, LogDirectories, NoOp,
-    Partition, PartitionChange, ProducerIds, RegisterBroker, RemoveAccessControlEntry, RemoveTopic,
-    RemoveUserScramCredential, ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema,
-    SchemaCompatibility, SchemaMode, SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic,
-    UnregisterBroker, UserScramCredential,
+    ConfigResourceType, DeferredMarker, DeleteSubjectVersions, FeatureLevel, LogDirectories,
+    Mirror, MirrorAcl, MirrorPartition, MirrorTopic, NoOp, Partition, PartitionChange, ProducerIds,
+    RegisterBroker, RemoveAccessControlEntry, RemoveMirror, RemoveTopic, RemoveUserScramCredential,
+    ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode,
+    SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic, UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 use crate::settings::is_consumer_setting;
@@ -150,6 +150,16 @@ metadata_records! {
     SchemaOptions = 0;
     /// Schema ids were reserved for an import.
     ReservedSchemaIds = 0;
+    /// A mirror was created or changed.
+    Mirror = 0;
+    /// A mirror was deleted.
+    RemoveMirror = 0;
+    /// A topic joined a mirror, or entered another phase.
+    MirrorTopic = 0;
+    /// The state of a mirrored partition was replaced.
+    MirrorPartition = 0;
+    /// A mirror copied an ACL, or no longer follows it.
+    MirrorAcl = 0;
 }
 
 impl MetadataRecord {
@@ -241,6 +251,14 @@ impl MetadataRecord {
                 _,
             ) => MetadataVersion::V8,
             (RecordType::SchemaOptions | RecordType::ReservedSchemaIds, _) => MetadataVersion::V9,
+            (
+                RecordType::Mirror
+                | RecordType::RemoveMirror
+                | RecordType::MirrorTopic
+                | RecordType::MirrorPartition
+                | RecordType::MirrorAcl,
+                _,
+            ) => MetadataVersion::V10,
             _ => MetadataVersion::V1,
         }
     }

@@ -15,8 +15,9 @@ use trimaran_types::schemas::{
     SchemaId, SchemaReference, SchemaType, SchemaVersion, SubjectName,
 };
 use trimaran_types::{
-    BrokerEpoch, BrokerId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset, PartitionEpoch,
-    PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicId, TopicIdPartition, TopicName,
+    BrokerEpoch, BrokerId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset, Offset,
+    PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicId,
+    TopicIdPartition, TopicName,
 };
 
 use super::*;
@@ -359,6 +360,82 @@ fn context_samples() -> Vec<(&'static str, MetadataRecord)> {
     ]
 }
 
+fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
+    let name = || "old".to_owned();
+    let mirror = Mirror {
+        name: name(),
+        source: "kafka:9092".to_owned(),
+        source_cluster_id: IDS[1].to_owned(),
+        credentials: Some(SourceCredentials([("a".to_owned(), "b".to_owned())].into())),
+        scope: MirrorScope {
+            topics: vec!["f.*".to_owned()],
+            throttle_bytes_per_second: Some(9),
+            ..MirrorScope::default()
+        },
+        is_paused: false,
+        adds_topics: true,
+    };
+    let topic = MirrorTopic {
+        mirror: name(),
+        topic_id: topic_id(),
+        name: TopicName::new("flights").unwrap(),
+        source_topic_id: IDS[2].parse().ok(),
+        joined_at: Timestamp(7),
+        phase: MirrorPhase::FailingOver,
+    };
+    let end = CopyEnd {
+        offset: Offset(8),
+        open_transactions: vec![(ProducerId(3), Offset(6))],
+    };
+    let state = MirrorPartitionState {
+        stop: Some(MirrorStop {
+            at: Offset(8),
+            is_skippable: true,
+            cause: "deleted".to_owned(),
+        }),
+        accepts_loss_at: Some(Offset(2)),
+        end: Some(end.clone()),
+        is_sealed: true,
+        reversed_from: Some(end),
+        cut: Some(MirrorCut {
+            offset: Offset(8),
+            leader_epoch: LeaderEpoch(4),
+            saved_records: 5,
+        }),
+    };
+    let partition = TopicIdPartition {
+        topic_id: topic_id(),
+        partition: PartitionIndex(5),
+    };
+    let acl = Acl {
+        resource_type: ResourceType::Topic,
+        resource_name: "flights".to_owned(),
+        pattern_type: PatternType::Literal,
+        principal: "User:alice".to_owned(),
+        host: "*".to_owned(),
+        operation: Operation::Read,
+        permission: Permission::Allow,
+    };
+    vec![
+        ("mirror", mirror.into()),
+        ("remove-mirror", RemoveMirror { name: name() }.into()),
+        ("mirror-topic", topic.into()),
+        (
+            "mirror-partition",
+            MirrorPartition { partition, state }.into(),
+        ),
+        (
+            "mirror-acl",
+            MirrorAcl {
+                mirror: name(),
+                acl,
+                is_followed: true,
+            }
+            .into(),
+        ),
+    ]
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
     let groups = vec![("config-group", group_config())];
     [
@@ -368,6 +445,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         groups,
         maintenance_samples(),
         context_samples(),
+        mirror_samples(),
     ]
     .concat()
 }
@@ -568,6 +646,13 @@ fn maintenance_records_require_metadata_version_8() {
     }
     for (name, record) in maintenance_samples() {
         assert_eq!(record.metadata_version(), MetadataVersion::V8, "{name}");
+    }
+}
+
+#[test]
+fn mirror_records_require_metadata_version_10() {
+    for (name, record) in mirror_samples() {
+        assert_eq!(record.metadata_version(), MetadataVersion::V10, "{name}");
     }
 }
 

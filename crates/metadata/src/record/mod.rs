@@ -14,6 +14,7 @@ mod config;
 mod feature_level;
 mod leader_recovery;
 mod log_directories;
+mod mirror;
 mod no_op;
 mod partition;
 mod partition_change;
@@ -38,6 +39,10 @@ pub use config::{Config, ConfigResourceType};
 pub use feature_level::FeatureLevel;
 pub use leader_recovery::LeaderRecovery;
 pub use log_directories::LogDirectories;
+pub use mirror::{
+    CopyEnd, Mirror, MirrorAcl, MirrorCut, MirrorPartition, MirrorPartitionState, MirrorPhase,
+    MirrorScope, MirrorStop, MirrorTopic, RemoveMirror, SourceCredentials,
+};
 pub use no_op::NoOp;
 pub use partition::Partition;
 pub use partition_change::PartitionChange;

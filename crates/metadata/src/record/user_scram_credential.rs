@@ -31,16 +31,22 @@ pub struct RemoveUserScramCredential {
 }
 
 impl MetadataRecord {
-    /// Removes the salt and the keys if this record holds a credential.
+    /// Removes the salt and the keys of a user, or the settings for a mirror's source.
     pub fn blank_credential(&mut self) {
-        if let Self::UserScramCredential(record) = self {
-            record.credential = record.credential.blanked();
+        match self {
+            Self::UserScramCredential(record) => record.credential = record.credential.blanked(),
+            Self::Mirror(mirror) => mirror.blank_credentials(),
+            _ => {}
         }
     }
 
-    /// Returns whether this record holds a credential without its salt and keys. A node must not
-    /// apply such a record, because the user could no longer log in.
+    /// Returns whether this record has lost its secrets. A node must not apply such a record, because
+    /// the user or the mirror could no longer log in.
     pub const fn has_blank_credential(&self) -> bool {
-        matches!(self, Self::UserScramCredential(record) if record.credential.is_blank())
+        match self {
+            Self::UserScramCredential(record) => record.credential.is_blank(),
+            Self::Mirror(mirror) => mirror.credentials.is_none(),
+            _ => false,
+        }
     }
 }

@@ -1,10 +1,11 @@
-//! Replays configuration and producer id records.
+//! Replays configuration, feature and producer id records.
 
 use trimaran_types::{BrokerId, TopicName};
 
 use super::InvalidRecord;
+use crate::MetadataVersion;
 use crate::image::{ConfigResource, MetadataImage, ProducerIdBlockOwner, ProducerIdsImage};
-use crate::record::{Config, ConfigResourceType, ProducerIds};
+use crate::record::{ChangeOrigin, Config, ConfigResourceType, FeatureLevel, ProducerIds};
 
 /// Maximum number of characters of an unknown resource name to include in an error.
 const UNKNOWN_NAME_CHARACTERS_MAX: usize = 64;
@@ -44,6 +45,19 @@ fn resource(image: &MetadataImage, record: &Config) -> Option<ConfigResource> {
             .map(|id| ConfigResource::Broker(BrokerId(id))),
         ConfigResourceType::Group if record.resource_name.is_empty() => None,
         ConfigResourceType::Group => Some(ConfigResource::Group(record.resource_name.clone())),
+    }
+}
+
+pub(super) fn set_feature_level(
+    image: &mut MetadataImage,
+    record: &FeatureLevel,
+    origin: ChangeOrigin,
+) {
+    image.features.replay(record, origin);
+    image.schemas.set_metadata_version(image.metadata_version());
+    if image.metadata_version() < MetadataVersion::V8 {
+        image.log_directories.clear();
+        super::topics::clear_deferred_markers(image);
     }
 }
 

@@ -51,6 +51,12 @@ pub enum InvalidRecord {
         /// The topic.
         topic_id: TopicId,
     },
+    /// The record refers to a mirror that does not exist.
+    #[error("mirror {name} does not exist")]
+    UnknownMirror {
+        /// The mirror.
+        name: String,
+    },
     /// The record creates a topic whose id is already in use.
     #[error("topic id {topic_id} is already in use")]
     TopicIdTaken {

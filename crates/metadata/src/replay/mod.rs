@@ -22,7 +22,6 @@ pub use invalid_record::InvalidRecord;
 
 use crate::entry::MetadataEntry;
 use crate::image::{ImagePosition, MetadataImage};
-use crate::metadata_version::MetadataVersion;
 use crate::record::{ChangeOrigin, MetadataRecord};
 
 /// The result of applying an entry.
@@ -212,12 +211,7 @@ impl MetadataImage {
             MetadataRecord::Config(record) => cluster::configure(self, record),
             MetadataRecord::ProducerIds(record) => cluster::allocate_producer_ids(self, record),
             MetadataRecord::FeatureLevel(record) => {
-                self.features.replay(record, origin);
-                self.schemas.set_metadata_version(self.metadata_version());
-                if self.metadata_version() < MetadataVersion::V8 {
-                    self.log_directories.clear();
-                    topics::clear_deferred_markers(self);
-                }
+                cluster::set_feature_level(self, record, origin);
                 Ok(())
             }
             MetadataRecord::NoOp(_) | MetadataRecord::Annotation(_) => Ok(()),
@@ -256,6 +250,11 @@ impl MetadataImage {
                 self.schemas.reserve_ids(record);
                 Ok(())
             }
+            MetadataRecord::Mirror(record) => self.mirrors.set_mirror(record),
+            MetadataRecord::RemoveMirror(record) => self.mirrors.remove_mirror(record),
+            MetadataRecord::MirrorTopic(record) => self.mirrors.set_topic(record),
+            MetadataRecord::MirrorPartition(record) => self.mirrors.set_partition(record),
+            MetadataRecord::MirrorAcl(record) => self.mirrors.set_acl(record),
             MetadataRecord::SchemaMode(record) => {
                 self.schemas.set_mode(record);
                 Ok(())

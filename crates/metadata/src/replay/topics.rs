@@ -26,6 +26,7 @@ pub(super) fn create(image: &mut MetadataImage, record: &Topic) -> Result<(), In
 
 pub(super) fn remove(image: &mut MetadataImage, record: &RemoveTopic) -> Result<(), InvalidRecord> {
     let topic_id = record.topic_id;
+    image.mirrors.on_topic_removed(topic_id);
     if image.deleted_topics.by_id.remove(&topic_id).is_some() {
         return Ok(());
     }

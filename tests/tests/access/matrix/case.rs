@@ -86,7 +86,7 @@ impl Resources {
 
     /// Replaces the placeholders in a path, a body or an expected text.
     pub(super) fn fill(&self, template: &str) -> String {
-        let values: [(&str, &str); 19] = [
+        let values: [(&str, &str); 20] = [
             ("{log_dir}", &self.log_dir),
             ("{topic}", &self.name(ResourceType::Topic)),
             ("{group}", &self.name(ResourceType::Group)),
@@ -103,6 +103,7 @@ impl Resources {
             ("{controller}", &self.controller_address),
             ("{consumer}", &self.member_id),
             ("{instance}", "instance"),
+            ("{mirror}", "missing"),
             ("{partition}", "0"),
             ("{broker}", "1"),
             ("{path}", "brokers"),

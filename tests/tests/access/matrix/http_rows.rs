@@ -24,6 +24,7 @@ pub(super) fn rows() -> Vec<Row> {
         consumers(),
         queues(),
         schemas(),
+        mirrors(),
     ];
     tables.into_iter().flatten().collect()
 }
@@ -345,5 +346,25 @@ fn schemas() -> Vec<Row> {
         http("GET /mode/{subject}").needs("DescribeConfigs S").given(&[SubjectMode]),
         http("PUT /mode/{subject}").body(MODE).needs("AlterConfigs S").audits("set_registry_mode"),
         http("DELETE /mode/{subject}").needs("AlterConfigs S").given(&[SubjectMode]).audits("set_registry_mode"),
+    ]
+}
+
+/// A running mirror would change the cluster's state, so the permitted requests fail after their check.
+#[rustfmt::skip]
+fn mirrors() -> Vec<Row> {
+    let change = |line, action, status| http(line).needs("Alter C").audits(action).fails_with(status);
+    vec![
+        http("GET /v1/mirrors").needs("Describe C"),
+        http("GET /v1/mirrors/{mirror}").needs("Describe C").fails_with(404),
+        http("POST /v1/mirrors/{mirror}/verify").needs("Alter C").fails_with(404),
+        change("POST /v1/mirror-check", "check_mirror", 400).body(r#"{"source": ""}"#),
+        change("POST /v1/mirrors", "create_mirror", 400).body(r#"{"name": "m", "source": ""}"#),
+        change("PATCH /v1/mirrors/{mirror}", "update_mirror", 404).body("{}"),
+        change("DELETE /v1/mirrors/{mirror}", "delete_mirror", 404),
+        change("POST /v1/mirrors/{mirror}/pause", "pause_mirror", 404),
+        change("POST /v1/mirrors/{mirror}/resume", "resume_mirror", 404),
+        change("POST /v1/mirrors/{mirror}/promote", "promote_mirror", 404),
+        change("POST /v1/mirrors/{mirror}/failover", "fail_over_mirror", 404),
+        change("POST /v1/mirrors/{mirror}/reverse", "reverse_mirror", 400).body(r#"{"source": "", "topics": []}"#),
     ]
 }

@@ -3,6 +3,7 @@
 
 mod admin;
 mod maintenance;
+mod mirrors;
 mod queues;
 mod schemas;
 mod search;
@@ -27,6 +28,7 @@ pub(super) fn operations() -> Vec<Operation> {
         admin::operations(),
         summary::operations(),
         maintenance::operations(),
+        mirrors::operations(),
         search::operations(),
     ]
     .into_iter()

@@ -1,4 +1,4 @@
-//! Appends as a leader, which assigns offsets, and as a follower, which preserves them.
+//! Appends as a leader, which assigns offsets, and as a follower or a mirror, which preserve them.
 //!
 //! All batches of an append are written with one call per segment. Readers see them only after all
 //! are written, and a failed write is rolled back.
@@ -246,10 +246,10 @@ impl Log {
         }
         let log_start = self.log_start;
         let Some(batch_start) = self.straddling_batch_base(&bytes) else {
-            return self.append_in_order(bytes, now);
+            return self.append_replicated(bytes, now);
         };
         self.restart_at(batch_start)?;
-        let appended = self.append_in_order(bytes, now);
+        let appended = self.append_replicated(bytes, now);
         match &appended {
             Ok(_) => self.advance_log_start(log_start),
             Err(_) => self.restart_at(log_start)?,
@@ -279,10 +279,56 @@ impl Log {
             })
     }
 
-    fn append_in_order(&mut self, bytes: Bytes, now: Timestamp) -> Result<AppendInfo, AppendError> {
+    fn append_replicated(
+        &mut self,
+        bytes: Bytes,
+        now: Timestamp,
+    ) -> Result<AppendInfo, AppendError> {
         // Drop a trailing epoch without records: its leader wrote nothing, and the current leader
         // may send records of earlier epochs.
         self.epochs.truncate_from(self.log_end);
+        self.append_in_order(bytes, now, false)
+    }
+
+    /// Appends batches of another cluster under `epoch`, and changes nothing else in them. Their sizes
+    /// and producers are not checked. The first must begin at the log end offset, and later ones may
+    /// leave gaps.
+    ///
+    /// # Errors
+    /// See [`AppendError`]; nothing was appended.
+    pub fn append_as_mirror(
+        &mut self,
+        batches: &[RecordBatch],
+        epoch: LeaderEpoch,
+        now: Timestamp,
+    ) -> Result<AppendInfo, AppendError> {
+        self.context().health.check()?;
+        let (latest, expected) = (self.latest_epoch(), self.log_end);
+        if latest != Some(epoch) {
+            return Err(AppendError::WrongEpoch { epoch, latest });
+        }
+        let found = batches
+            .first()
+            .map_or(expected, |it| it.header().base_offset);
+        if found != expected {
+            let cause = Damage::OffsetOutOfOrder { expected, found };
+            return Err(AppendError::Invalid { number: 0, cause });
+        }
+        let mut joined = BytesMut::with_capacity(batches.iter().map(|it| it.bytes().len()).sum());
+        for batch in batches {
+            let start = joined.len();
+            joined.extend_from_slice(batch.bytes());
+            stamp_in_place(&mut joined[start..], batch.header().base_offset, epoch);
+        }
+        self.append_in_order(joined.freeze(), now, true)
+    }
+
+    fn append_in_order(
+        &mut self,
+        bytes: Bytes,
+        now: Timestamp,
+        is_leader: bool,
+    ) -> Result<AppendInfo, AppendError> {
         let mut next_offset = self.log_end;
         let mut latest_epoch = self.latest_epoch();
         let mut planner = RunPlanner::new(self, now);
@@ -317,7 +363,7 @@ impl Log {
         if has_gap {
             self.allow_leader_gaps()?;
         }
-        let bytes = self.write_runs(runs, now, false)?;
+        let bytes = self.write_runs(runs, now, is_leader)?;
         self.expire_producers(now);
         Ok(self.build_append_info(next_offset, appended_batches, bytes))
     }

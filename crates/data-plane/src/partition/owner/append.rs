@@ -31,9 +31,13 @@ impl RequestSize {
     }
 }
 
-/// The producer of the first transactional batch in a request.
+/// The producer of the first transactional batch in a client's request.
 fn transactional_producer(request: &AppendRequest) -> Option<BatchProducer> {
-    let mut headers = request.batches.iter().map(RecordBatch::header);
+    let batches = request
+        .batches
+        .iter()
+        .filter(|_| request.origin.is_client());
+    let mut headers = batches.map(RecordBatch::header);
     let header = headers.find(|header| header.attributes.is_transactional())?;
     header.producer
 }
@@ -78,7 +82,10 @@ impl Owner {
             );
         }
         let mut admitted = Vec::with_capacity(requests.len());
-        for request in requests {
+        for request in requests
+            .into_iter()
+            .filter_map(|it| self.screen_for_mirror(it))
+        {
             match self.admit(&request) {
                 Ok(epoch) => admitted.push((request, epoch)),
                 Err(error) => self.reject(request, error, Outcome::NothingWritten),
@@ -90,8 +97,8 @@ impl Owner {
         let epoch = *epoch;
         let mut client_requests = Vec::with_capacity(admitted.len());
         for (request, _) in admitted {
-            if request.origin.is_coordinator() {
-                // Coordinator writes are validated differently and written separately, so that a
+            if !request.origin.is_client() {
+                // Other writes are validated differently and written separately, so that a
                 // stale marker does not fail other requests.
                 self.write(std::mem::take(&mut client_requests), epoch);
                 if self.is_marker_of_earlier_transaction(&request) {
@@ -163,7 +170,9 @@ impl Owner {
 
     /// Returns whether `request` is a delayed copy of a marker, which would end the next transaction.
     fn is_marker_of_earlier_transaction(&self, request: &AppendRequest) -> bool {
-        let bumped = request.batches.iter().filter(|it| EndMarker::is_bumped(it));
+        let is_coordinator = matches!(request.origin, AppendOrigin::Coordinator(_));
+        let bumped =
+            (request.batches.iter()).filter(|it| is_coordinator && EndMarker::is_bumped(it));
         bumped.filter_map(|it| it.header().producer).any(|marker| {
             let state = self.log.producer(marker.id);
             state.is_some_and(|it| it.epoch == marker.epoch && it.transaction_start.is_some())
@@ -185,7 +194,18 @@ impl Owner {
             return Err(KafkaError::NotLeaderOrFollower);
         }
         // Check each request separately, so that one oversized batch does not fail the others.
-        let bytes_max = self.settings.batch_bytes_max();
+        let bytes_max = match request.origin {
+            AppendOrigin::Mirror {
+                leader_epoch,
+                phase,
+            } => {
+                if leader_epoch != leader.leader_epoch() || Some(phase) != self.settings.mirror {
+                    return Err(KafkaError::NotLeaderOrFollower);
+                }
+                usize::MAX
+            }
+            _ => self.settings.batch_bytes_max(),
+        };
         if request
             .batches
             .iter()
@@ -197,12 +217,12 @@ impl Owner {
         Ok(leader.leader_epoch())
     }
 
-    /// Writes a group of client requests, or a single coordinator request.
+    /// Writes a group of client requests, or a single request of a coordinator or a mirror.
     fn write(&mut self, requests: Vec<AppendRequest>, epoch: LeaderEpoch) {
         let Some(first) = requests.first() else {
             return;
         };
-        let is_coordinator = first.origin.is_coordinator();
+        let origin = first.origin;
         if !self.ensure_epoch(epoch) {
             self.reject_all(
                 requests,
@@ -212,9 +232,9 @@ impl Owner {
             return;
         }
         let wall = Clock::wall();
-        let mut requests = match is_coordinator {
-            true => requests,
-            false => self.reject_invalid_producers(requests, wall),
+        let mut requests = match origin.is_client() {
+            true => self.reject_invalid_producers(requests, wall),
+            false => requests,
         };
         if requests.is_empty() {
             return;
@@ -233,9 +253,12 @@ impl Owner {
             .iter_mut()
             .flat_map(|request| std::mem::take(&mut request.batches))
             .collect();
-        let appended = match is_coordinator {
-            true => self.log.append_as_coordinator(batches, epoch, wall),
-            false => self.log.append_as_leader(batches, epoch, wall),
+        let appended = match origin {
+            AppendOrigin::Coordinator(_) => self.log.append_as_coordinator(batches, epoch, wall),
+            AppendOrigin::Mirror { .. } => self.log.append_as_mirror(&batches, epoch, wall),
+            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
+                self.log.append_as_leader(batches, epoch, wall)
+            }
         };
         let appended = match appended {
             Ok(appended) => appended,

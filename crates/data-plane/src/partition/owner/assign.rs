@@ -36,6 +36,7 @@ impl Owner {
             is_new,
             may_lack_records,
             deferred_markers,
+            cut,
         } = assignment;
         if matches!(self.replication.role(), Role::Failed) {
             return;
@@ -46,6 +47,10 @@ impl Owner {
         let same_epoch = self.replication.role().leader_epoch() == Some(state.leader_epoch);
         let is_stale = self.replication.is_stale(state.partition_epoch);
         if !same_epoch && !is_stale {
+            let cut = cut.filter(|cut| self.needs_cut(*cut, self.settings.mirror));
+            if cut.is_some_and(|cut| !self.apply_cut(cut)) {
+                return;
+            }
             let is_empty = self.log.log_end() == Offset::ZERO;
             self.delayed
                 .set_awaits_replicas(is_new && is_empty && role == AssignedRole::Leader);
@@ -65,9 +70,7 @@ impl Owner {
             (_, _) if is_stale => return,
             (AssignedRole::Follower { .. }, Role::Follower(_)) if same_epoch => {}
             (AssignedRole::Leader, _) => {
-                if may_lack_records {
-                    self.warn_of_data_loss();
-                }
+                self.warn_of_data_loss(may_lack_records);
                 let start = LeaderStart {
                     local_id: self.context.broker.broker_id,
                     committed: state.clone(),
@@ -109,7 +112,10 @@ impl Owner {
 
     /// Logs an unclean election here, because only this replica knows the offset from which records
     /// may be lost.
-    fn warn_of_data_loss(&self) {
+    fn warn_of_data_loss(&self, may_lack_records: bool) {
+        if !may_lack_records {
+            return;
+        }
         tracing::warn!(
             partition = %self.context.name, from_offset = %self.log.log_end(),
             "this replica was elected leader but may lack acknowledged records: any records from \

@@ -28,7 +28,7 @@ impl Owner {
     /// the records cannot reappear under a new leader. Segments below it are deleted promptly rather
     /// than at the next retention check, because the client may be freeing space.
     pub(super) fn delete_records(&mut self, request: DeleteRecordsRequest) {
-        match self.start_deletion(request.before) {
+        match self.start_deletion(request.before, request.is_from_mirror) {
             Err(rejection) => {
                 let _ = request.reply.send(Err(rejection));
             }
@@ -39,7 +39,11 @@ impl Owner {
         }
     }
 
-    fn start_deletion(&mut self, before: Offset) -> Result<(), PartitionError> {
+    fn start_deletion(
+        &mut self,
+        before: Offset,
+        is_from_mirror: bool,
+    ) -> Result<(), PartitionError> {
         let partition = Arc::clone(&self.context.name);
         let high_watermark = match self.replication.role() {
             Role::Leader(leader) if leader.high_watermark() < leader.epoch_start() => {
@@ -59,8 +63,13 @@ impl Owner {
                 ));
             }
         };
-        if self.settings.log.compacted && !self.settings.log.deletes {
-            return Err(PartitionError::NotDeletable { partition });
+        match (self.settings.mirror, is_from_mirror) {
+            (Some(phase), false) => return Err(self.read_only_error(phase)),
+            (None, true) => return Err(not_serving(&partition, KafkaError::NotLeaderOrFollower)),
+            (None, false) if self.settings.log.compacted && !self.settings.log.deletes => {
+                return Err(PartitionError::NotDeletable { partition });
+            }
+            _ => {}
         }
         let log_start = self.log.log_start();
         if before > high_watermark {

@@ -8,6 +8,7 @@ mod assign;
 mod follow;
 mod lead;
 mod maintenance;
+mod mirror;
 
 use std::sync::Arc;
 
@@ -200,7 +201,9 @@ impl Owner {
             // These read cold segments and rename files.
             Event::Retain(_) | Event::DeleteSegments(_) => true,
             Event::Assign(assignment) => {
-                assignment.settings.log.compacted && !self.settings.log.compacted
+                let needs_cut = |cut| self.needs_cut(cut, assignment.settings.mirror);
+                (assignment.settings.log.compacted && !self.settings.log.compacted)
+                    || assignment.cut.is_some_and(needs_cut)
             }
             // The response makes the follower truncate its log or persist its purged end offset.
             Event::Fetched(fetched) => {
@@ -351,6 +354,7 @@ impl Owner {
             acks_require_sync: self.settings.durability() == Durability::Synced,
             needs_keys: self.settings.log.compacted,
             lacks_space: self.status.lacks_space(),
+            mirror: self.settings.mirror,
         };
         self.status.publish(latest, &self.context.broker.alarms);
     }

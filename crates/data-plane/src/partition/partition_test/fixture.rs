@@ -39,6 +39,7 @@ pub(super) struct Fixture {
 
 fn settings(min_isr: usize) -> TopicSettings {
     TopicSettings {
+        mirror: None,
         log: LogConfig::default(),
         min_isr,
         clamped: Vec::new(),
@@ -150,6 +151,7 @@ pub(super) fn assignment(
         settings: Arc::new(settings(min_isr)),
         is_new: false,
         deferred_markers: Vec::new(),
+        cut: None,
         may_lack_records: false,
     }
 }

@@ -1,0 +1,238 @@
+//! [`MirrorOps::check_mirror`]: reports what a mirror would copy, and changes nothing.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+use tokio::time::Instant;
+use trimaran_api::rest::mirrors::{CheckMirrorRequest, CheckedTopic, MirrorCheck};
+use trimaran_metadata::record::{MirrorScope, SourceCredentials};
+use trimaran_metadata::settings::default_replication_factor;
+use trimaran_mirror::rules::selection::Selection;
+use trimaran_mirror::source::{Boundary, Source, SourceCluster};
+use trimaran_types::Offset;
+
+use super::sync::{TopicPlan, plan_topics};
+use super::{MirrorOps, manage};
+use crate::{OpResult, RequestContext};
+
+/// How long the check looks for old message formats.
+const SAMPLING_TIME: std::time::Duration = std::time::Duration::from_secs(10);
+
+type OffsetsByTopic = BTreeMap<String, Vec<Option<Offset>>>;
+
+impl MirrorOps {
+    /// Reads a cluster, and reports what a mirror of it would and would not copy.
+    ///
+    /// # Errors
+    /// Fails if an option is invalid, or the source does not describe its topics.
+    pub async fn check_mirror(
+        &self,
+        context: &RequestContext,
+        request: CheckMirrorRequest,
+    ) -> OpResult<MirrorCheck> {
+        self.administer(
+            context,
+            "check_mirror",
+            json!({ "source": request.source }),
+            async {
+                let (credentials, scope) = (
+                    SourceCredentials(request.source_config.0),
+                    request.options.into(),
+                );
+                manage::validate(&credentials, &scope)?;
+                let mut source = Source::new(&request.source, &credentials, None).await?;
+                let mut cluster = source.describe(None).await?;
+                let plan = plan_topics(&mut source, &cluster, &self.metadata.image(), None, &scope)
+                    .await?;
+                let mut check = MirrorCheck {
+                    source_cluster_id: cluster.id.clone(),
+                    source_brokers: cluster.brokers.len(),
+                    ..MirrorCheck::default()
+                };
+                cluster
+                    .topics
+                    .retain(|name, _| plan.copied.contains_key(name));
+                Box::pin(check_topics(&mut source, &cluster, plan, &mut check)).await;
+                Box::pin(check_groups(
+                    &mut source,
+                    &cluster,
+                    &Selection::new(&scope)?,
+                    &mut check,
+                ))
+                .await;
+                Box::pin(self.check_access(&mut source, &scope, &mut check)).await;
+                self.check_space(&mut check).await;
+                check
+                    .warnings
+                    .extend(self.require_level().err().map(|error| error.message));
+                Ok(check)
+            },
+        )
+        .await
+    }
+
+    async fn check_access(
+        &self,
+        source: &mut Source,
+        scope: &MirrorScope,
+        check: &mut MirrorCheck,
+    ) {
+        match source.acls().await {
+            Ok(acls) => check.acls = acls.map(|it| it.len()),
+            Err(error) => check
+                .warnings
+                .push(format!("the source's ACLs cannot be read: {error}")),
+        }
+        match source.quotas().await {
+            Ok(quotas) => check.quotas = Some(quotas.len()),
+            Err(error) => check
+                .warnings
+                .push(format!("the source's quotas cannot be read: {error}")),
+        }
+        for (count, is_copied, what) in [
+            (check.acls, scope.copy_acls, "ACLs"),
+            (check.quotas, scope.copy_quotas, "quotas"),
+        ] {
+            if count > Some(0) && !is_copied {
+                check.warnings.push(format!(
+                    "the source has {what}, which are copied only on request"
+                ));
+            }
+        }
+        match source.scram_users().await {
+            Ok(users) => {
+                let image = self.metadata.image();
+                check.missing_users = users
+                    .into_iter()
+                    .filter(|it| image.users.get(it).is_none())
+                    .collect();
+            }
+            Err(error) => check
+                .warnings
+                .push(format!("the source's users cannot be listed: {error}")),
+        }
+    }
+
+    async fn check_space(&self, check: &mut MirrorCheck) {
+        let configured = self.topics.default_replication_factor();
+        let factor =
+            configured.unwrap_or_else(|| default_replication_factor(&self.metadata.image()));
+        check.replication_factor = usize::try_from(factor).unwrap_or(1);
+        let bytes: Option<u64> = check.topics.iter().map(|it| it.bytes).sum();
+        check.required_bytes = bytes.map(|it| it.saturating_mul(factor.unsigned_abs()));
+        let reports = self.reports().await.into_values();
+        check.free_bytes = reports.map(|report| report?.free_bytes).sum();
+        if let (Some(required), Some(free)) = (check.required_bytes, check.free_bytes)
+            && required > free
+        {
+            check.warnings.push(format!(
+                "the topics need {required} bytes, and the brokers have {free}"
+            ));
+        }
+    }
+}
+
+async fn check_topics(
+    source: &mut Source,
+    cluster: &SourceCluster,
+    plan: TopicPlan,
+    check: &mut MirrorCheck,
+) {
+    let sizes = source.sizes(cluster).await;
+    if let Err(error) = &sizes {
+        check.warnings.push(format!(
+            "the sizes of the source's topics cannot be read: {error}"
+        ));
+    }
+    let starts = source.offsets(cluster, Boundary::Start).await;
+    let ends = source.offsets(cluster, Boundary::End).await;
+    check.skipped_topics = [plan.skipped, plan.excluded].concat();
+    check
+        .skipped_topics
+        .sort_by(|left, right| left.name.cmp(&right.name));
+    for (name, settings) in plan.copied {
+        let ranges = starts[&name].iter().zip(&ends[&name]);
+        let lengths: Vec<_> = ranges
+            .filter_map(|(start, end)| Some((*end)?.distance_from((*start)?)))
+            .collect();
+        if lengths.len() < ends[&name].len() {
+            check.warnings.push(format!(
+                "topic {name} has a partition that does not report its offsets"
+            ));
+        }
+        check.topics.push(CheckedTopic {
+            partitions: ends[&name].len(),
+            offsets: lengths
+                .iter()
+                .fold(0, |sum: u64, it| sum.saturating_add_signed(*it)),
+            bytes: sizes
+                .as_ref()
+                .ok()
+                .map(|it| it.get(&name).copied().unwrap_or(0)),
+            settings: settings.copied,
+            skipped_settings: settings.skipped,
+            name,
+        });
+    }
+    sample_records(source, cluster, (&starts, &ends), &mut check.warnings).await;
+}
+
+/// Reads the first batch of each partition, which shows missing permissions and old formats.
+async fn sample_records(
+    source: &mut Source,
+    cluster: &SourceCluster,
+    (starts, ends): (&OffsetsByTopic, &OffsetsByTopic),
+    warnings: &mut Vec<String>,
+) {
+    let deadline = Instant::now() + SAMPLING_TIME;
+    for (name, topic) in &cluster.topics {
+        if Instant::now() > deadline {
+            warnings.push(format!("there was no time to read the records of topic {name} and those after it; check fewer topics at once"));
+            return;
+        }
+        for (index, (start, end)) in (0..).zip(starts[name].iter().zip(&ends[name])) {
+            // Some brokers check the permission to read only with a fetch, so one is always sent.
+            let Some(start) = start.filter(|_| start < end || index == 0) else {
+                continue;
+            };
+            let problem = match source.read((name, topic.id), index, start, 1_024).await {
+                Ok(read) if read.old_format_end.is_none() => continue,
+                Ok(_) => "has records in message format 0 or 1, at which its copy stops until an operator skips them".to_owned(),
+                Err(error) => format!("cannot be read: {error}"),
+            };
+            warnings.push(format!("topic {name} {problem}"));
+            break;
+        }
+    }
+}
+
+async fn check_groups(
+    source: &mut Source,
+    cluster: &SourceCluster,
+    selection: &Selection,
+    check: &mut MirrorCheck,
+) {
+    let groups = source
+        .groups(cluster, &selection.groups, false)
+        .await
+        .unwrap_or_else(|error| {
+            check
+                .warnings
+                .push(format!("the source's groups cannot be listed: {error}"));
+            Vec::new()
+        });
+    for group in groups {
+        match group.offsets {
+            _ if group.is_queue => check.warnings.push(format!(
+                "the state of share group {} is not copied",
+                group.id
+            )),
+            Ok(offsets) if offsets.is_empty() => {}
+            Ok(_) => check.groups.push(group.id),
+            Err(error) => check.warnings.push(format!(
+                "the offsets of group {} cannot be read: {error}",
+                group.id
+            )),
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Mirrors, which copy topics from another cluster with their offsets (ADR 0057).
+//!
+//! - `manage`, `check`, `verify`, `promote` and `reverse` are the operations. `status` reports the state.
+//! - `background` runs the fetchers of `trimaran_mirror`, and on one broker for each mirror also `sync`,
+//!   which copies topics, settings, `group_offsets` and access rules.
+//! - `leaders` completes promotions and reversals in the partitions that this broker leads.
+//!
+//! Whatever changes a mirror or connects to a source needs Alter on the cluster.
+
+mod background;
+mod check;
+mod fence;
+mod group_offsets;
+mod leaders;
+mod manage;
+mod metrics;
+mod problems;
+mod promote;
+mod reverse;
+mod status;
+mod sync;
+mod verify;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde_json::Value;
+use trimaran_api::controller::{MirrorChange, MirrorChangeRequest, MirrorChanged};
+use trimaran_api::paths;
+use trimaran_broker_cluster::peer::PeerClient;
+use trimaran_broker_cluster::peer::routing::PartitionRouter;
+use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_metadata::record::Mirror;
+use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic, TopicImage};
+use trimaran_mirror::fetcher::Progress;
+use trimaran_mirror::rules::selection::{InvalidPattern, Patterns};
+use trimaran_mirror::source::{Source, SourceError};
+use trimaran_security::acl::{Operation, Resource};
+use trimaran_types::KafkaError;
+
+use crate::controllers::Controllers;
+use crate::groups::GroupOps;
+use crate::metadata::BrokerMetadata;
+use crate::security::Authorizer;
+use crate::topics::TopicOps;
+use crate::{OpError, OpResult, Reason, RequestContext};
+
+pub use group_offsets::CopyOffsets;
+pub use status::MirrorReport;
+use status::SyncReport;
+
+/// The timeout of each request that a mirror's background work sends within this cluster.
+const INTERNAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The operations on mirrors.
+#[derive(Debug, Clone)]
+pub struct MirrorOps {
+    pub(crate) metadata: Arc<BrokerMetadata>,
+    pub(crate) controllers: Arc<Controllers>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) topics: Arc<TopicOps>,
+    pub(crate) groups: Arc<GroupOps>,
+    pub(crate) router: Arc<PartitionRouter>,
+    pub(crate) peers: PeerClient,
+    pub(crate) codecs: CodecWork,
+    /// This broker's part in each mirror, by name.
+    pub(crate) local: Arc<Mutex<BTreeMap<String, LocalMirror>>>,
+}
+
+/// This broker's part in a mirror.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct LocalMirror {
+    progress: Arc<Progress>,
+    /// The result of the latest round, if this broker syncs the mirror.
+    sync: Option<SyncReport>,
+}
+
+/// A topic of a mirror that is not deleted.
+type LiveTopic<'a> = (&'a MirroredTopic, &'a TopicImage);
+
+impl MirrorOps {
+    /// Runs an operation that needs Alter on the cluster, and writes its outcome to the audit log.
+    async fn administer<T>(
+        &self,
+        context: &RequestContext,
+        action: &'static str,
+        details: Value,
+        operation: impl Future<Output = OpResult<T>>,
+    ) -> OpResult<T> {
+        self.authorizer
+            .require_on_cluster(context, Operation::Alter)?;
+        let result = Box::pin(operation).await;
+        self.authorizer
+            .audit_change(context, action, Resource::CLUSTER, details, &result);
+        result
+    }
+
+    /// Commits a change, and waits until this broker's metadata has it.
+    async fn change(
+        &self,
+        context: &RequestContext,
+        mirror: &str,
+        change: MirrorChange,
+    ) -> OpResult<()> {
+        let request = MirrorChangeRequest {
+            mirror: mirror.to_owned(),
+            change,
+        };
+        let changed = self
+            .controllers
+            .post_change(context, paths::MIRROR_CHANGES, &request);
+        let MirrorChanged { index } =
+            Box::pin(changed).await.map_err(|error| match error.code {
+                KafkaError::InvalidRequest => conflict(error.message),
+                _ => error,
+            })?;
+        self.metadata
+            .wait_until(|image| image.position.index >= index)
+            .await;
+        Ok(())
+    }
+
+    fn mirror(&self, name: &str) -> OpResult<Arc<Mirror>> {
+        let found = self.metadata.with_image(|it| it.mirrors.get(name).cloned());
+        found.ok_or_else(|| {
+            let message = format!("mirror '{name:.255}' does not exist");
+            OpError::new(KafkaError::InvalidRequest, message).with_reason(Reason::NotFound)
+        })
+    }
+
+    /// Rejects a new mirror while controllers of an earlier release may lack the route.
+    fn require_level(&self) -> OpResult<()> {
+        let level = self.metadata.with_image(MetadataImage::metadata_version);
+        if level >= MetadataVersion::V10 {
+            return Ok(());
+        }
+        let message = format!(
+            "mirrors need metadata.version {}, and the cluster is at {level}; once every node has the \
+             new release: trimaran features upgrade",
+            MetadataVersion::V10
+        );
+        Err(OpError::new(KafkaError::UnsupportedVersion, message))
+    }
+}
+
+async fn source_of(mirror: &Mirror) -> OpResult<Source> {
+    let credentials = mirror.credentials.clone().unwrap_or_default();
+    let source = Source::new(
+        &mirror.source,
+        &credentials,
+        Some(&mirror.source_cluster_id),
+    );
+    Ok(Box::pin(source).await?)
+}
+
+/// Returns the topics of a mirror that `patterns` select, by name.
+///
+/// # Errors
+/// Fails if a pattern is invalid, or selects no topic.
+fn select<'a>(
+    image: &'a MetadataImage,
+    mirror: &'a str,
+    patterns: &[String],
+) -> OpResult<Vec<LiveTopic<'a>>> {
+    let compiled = Patterns::new(patterns)?;
+    let topics = image.mirrored_topics(mirror);
+    let mut topics: Vec<_> = topics
+        .filter(|(_, it)| compiled.selects(it.name.as_str()))
+        .collect();
+    topics.sort_by_key(|(_, it)| &it.name);
+    for pattern in patterns {
+        let single = Patterns::new(std::slice::from_ref(pattern))?;
+        if !topics
+            .iter()
+            .any(|(_, it)| single.selects(it.name.as_str()))
+        {
+            return Err(invalid(format!(
+                "'{pattern:.200}' matches no topic of mirror '{mirror}'"
+            )));
+        }
+    }
+    Ok(topics)
+}
+
+fn invalid(message: impl Into<String>) -> OpError {
+    OpError::new(KafkaError::InvalidRequest, message)
+}
+
+/// Returns the error for a request that the mirror's state does not allow.
+fn conflict(message: impl Into<String>) -> OpError {
+    invalid(message).with_reason(Reason::MirrorConflict)
+}
+
+impl From<InvalidPattern> for OpError {
+    fn from(error: InvalidPattern) -> Self {
+        invalid(error.to_string())
+    }
+}
+
+impl From<SourceError> for OpError {
+    fn from(error: SourceError) -> Self {
+        match &error {
+            SourceError::Config(_) => invalid(error.to_string()),
+            SourceError::OtherCluster { .. } => conflict(error.to_string()),
+            SourceError::Client(cause) => {
+                let message = format!("a request to the source failed: {error}");
+                let failure = Self::new(KafkaError::NetworkException, message);
+                failure
+                    .with_reason(Reason::SourceFailed)
+                    .with_retriable(cause.is_retriable())
+            }
+        }
+    }
+}

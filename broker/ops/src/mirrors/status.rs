@@ -1,0 +1,407 @@
+//! The status of mirrors, assembled from the metadata and from the reports of all brokers.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use trimaran_api::paths;
+use trimaran_api::rest::mirrors::{
+    MirrorList, MirrorState, MirrorStatus, MirroredPartitionStatus, MirroredTopicStatus,
+    OpenTransaction, SkippedTopic,
+};
+use trimaran_broker_cluster::wall_clock;
+use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop};
+use trimaran_metadata::{MetadataImage, MirroredTopic};
+use trimaran_mirror::fetcher::PartitionProgress;
+use trimaran_mirror::rules::ending::diverged_topic;
+use trimaran_security::acl::{Operation, Resource};
+use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicIdPartition};
+
+use super::background::syncing_broker;
+use super::{LiveTopic, MirrorOps};
+use crate::security::is_topic_visible;
+use crate::{OpResult, RequestContext};
+
+/// After this long without a successful fetch, the lag in records is unknown.
+const FRESH_MS: u64 = 10_000;
+
+/// One broker's progress with all mirrors. Its serialised form is a message between brokers.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct MirrorReport {
+    partitions: Vec<(TopicIdPartition, PartitionReport)>,
+    syncs: BTreeMap<String, SyncReport>,
+    /// The free space of the broker's log directories.
+    pub(super) free_bytes: Option<u64>,
+}
+
+/// A leader's progress with one partition. The durations are measured on its own clock.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct PartitionReport {
+    pub committed_end: Option<Offset>,
+    /// The source's end and when it was seen.
+    pub source_end: Option<(Offset, Timestamp)>,
+    /// The time since the last progress.
+    pub idle_ms: u64,
+    /// The time since the copy was complete.
+    pub behind_ms: Option<u64>,
+    pub error: Option<String>,
+}
+
+/// The result of the latest round of a mirror's sync.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct SyncReport {
+    pub synced_at: Option<Timestamp>,
+    pub errors: Vec<String>,
+    pub failing_since: Option<Timestamp>,
+    pub skipped_topics: Vec<SkippedTopic>,
+    /// The source's ends of the writable topics.
+    pub source_ends: BTreeMap<String, Vec<Option<Offset>>>,
+    pub source_seen_at: Option<Timestamp>,
+}
+
+pub(super) type PartitionReports = BTreeMap<TopicIdPartition, PartitionReport>;
+
+/// The metadata and the reports from which statuses are derived.
+pub(super) struct StatusFacts {
+    pub image: std::sync::Arc<MetadataImage>,
+    pub partitions: PartitionReports,
+    pub syncs: BTreeMap<String, SyncReport>,
+}
+
+impl PartitionReport {
+    /// Returns the source's end, if the source has confirmed the copy just now.
+    pub(super) fn fresh_source_end(&self) -> Option<Offset> {
+        let is_fresh = self.error.is_none() && self.idle_ms <= FRESH_MS;
+        self.source_end.filter(|_| is_fresh).map(|(end, _)| end)
+    }
+}
+
+impl MirrorOps {
+    /// Lists the mirrors, without the partitions of their topics.
+    ///
+    /// # Errors
+    /// Fails unless the caller has Describe on the cluster.
+    pub async fn list_mirrors(&self, context: &RequestContext) -> OpResult<MirrorList> {
+        self.authorizer
+            .require_on_cluster(context, Operation::Describe)?;
+        if self.metadata.with_image(|it| it.mirrors.is_empty()) {
+            return Ok(MirrorList::default());
+        }
+        let facts = self.facts().await;
+        let mirrors = facts.image.mirrors.iter().map(|mirror| {
+            let mut status = self.visible_part(context, facts.mirror_status(mirror));
+            status
+                .topics
+                .iter_mut()
+                .for_each(|topic| topic.partitions.clear());
+            status
+        });
+        Ok(MirrorList {
+            mirrors: mirrors.collect(),
+        })
+    }
+
+    /// Describes a mirror.
+    ///
+    /// # Errors
+    /// Fails unless the caller has Describe on the cluster, and the mirror exists.
+    pub async fn describe_mirror(
+        &self,
+        context: &RequestContext,
+        name: &str,
+    ) -> OpResult<MirrorStatus> {
+        self.authorizer
+            .require_on_cluster(context, Operation::Describe)?;
+        self.status(context, name).await
+    }
+
+    pub(super) async fn status(
+        &self,
+        context: &RequestContext,
+        name: &str,
+    ) -> OpResult<MirrorStatus> {
+        let mirror = self.mirror(name)?;
+        let facts = self.facts().await;
+        Ok(self.visible_part(context, facts.mirror_status(&mirror)))
+    }
+
+    fn visible_part(&self, context: &RequestContext, mut status: MirrorStatus) -> MirrorStatus {
+        let access = self.authorizer.access(context);
+        status
+            .topics
+            .retain(|it| is_topic_visible(&access, &it.name));
+        status
+            .skipped_topics
+            .retain(|it| access.is_visible(Operation::Describe, Resource::topic(&it.name)));
+        status
+    }
+
+    /// Reports this broker's progress to another broker.
+    pub fn report_mirrors(&self) -> MirrorReport {
+        let dirs = self.router.local().log_dirs();
+        let usable = dirs.iter().filter(|dir| !dir.has_failed);
+        MirrorReport {
+            free_bytes: usable.map(|dir| Some(dir.space?.1)).sum(),
+            ..self.local_progress()
+        }
+    }
+
+    fn local_progress(&self) -> MirrorReport {
+        let (mut report, now) = (MirrorReport::default(), wall_clock::now());
+        let age = |at: Timestamp| u64::try_from(now.0.saturating_sub(at.0)).unwrap_or(0);
+        for (name, local) in self.local.lock().iter() {
+            report
+                .syncs
+                .extend(local.sync.clone().map(|sync| (name.clone(), sync)));
+            for (&id, progress) in local.progress.partitions().iter() {
+                let PartitionProgress {
+                    source_end,
+                    clock,
+                    last_timestamp,
+                    ..
+                } = *progress;
+                let offsets = self.router.local().unconfirmed_offsets(id).ok();
+                let stop = progress.stop.as_ref().map(|it| it.cause.clone());
+                report.partitions.push((
+                    id,
+                    PartitionReport {
+                        committed_end: offsets.map(|it| it.high_watermark),
+                        source_end,
+                        idle_ms: age(progress.active_at),
+                        // Until the copy has been complete once, its last record is the best estimate.
+                        behind_ms: clock
+                            .complete_at()
+                            .or(source_end.and(last_timestamp))
+                            .map(age),
+                        error: stop.or_else(|| progress.error.clone()),
+                    },
+                ));
+            }
+        }
+        report
+    }
+
+    /// Returns the report of each broker that is not fenced, or `None` if it does not respond.
+    pub(super) async fn reports(&self) -> BTreeMap<BrokerId, Option<MirrorReport>> {
+        let image = self.metadata.image();
+        let reports = image
+            .brokers
+            .iter()
+            .filter(|it| !it.fenced)
+            .map(|broker| async move {
+                let report = match broker.broker_id == self.metadata.broker_id() {
+                    true => Some(self.report_mirrors()),
+                    false => self.peers.query(broker, paths::MIRROR_REPORT).await,
+                };
+                (broker.broker_id, report)
+            });
+        Box::pin(join_all(reports)).await.into_iter().collect()
+    }
+
+    pub(super) async fn facts(&self) -> StatusFacts {
+        let reports = self.reports().await;
+        self.combine(reports.into_iter().filter_map(|(id, it)| Some((id, it?))))
+    }
+
+    /// Returns the facts that this broker knows by itself.
+    pub(super) fn local_facts(&self) -> StatusFacts {
+        self.combine([(self.metadata.broker_id(), self.local_progress())].into_iter())
+    }
+
+    pub(super) async fn partition_reports(&self) -> PartitionReports {
+        self.facts().await.partitions
+    }
+
+    /// Keeps what each broker reports about its current duties.
+    fn combine(&self, reports: impl Iterator<Item = (BrokerId, MirrorReport)>) -> StatusFacts {
+        let (image, mut partitions, mut syncs) =
+            (self.metadata.image(), BTreeMap::new(), BTreeMap::new());
+        for (broker, report) in reports {
+            let leads = |id| {
+                image
+                    .partition(id)
+                    .is_some_and(|it| it.leader == Some(broker))
+            };
+            partitions.extend(report.partitions.into_iter().filter(|(id, _)| leads(*id)));
+            syncs.extend(
+                report
+                    .syncs
+                    .into_iter()
+                    .filter(|(name, _)| syncing_broker(&image, name) == Some(broker)),
+            );
+        }
+        StatusFacts {
+            image,
+            partitions,
+            syncs,
+        }
+    }
+}
+
+impl StatusFacts {
+    pub(super) fn mirror_status(&self, mirror: &Mirror) -> MirrorStatus {
+        let topics = self.image.mirrored_topics(&mirror.name);
+        let mut topics: Vec<_> = topics
+            .map(|topic| self.topic_status(mirror, topic))
+            .collect();
+        topics.sort_by(|left, right| left.name.cmp(&right.name));
+        let read_only = || topics.iter().filter(|it| !it.state.is_writable());
+        let sync = self.syncs.get(&mirror.name);
+        let own_state = match mirror.adds_topics {
+            _ if mirror.is_paused => MirrorState::Paused,
+            true if topics.is_empty() => MirrorState::Mirroring,
+            _ => MirrorState::Promoted,
+        };
+        // Before the first sync, the source may have topics that are missing here.
+        let is_known = !topics.is_empty()
+            || !mirror.adds_topics
+            || sync.is_some_and(|it| it.errors.is_empty());
+        MirrorStatus {
+            name: mirror.name.clone(),
+            source: mirror.source.clone(),
+            source_cluster_id: mirror.source_cluster_id.clone(),
+            options: mirror.scope.clone().into(),
+            state: topics.iter().map(|it| it.state).fold(own_state, Ord::min),
+            lag_records: read_only()
+                .map(|it| it.lag_records)
+                .sum::<Option<u64>>()
+                .filter(|_| is_known),
+            lag_ms: largest(read_only().map(|it| it.lag_ms)).filter(|_| is_known),
+            synced_at: sync.and_then(|it| it.synced_at),
+            errors: sync.map(|it| it.errors.clone()).unwrap_or_default(),
+            skipped_topics: sync.map(|it| it.skipped_topics.clone()).unwrap_or_default(),
+            topics,
+        }
+    }
+
+    pub(super) fn topic_status(
+        &self,
+        mirror: &Mirror,
+        (mirrored, topic): LiveTopic<'_>,
+    ) -> MirroredTopicStatus {
+        let partitions = topic
+            .partitions()
+            .map(|(index, state)| self.partition_status(mirror, mirrored, index, state.leader));
+        let partitions: Vec<_> = partitions.collect();
+        let cuts = topic
+            .partitions()
+            .filter_map(|(index, _)| mirrored.partition(index).cut);
+        let diverged_records = cuts.map(|cut| cut.saved_records).sum();
+        MirroredTopicStatus {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            source_topic_id: mirrored.link.source_topic_id,
+            state: partitions
+                .iter()
+                .map(|it| it.state)
+                .fold(MirrorState::Promoted, Ord::min),
+            partition_count: partitions.len(),
+            lag_records: partitions.iter().map(|it| it.lag_records).sum(),
+            lag_ms: largest(partitions.iter().map(|it| it.lag_ms)),
+            diverged_records,
+            diverged_topic: (diverged_records > 0).then(|| diverged_topic(&mirrored.link)),
+            partitions,
+        }
+    }
+
+    fn partition_status(
+        &self,
+        mirror: &Mirror,
+        topic: &MirroredTopic,
+        partition: PartitionIndex,
+        leader: Option<BrokerId>,
+    ) -> MirroredPartitionStatus {
+        let (stored, phase) = (topic.partition(partition), topic.link.phase);
+        let report = self.partitions.get(&TopicIdPartition {
+            topic_id: topic.link.topic_id,
+            partition,
+        });
+        let (state, problem) = state_of(phase, stored.stop.as_ref(), mirror.is_paused, report);
+        let mut source_end = report.and_then(|it| it.source_end);
+        let mut current_end = report
+            .and_then(PartitionReport::fresh_source_end)
+            .filter(|_| state == MirrorState::Mirroring);
+        if phase.is_writable()
+            && let Some(sync) = self.syncs.get(&mirror.name)
+        {
+            let ends = sync.source_ends.get(topic.link.name.as_str());
+            current_end = ends.and_then(|it| *it.get(partition.0 as usize)?);
+            source_end = current_end.zip(sync.source_seen_at).or(source_end);
+        }
+        let mirrored_end = stored
+            .end
+            .as_ref()
+            .map(|it| it.offset)
+            .or(report.and_then(|it| it.committed_end));
+        let lag_records = current_end
+            .zip(mirrored_end)
+            .map(|(source, end)| source.distance_from(end).max(0).unsigned_abs());
+        let open = stored.end.iter().flat_map(|it| &it.open_transactions);
+        MirroredPartitionStatus {
+            partition,
+            leader,
+            state,
+            mirrored_end,
+            source_end: source_end.map(|(end, _)| end),
+            source_seen_at: source_end.map(|(_, at)| at),
+            lag_records,
+            lag_ms: match lag_records {
+                _ if phase.is_writable() => None,
+                Some(0) => Some(0),
+                _ => report.and_then(|it| it.behind_ms),
+            },
+            problem,
+            aborted_transactions: (open.map(|&(id, first_offset)| OpenTransaction {
+                producer_id: id.0,
+                first_offset,
+            }))
+            .collect(),
+        }
+    }
+}
+
+/// Returns a partition's state, and what keeps it from making progress.
+fn state_of(
+    phase: MirrorPhase,
+    stop: Option<&MirrorStop>,
+    is_paused: bool,
+    report: Option<&PartitionReport>,
+) -> (MirrorState, Option<String>) {
+    let problem = match report {
+        None => Some("its leader in this cluster has not reported on it".to_owned()),
+        Some(report) => report.error.clone().or_else(|| {
+            let seconds = report.idle_ms / 1_000;
+            (report.idle_ms > FRESH_MS).then(|| format!("nothing has been fetched for {seconds} s"))
+        }),
+    };
+    match (phase, stop) {
+        (MirrorPhase::Promoted, _) => (MirrorState::Promoted, None),
+        (MirrorPhase::FailedOver, _) => (MirrorState::FailedOver, None),
+        (MirrorPhase::Promoting | MirrorPhase::FailingOver, _) => (MirrorState::Promoting, problem),
+        (MirrorPhase::Reversing, _) => (MirrorState::Reversing, problem),
+        (MirrorPhase::Mirroring, Some(stop)) => (
+            MirrorState::Stopped,
+            Some(format!("{}; {}", stop.cause, remedy(stop))),
+        ),
+        _ if is_paused => (MirrorState::Paused, None),
+        _ if problem.is_some() => (MirrorState::Retrying, problem),
+        _ => (MirrorState::Mirroring, None),
+    }
+}
+
+/// Returns what an operator can do about a stopped partition.
+pub(super) const fn remedy(stop: &MirrorStop) -> &'static str {
+    match stop.is_skippable {
+        true => {
+            "to continue without those records, run `trimaran mirror resume --accept-loss`; to copy the topic again, delete it here"
+        }
+        false => {
+            "this cluster may have the only copy of some records: keep them with `trimaran mirror failover --topics`, or delete the topic here to copy it again"
+        }
+    }
+}
+
+/// Returns the largest value, or `None` if one is unknown.
+pub(super) fn largest(mut values: impl Iterator<Item = Option<u64>>) -> Option<u64> {
+    values.try_fold(0, |max: u64, value| Some(max.max(value?)))
+}

@@ -1,0 +1,235 @@
+//! [`MirrorOps::verify_mirror`]: compares a mirror's records with those of its source.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use trimaran_api::rest::mirrors::{Difference, Verification, VerifyCursor, VerifyMirrorRequest};
+use trimaran_metadata::{MetadataImage, MirroredTopic};
+use trimaran_mirror::rules::compare::compare;
+use trimaran_mirror::source::{Boundary, Source, SourceCluster};
+use trimaran_records::{RecordBatch, split};
+use trimaran_security::acl::Operation;
+use trimaran_types::replica::{Isolation, ReadQuery};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicIdPartition};
+
+use super::{MirrorOps, conflict, select, source_of};
+use crate::{OpError, OpResult, RequestContext};
+
+/// How long one request compares records.
+const STEP_TIME: Duration = Duration::from_secs(3);
+/// What is read from each side at once.
+const WINDOW_BYTES: i32 = 2 * 1024 * 1024;
+
+/// The state of one request.
+struct Verifier<'a> {
+    ops: &'a MirrorOps,
+    image: &'a MetadataImage,
+    source: Source,
+    cluster: SourceCluster,
+    starts: BTreeMap<String, Vec<Option<Offset>>>,
+    ends: BTreeMap<String, Vec<Option<Offset>>>,
+    deadline: Instant,
+    result: Verification,
+}
+
+impl MirrorOps {
+    /// Compares records for a few seconds, and returns where to continue. It compares the offsets that
+    /// both sides have when a partition's turn comes, up to the end of the copy.
+    ///
+    /// # Errors
+    /// Fails without Alter on the cluster, or if either side cannot be read.
+    pub async fn verify_mirror(
+        &self,
+        context: &RequestContext,
+        name: &str,
+        request: VerifyMirrorRequest,
+    ) -> OpResult<Verification> {
+        self.authorizer
+            .require_on_cluster(context, Operation::Alter)?;
+        let (mirror, image) = (self.mirror(name)?, self.metadata.image());
+        let topics = select(&image, name, &request.topics)?;
+        let names: Vec<&str> = topics.iter().map(|(_, it)| it.name.as_str()).collect();
+        let mut source = source_of(&mirror).await?;
+        let cluster = Box::pin(source.describe(Some(&names))).await?;
+        let starts = Box::pin(source.offsets(&cluster, Boundary::Start)).await;
+        let ends = Box::pin(source.offsets(&cluster, Boundary::End)).await;
+        let result = Verification {
+            partitions_total: topics.iter().map(|(_, it)| it.partition_count()).sum(),
+            ..Verification::default()
+        };
+        let deadline = Instant::now() + STEP_TIME;
+        let mut verifier = Verifier {
+            ops: self,
+            image: &image,
+            source,
+            cluster,
+            starts,
+            ends,
+            deadline,
+            result,
+        };
+        for (mirrored, topic) in topics {
+            for partition in (0..topic.partition_count() as u32).map(PartitionIndex) {
+                let cursor = match &request.from {
+                    Some(from) if (&from.topic, from.partition) > (&topic.name, partition) => {
+                        continue;
+                    }
+                    Some(from) if (&from.topic, from.partition) == (&topic.name, partition) => {
+                        from.clone()
+                    }
+                    _ => VerifyCursor {
+                        topic: topic.name.clone(),
+                        partition,
+                        offset: Offset::ZERO,
+                        end: None,
+                    },
+                };
+                verifier.result.next = Box::pin(verifier.verify(mirrored, cursor)).await?;
+                if verifier.result.next.is_some() {
+                    return Ok(verifier.result);
+                }
+                verifier.result.partitions += 1;
+            }
+        }
+        Ok(verifier.result)
+    }
+}
+
+impl Verifier<'_> {
+    /// Compares one partition, and returns where to continue if the time has run out.
+    async fn verify(
+        &mut self,
+        topic: &MirroredTopic,
+        mut cursor: VerifyCursor,
+    ) -> OpResult<Option<VerifyCursor>> {
+        if Instant::now() >= self.deadline {
+            return Ok(Some(cursor));
+        }
+        let (name, index) = (topic.link.name.as_str(), cursor.partition.0 as usize);
+        let id = TopicIdPartition {
+            topic_id: topic.link.topic_id,
+            partition: cursor.partition,
+        };
+        if self
+            .cluster
+            .topics
+            .get(name)
+            .is_none_or(|it| it.replaces(topic.link.source_topic_id))
+        {
+            return Ok(self.differ(
+                &cursor,
+                Offset::ZERO,
+                "the source does not have the topic that was copied",
+            ));
+        }
+        let of_source =
+            |offsets: &[Option<Offset>]| offsets.get(index).copied().unwrap_or(Some(Offset::ZERO));
+        let (source_start, source_end) =
+            (of_source(&self.starts[name]).zip(of_source(&self.ends[name]))).ok_or_else(|| {
+                conflict(format!(
+                    "the source does not report the offsets of {name}-{index}"
+                ))
+                .with_retriable(true)
+            })?;
+        let local = self.ops.router.offsets(id, None).await?;
+        let stored = topic.partition(cursor.partition);
+        let copied_end = stored
+            .end
+            .as_ref()
+            .map_or(local.high_watermark, |it| it.offset);
+        if cursor.end.is_none() {
+            self.result.uncopied_offsets +=
+                source_end.distance_from(copied_end).max(0).unsigned_abs();
+        }
+        let end = *cursor.end.get_or_insert(copied_end.min(source_end));
+        cursor.offset = cursor.offset.max(source_start).max(local.log_start);
+        while cursor.offset < end {
+            let (next, difference) = self.compare_window(topic, id, cursor.offset, end).await?;
+            if let Some((offset, cause)) = difference {
+                return Ok(self.differ(&cursor, offset, cause));
+            }
+            cursor.offset = next;
+            if next < end && Instant::now() >= self.deadline {
+                return Ok(Some(cursor));
+            }
+        }
+        // A running copy can be ahead of the source's end as it was read earlier.
+        if source_end < copied_end && (stored.stop.is_some() || stored.end.is_some()) {
+            return Ok(self.differ(&cursor, source_end, "the source's log ends before the copy"));
+        }
+        Ok(None)
+    }
+
+    /// Compares what one read of each side covers, and returns the offset after that.
+    async fn compare_window(
+        &mut self,
+        topic: &MirroredTopic,
+        id: TopicIdPartition,
+        from: Offset,
+        end: Offset,
+    ) -> OpResult<(Offset, Option<(Offset, &'static str)>)> {
+        let name = topic.link.name.as_str();
+        let source_id = self.cluster.topics[name].id;
+        let theirs = self
+            .source
+            .read((name, source_id), id.partition.0, from, WINDOW_BYTES)
+            .await?;
+        if let Some(old_end) = theirs.old_format_end.filter(|it| *it > from) {
+            self.result.uncopied_offsets += old_end.min(end).distance_from(from).unsigned_abs();
+            return Ok((old_end, None));
+        }
+        if theirs.damage.is_some() {
+            return Ok((end, Some((from, "the source's batch is invalid"))));
+        }
+        let query = ReadQuery {
+            offset: from,
+            bytes_max: WINDOW_BYTES as usize,
+            bytes_min: 0,
+            wait_ms: 0,
+            isolation: Isolation::ReadUncommitted,
+        };
+        let ours: Result<Vec<RecordBatch>, _> =
+            split(self.ops.router.read(id, query).await?.bytes).collect();
+        let ours =
+            ours.map_err(|error| OpError::new(KafkaError::CorruptMessage, error.to_string()))?;
+        let covered =
+            |batches: &[RecordBatch]| batches.last().map_or(end, |it| it.header().next_offset());
+        let next = covered(&ours).min(covered(&theirs.batches)).min(end);
+        if next <= from {
+            return Ok((
+                end,
+                Some((from, "the source returned records of earlier offsets")),
+            ));
+        }
+        let policy = self
+            .image
+            .effective_config(&topic.link.name, "cleanup.policy");
+        let is_compacted = policy.is_some_and(|it| it.contains("compact"));
+        let comparing = move || compare(&ours, &theirs.batches, from..next, is_compacted);
+        let comparison = self
+            .ops
+            .codecs
+            .run(WINDOW_BYTES as usize, comparing)
+            .await?;
+        self.result.equal_records += comparison.equal;
+        self.result.compacted_records += comparison.compacted;
+        Ok((next, comparison.difference))
+    }
+
+    fn differ(
+        &mut self,
+        cursor: &VerifyCursor,
+        offset: Offset,
+        cause: &str,
+    ) -> Option<VerifyCursor> {
+        let (topic, partition) = (cursor.topic.clone(), cursor.partition);
+        self.result.differences.push(Difference {
+            topic,
+            partition,
+            offset,
+            cause: cause.to_owned(),
+        });
+        None
+    }
+}

@@ -1,0 +1,311 @@
+//! Tests the phases of mirrored topics, and the copies of ACLs.
+
+use trimaran_api::controller::{
+    AddPartitionsRequest, CreateTopicRequest, MirrorEvent, MirrorLeaderReport, SecurityChanges,
+    UpdateFeaturesRequest,
+};
+use trimaran_metadata::Snapshot;
+use trimaran_metadata::record::{
+    CopyEnd, MirrorPartitionState, MirrorPhase, MirrorScope, MirrorStop, SourceCredentials,
+};
+use trimaran_security::acl::{Operation, PatternType, Permission, ResourceType};
+use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, TopicName};
+
+use super::*;
+use crate::decide::change_security;
+use crate::decide::features::{SupportedLevels, update_features};
+use crate::decide::test_cluster::{TestCluster, expect_error, id};
+use crate::decide::topics::add_partitions;
+
+fn decide(cluster: &TestCluster, change: MirrorChange) -> Result<Decision<()>, DecisionError> {
+    let inputs = MirrorInputs {
+        topic_id: id(900),
+        seed: 0,
+        now: Timestamp(5),
+        default_replication_factor: None,
+    };
+    let mirror = "old".to_owned();
+    change_mirror(
+        &cluster.image,
+        &MirrorChangeRequest { mirror, change },
+        inputs,
+    )
+}
+
+/// Commits a change, and checks that a snapshot restores its result.
+fn commit(cluster: &mut TestCluster, change: MirrorChange) {
+    let decision = decide(cluster, change).unwrap();
+    if !decision.records.is_empty() {
+        cluster.commit(decision);
+    }
+    assert_eq!(
+        Snapshot::from_image(&cluster.image).image().unwrap(),
+        cluster.image
+    );
+}
+
+fn creation() -> MirrorChange {
+    let settings = [("sasl.jaas.config".to_owned(), "hunter2".to_owned())];
+    MirrorChange::Create(Box::new(Mirror {
+        name: "old".to_owned(),
+        source: "kafka:9092".to_owned(),
+        source_cluster_id: "source".to_owned(),
+        credentials: Some(SourceCredentials(settings.into())),
+        scope: MirrorScope::default(),
+        is_paused: false,
+        adds_topics: true,
+    }))
+}
+
+fn with_mirror() -> TestCluster {
+    let mut cluster = TestCluster::with_brokers(2);
+    commit(&mut cluster, creation());
+    cluster
+}
+
+fn with_topic() -> TestCluster {
+    let mut cluster = with_mirror();
+    let topic = CreateTopicRequest {
+        name: "orders".to_owned(),
+        partitions: Some(2),
+        replication_factor: None,
+        assignments: None,
+        configs: Vec::new(),
+        validate_only: false,
+    };
+    commit(
+        &mut cluster,
+        MirrorChange::AddTopic {
+            topic,
+            source_topic_id: None,
+        },
+    );
+    cluster
+}
+
+fn report(cluster: &mut TestCluster, index: u32, leader_epoch: i32, event: MirrorEvent) {
+    let (partition, leader_epoch) = (
+        cluster.partition_id("orders", index),
+        LeaderEpoch(leader_epoch),
+    );
+    commit(
+        cluster,
+        MirrorChange::Report(vec![MirrorLeaderReport {
+            partition,
+            leader_epoch,
+            event,
+        }]),
+    );
+}
+
+fn phase_and_state(cluster: &TestCluster, index: u32) -> (MirrorPhase, MirrorPartitionState) {
+    let topic = cluster
+        .image
+        .mirrors
+        .topic(cluster.partition_id("orders", 0).topic_id)
+        .unwrap();
+    (
+        topic.link.phase,
+        topic.partition(PartitionIndex(index)).clone(),
+    )
+}
+
+fn end_at(offset: i64) -> CopyEnd {
+    CopyEnd {
+        offset: Offset(offset),
+        open_transactions: Vec::new(),
+    }
+}
+
+#[test]
+fn a_topic_becomes_writable_once_its_current_leaders_have_sealed_it() {
+    let mut cluster = with_topic();
+    let growth = AddPartitionsRequest {
+        partitions: 3,
+        assignments: None,
+        validate_only: false,
+    };
+    let grow = |cluster: &TestCluster| {
+        add_partitions(
+            &cluster.image,
+            &TopicName::new("orders").unwrap(),
+            &growth,
+            0,
+        )
+    };
+    assert_eq!(
+        expect_error(grow(&cluster)).error,
+        KafkaError::PolicyViolation
+    );
+    report(&mut cluster, 0, 0, MirrorEvent::Sealed(end_at(1)));
+    assert_eq!(
+        phase_and_state(&cluster, 0),
+        (MirrorPhase::Mirroring, MirrorPartitionState::default())
+    );
+
+    let (topics, phase) = (vec![id(900)], MirrorPhase::FailingOver);
+    commit(
+        &mut cluster,
+        MirrorChange::End {
+            topics,
+            phase,
+            is_final: true,
+        },
+    );
+    report(&mut cluster, 0, 0, MirrorEvent::Ended(end_at(7)));
+    report(&mut cluster, 0, 0, MirrorEvent::Sealed(end_at(9)));
+    report(&mut cluster, 1, 4, MirrorEvent::Sealed(end_at(3)));
+    let (phase, state) = phase_and_state(&cluster, 0);
+    assert_eq!(
+        (phase, state.end),
+        (MirrorPhase::FailingOver, Some(end_at(7)))
+    );
+    assert!(
+        expect_error(decide(&cluster, MirrorChange::Remove))
+            .message
+            .contains("read-only")
+    );
+
+    report(&mut cluster, 1, 0, MirrorEvent::Sealed(end_at(3)));
+    assert_eq!(phase_and_state(&cluster, 0).0, MirrorPhase::FailedOver);
+    assert!(grow(&cluster).is_ok() && !cluster.image.mirrors.get("old").unwrap().adds_topics);
+    commit(&mut cluster, MirrorChange::Remove);
+    assert_eq!(cluster.image.mirrors, Default::default());
+}
+
+#[test]
+fn a_loss_is_accepted_only_where_records_can_be_skipped() {
+    let mut cluster = with_topic();
+    for (index, is_skippable) in [(0, true), (1, false)] {
+        let stop = MirrorStop {
+            at: Offset(4),
+            is_skippable,
+            cause: String::new(),
+        };
+        report(&mut cluster, index, 0, MirrorEvent::Stopped(stop));
+        assert!(phase_and_state(&cluster, index).1.stop.is_some());
+    }
+    commit(
+        &mut cluster,
+        MirrorChange::Resume {
+            topics: vec![id(900)],
+            accept_loss: true,
+        },
+    );
+    let states = [0, 1]
+        .map(|index| phase_and_state(&cluster, index).1)
+        .map(|it| (it.stop, it.accepts_loss_at));
+    assert_eq!(states, [(None, Some(Offset(4))), (None, None)]);
+}
+
+#[test]
+fn a_reversal_truncates_each_partition_once_in_a_new_leader_epoch() {
+    let mut cluster = with_mirror();
+    cluster.create_topic("orders", &[&[1, 2], &[2, 1]], &[]);
+    let topic_id = cluster.partition_id("orders", 0).topic_id;
+    let reversal = MirrorChange::Reverse {
+        topic_id,
+        source_topic_id: id(901),
+        ends: vec![end_at(5)],
+    };
+    commit(&mut cluster, reversal.clone());
+    assert_eq!(
+        phase_and_state(&cluster, 1).1.reversed_from,
+        Some(end_at(0))
+    );
+    let saved = MirrorEvent::Saved {
+        cut_at: Offset(5),
+        records: 2,
+    };
+    report(&mut cluster, 0, 0, saved.clone());
+    report(&mut cluster, 0, 1, saved.clone());
+    let (phase, state) = phase_and_state(&cluster, 0);
+    assert_eq!(
+        (phase, state.cut.unwrap().leader_epoch),
+        (MirrorPhase::Reversing, LeaderEpoch(1))
+    );
+    assert_eq!(cluster.state("orders", 0).leader_epoch, LeaderEpoch(1));
+    report(&mut cluster, 1, 0, saved);
+    commit(&mut cluster, reversal);
+    assert_eq!(
+        phase_and_state(&cluster, 0),
+        (MirrorPhase::Mirroring, state)
+    );
+}
+
+#[test]
+fn only_copied_acls_are_deleted_with_their_originals() {
+    let acl = |name: &str| Acl {
+        resource_type: ResourceType::Topic,
+        resource_name: name.to_owned(),
+        pattern_type: PatternType::Literal,
+        principal: "User:alice".to_owned(),
+        host: "*".to_owned(),
+        operation: Operation::Read,
+        permission: Permission::Allow,
+    };
+    let mut cluster = with_mirror();
+    let changes = SecurityChanges {
+        create_acls: vec![acl("own")],
+        ..SecurityChanges::default()
+    };
+    let decision = change_security(&cluster.image, &changes).unwrap();
+    cluster.commit(decision);
+    commit(
+        &mut cluster,
+        MirrorChange::FollowAcls(vec![acl("own"), acl("copied")]),
+    );
+    assert!(cluster.image.acls.contains(&acl("copied")));
+    commit(&mut cluster, MirrorChange::FollowAcls(Vec::new()));
+    assert!(cluster.image.acls.iter().eq([&acl("own")]));
+}
+
+#[test]
+fn credentials_appear_in_no_view_of_the_metadata() {
+    let image = with_mirror().image;
+    let mut snapshot = Snapshot::from_image(&image);
+    assert!(
+        serde_json::to_string(&snapshot)
+            .unwrap()
+            .contains("hunter2")
+    );
+    snapshot.blank_credentials();
+    for view in [
+        format!("{image:?}"),
+        serde_json::to_string(&image).unwrap(),
+        serde_json::to_string(&snapshot).unwrap(),
+    ] {
+        assert!(
+            view.contains("kafka:9092") && !view.contains("hunter2"),
+            "{view}"
+        );
+    }
+    let mut restored = snapshot.image().unwrap();
+    assert!(restored.has_blank_credentials());
+    restored.mirrors.pause_without_credentials();
+    assert!(!restored.has_blank_credentials() && restored.mirrors.get("old").unwrap().is_paused);
+}
+
+#[test]
+fn mirrors_need_metadata_version_10() {
+    let old = TestCluster::at_level(MetadataVersion::V9, 1);
+    assert_eq!(
+        expect_error(decide(&old, creation())).error,
+        KafkaError::UnsupportedVersion
+    );
+    let downgrade = UpdateFeaturesRequest {
+        metadata_version: Some(MetadataVersion::V9),
+        allow_downgrade: true,
+        validate_only: false,
+    };
+    let decision = update_features(
+        &with_mirror().image,
+        &downgrade,
+        &SupportedLevels::default(),
+    );
+    assert!(
+        expect_error(decision)
+            .message
+            .contains("delete all mirrors")
+    );
+}

@@ -1,0 +1,204 @@
+//! [`change_mirror`]: creates, changes and deletes mirrors. `topics` moves their topics through
+//! their phases.
+
+mod topics;
+
+#[cfg(test)]
+mod mirrors_test;
+
+use std::collections::BTreeSet;
+
+use trimaran_api::controller::{MirrorChange, MirrorChangeRequest};
+use trimaran_metadata::record::{
+    AccessControlEntry, Mirror, MirrorAcl, RemoveAccessControlEntry, RemoveMirror,
+};
+use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
+use trimaran_security::acl::Acl;
+use trimaran_types::{KafkaError, Timestamp, TopicId};
+
+use super::budget::RecordBudget;
+use super::features::require_level;
+use super::{Decision, DecisionError, view_with};
+
+/// The most mirrors of a cluster. Each has connections from every broker.
+const MIRRORS_MAX: usize = 100;
+/// The most ACLs that one change creates or deletes. The next change continues.
+const ACL_CHANGES_MAX: usize = 2_000;
+
+/// What a decision needs from the clock, the random source and the configuration.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct MirrorInputs {
+    /// The id of a new topic.
+    pub topic_id: TopicId,
+    /// Determines the placement of new partitions.
+    pub seed: u64,
+    pub now: Timestamp,
+    pub default_replication_factor: Option<i64>,
+}
+
+type Records = Result<Vec<MetadataRecord>, DecisionError>;
+
+/// Decides on a change of a mirror.
+///
+/// # Errors
+/// Fails below `metadata.version` 10, if the mirror does not exist or its state does not allow the
+/// change, or if the records do not fit into one entry.
+pub(crate) fn change_mirror(
+    view: &MetadataImage,
+    request: &MirrorChangeRequest,
+    inputs: MirrorInputs,
+) -> Result<Decision<()>, DecisionError> {
+    require_level(view, MetadataVersion::V10, "mirrors")?;
+    let records = match (view.mirrors.get(&request.mirror), &request.change) {
+        (Some(mirror), change) => change_existing(view, mirror, change, inputs)?,
+        (None, MirrorChange::Create(mirror)) => create(view, mirror)?,
+        (None, _) => {
+            return Err(conflict(format!(
+                "mirror '{}' does not exist",
+                request.mirror
+            )));
+        }
+    };
+    let mut budget = RecordBudget::full_entry();
+    if !records.iter().all(|record| budget.try_reserve(record)) {
+        let message = "the change does not fit into one metadata log entry; select fewer topics";
+        return Err(DecisionError::new(KafkaError::PolicyViolation, message));
+    }
+    view_with(view, &records)?;
+    Ok(Decision {
+        records,
+        response: (),
+    })
+}
+
+fn change_existing(
+    view: &MetadataImage,
+    mirror: &Mirror,
+    change: &MirrorChange,
+    inputs: MirrorInputs,
+) -> Records {
+    match change {
+        MirrorChange::Create(_) => Err(conflict(format!("mirror '{}' exists", mirror.name))),
+        MirrorChange::Update {
+            source,
+            credentials,
+            scope,
+        } => Ok(edit(mirror, |it| {
+            (it.source, it.scope) = (source.clone(), scope.clone());
+            it.credentials = Some(credentials.clone());
+        })),
+        MirrorChange::Pause => Ok(edit(mirror, |it| it.is_paused = true)),
+        MirrorChange::Resume {
+            topics,
+            accept_loss,
+        } => {
+            let mut records = edit(mirror, |it| it.is_paused = false);
+            records.extend(topics::resume(view, mirror, topics, *accept_loss));
+            Ok(records)
+        }
+        MirrorChange::Remove => remove(view, mirror),
+        MirrorChange::AddTopic {
+            topic,
+            source_topic_id,
+        } => topics::add(view, mirror, topic, *source_topic_id, inputs),
+        MirrorChange::AddPartitions(id, count) => topics::grow(view, *id, *count, inputs.seed),
+        MirrorChange::FollowAcls(acls) => Ok(follow_acls(view, mirror, acls)),
+        MirrorChange::Reverse {
+            topic_id,
+            source_topic_id,
+            ends,
+        } => topics::reverse(
+            view,
+            mirror,
+            (*topic_id, *source_topic_id),
+            ends,
+            inputs.now,
+        ),
+        MirrorChange::End {
+            topics,
+            phase,
+            is_final,
+        } => {
+            let mut records = edit(mirror, |it| it.adds_topics &= !is_final);
+            records.extend(topics::end(view, mirror, topics, *phase)?);
+            Ok(records)
+        }
+        MirrorChange::Report(reports) => topics::record_reports(view, reports),
+    }
+}
+
+fn create(view: &MetadataImage, mirror: &Mirror) -> Records {
+    if view.mirrors.iter().count() >= MIRRORS_MAX {
+        return Err(conflict(format!(
+            "a cluster can have {MIRRORS_MAX} mirrors at most"
+        )));
+    }
+    let mut mirror = mirror.clone();
+    mirror.credentials.get_or_insert_default();
+    Ok(vec![mirror.into()])
+}
+
+/// Returns the record for a change of `mirror`, unless nothing changes.
+fn edit(mirror: &Mirror, change: impl FnOnce(&mut Mirror)) -> Vec<MetadataRecord> {
+    let mut changed = mirror.clone();
+    change(&mut changed);
+    Vec::from_iter((changed != *mirror).then(|| changed.into()))
+}
+
+/// A topic must not become writable with the source's open transactions and producer ids.
+fn remove(view: &MetadataImage, mirror: &Mirror) -> Records {
+    let name = mirror.name.clone();
+    let read_only = |id| view.mirrors.read_only_phase(id).is_some();
+    if let Some((_, topic)) = view
+        .mirrored_topics(&name)
+        .find(|(_, it)| read_only(it.topic_id))
+    {
+        return Err(conflict(format!(
+            "mirror '{name}' still has read-only topics, such as '{}'; promote them, fail over, or \
+             pause the mirror and delete them",
+            topic.name
+        )));
+    }
+    Ok(vec![RemoveMirror { name }.into()])
+}
+
+/// Creates the source's ACLs, and deletes the copies of those that it no longer has. An ACL that
+/// existed here before is never deleted.
+fn follow_acls(view: &MetadataImage, mirror: &Mirror, source: &[Acl]) -> Vec<MetadataRecord> {
+    let source: BTreeSet<&Acl> = source.iter().filter(|it| it.validate().is_ok()).collect();
+    let follow = |acl: &Acl, is_followed| {
+        MetadataRecord::from(MirrorAcl {
+            mirror: mirror.name.clone(),
+            acl: acl.clone(),
+            is_followed,
+        })
+    };
+    let mut records = Vec::new();
+    let copied = view.mirrors.acls_of(&mirror.name);
+    for acl in copied
+        .filter(|it| !source.contains(it))
+        .take(ACL_CHANGES_MAX)
+    {
+        records.push(follow(acl, false));
+        if view.acls.contains(acl) {
+            records.push(RemoveAccessControlEntry { acl: acl.clone() }.into());
+        }
+    }
+    // Denials come first, so that a partial copy never allows more than the source does.
+    let mut missing: Vec<&Acl> = source
+        .into_iter()
+        .filter(|it| !view.acls.contains(it))
+        .collect();
+    missing.sort_by_key(|it| it.permission != trimaran_security::acl::Permission::Deny);
+    for acl in missing.into_iter().take(ACL_CHANGES_MAX) {
+        records.extend([
+            AccessControlEntry { acl: acl.clone() }.into(),
+            follow(acl, true),
+        ]);
+    }
+    records
+}
+
+fn conflict(message: String) -> DecisionError {
+    DecisionError::new(KafkaError::InvalidRequest, message)
+}

@@ -1,0 +1,201 @@
+//! The records of mirrors, which copy topics from another cluster with their offsets (ADR 0057).
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use trimaran_security::acl::Acl;
+use trimaran_types::{
+    LeaderEpoch, Offset, ProducerId, Timestamp, TopicId, TopicIdPartition, TopicName,
+};
+
+/// A mirror was created or changed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Mirror {
+    /// The mirror's name.
+    pub name: String,
+    /// The source's bootstrap servers.
+    pub source: String,
+    /// The id that the source had when the mirror was created.
+    pub source_cluster_id: String,
+    /// How to connect to the source, or `None` in a copy for a reader that is not a node.
+    pub credentials: Option<SourceCredentials>,
+    /// What the mirror copies.
+    pub scope: MirrorScope,
+    /// Whether an operator has paused the mirror.
+    pub is_paused: bool,
+    /// Whether new topics of the source are added. That ends when all topics are promoted at once.
+    pub adds_topics: bool,
+}
+
+/// The settings of a Kafka client. Their `Debug` output omits them.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SourceCredentials(pub BTreeMap<String, String>);
+
+impl fmt::Debug for SourceCredentials {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("[redacted]")
+    }
+}
+
+impl Mirror {
+    /// Removes the credentials, if there are any.
+    pub fn blank_credentials(&mut self) {
+        self.credentials.take_if(|it| !it.0.is_empty());
+    }
+}
+
+/// What a mirror copies. Patterns are regular expressions, and an empty list of them selects all names.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MirrorScope {
+    /// The patterns of the topics.
+    pub topics: Vec<String>,
+    /// The patterns of the topics that are left out. An empty list leaves out none.
+    pub exclude_topics: Vec<String>,
+    /// The patterns of the groups.
+    pub groups: Vec<String>,
+    /// The limit on what each broker fetches.
+    pub throttle_bytes_per_second: Option<u64>,
+    /// Whether ACLs are copied.
+    pub copy_acls: bool,
+    /// Whether client quotas are copied.
+    pub copy_quotas: bool,
+    /// Whether the log start offsets and the retention are independent of the source's.
+    pub keep_deleted_records: bool,
+    /// The URL of the source's schema registry.
+    pub schema_registry: Option<String>,
+}
+
+/// A mirror was deleted. Its topics and ACLs remain as ordinary ones.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RemoveMirror {
+    /// The mirror's name.
+    pub name: String,
+}
+
+/// A topic joined a mirror, or entered another phase.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MirrorTopic {
+    /// The mirror's name.
+    pub mirror: String,
+    /// The topic's id in this cluster.
+    pub topic_id: TopicId,
+    /// The topic's name in both clusters.
+    pub name: TopicName,
+    /// The topic's id in the source, unless the source has no topic ids.
+    pub source_topic_id: Option<TopicId>,
+    /// When the topic joined the mirror. A record with another time discards the states of the
+    /// partitions.
+    pub joined_at: Timestamp,
+    /// The phase.
+    pub phase: MirrorPhase,
+}
+
+/// What a mirror does with a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MirrorPhase {
+    /// The topic was the source. Its leaders save the records that the new source lacks.
+    Reversing,
+    /// The leaders copy the source's records.
+    Mirroring,
+    /// The leaders end their logs after a promotion.
+    Promoting,
+    /// The leaders end their logs after a failover.
+    FailingOver,
+    /// The topic is writable after a promotion.
+    Promoted,
+    /// The topic is writable after a failover.
+    FailedOver,
+}
+
+impl MirrorPhase {
+    /// Returns whether clients can write.
+    pub const fn is_writable(self) -> bool {
+        matches!(self, Self::Promoted | Self::FailedOver)
+    }
+
+    /// Returns whether the topic is about to become writable.
+    pub const fn is_ending(self) -> bool {
+        matches!(self, Self::Promoting | Self::FailingOver)
+    }
+}
+
+/// The state of a mirrored partition was replaced. Ordinary copying writes no such record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MirrorPartition {
+    /// The partition.
+    pub partition: TopicIdPartition,
+    /// Its state.
+    pub state: MirrorPartitionState,
+}
+
+/// What the next leader of a mirrored partition must know.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MirrorPartitionState {
+    /// Why copying has stopped.
+    pub stop: Option<MirrorStop>,
+    /// The log end offset at which an operator has allowed the copy to continue despite a loss.
+    pub accepts_loss_at: Option<Offset>,
+    /// Where the copy ended, once the topic is being promoted.
+    pub end: Option<CopyEnd>,
+    /// Whether the log is ready for the writes of clients.
+    pub is_sealed: bool,
+    /// Where the other cluster's copy of this partition ended, if the mirror is a reversal.
+    pub reversed_from: Option<CopyEnd>,
+    /// The truncation that completed the reversal.
+    pub cut: Option<MirrorCut>,
+}
+
+/// The end of a copy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CopyEnd {
+    /// The offset after the last copied record.
+    pub offset: Offset,
+    /// The producer and the first offset of each transaction that was open there.
+    pub open_transactions: Vec<(ProducerId, Offset)>,
+}
+
+/// A truncation that every replica applies to its own log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MirrorCut {
+    /// The new log end offset.
+    pub offset: Offset,
+    /// The first leader epoch after the truncation. A log that has reached it is already truncated.
+    pub leader_epoch: LeaderEpoch,
+    /// The number of records that were saved in another topic.
+    pub saved_records: u64,
+}
+
+/// Why a partition's copy has stopped.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MirrorStop {
+    /// The log end offset.
+    pub at: Offset,
+    /// Whether an operator can let the copy continue, without the records concerned.
+    pub is_skippable: bool,
+    /// What happened at the source.
+    pub cause: String,
+}
+
+/// A mirror copied an ACL, or no longer follows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MirrorAcl {
+    /// The mirror's name.
+    pub mirror: String,
+    /// The ACL.
+    pub acl: Acl,
+    /// Whether the mirror deletes the ACL when the source does.
+    pub is_followed: bool,
+}

@@ -1,0 +1,80 @@
+//! [`Progress`]: what this broker knows about the copies of the partitions that it leads.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+
+use parking_lot::{Mutex, MutexGuard};
+use trimaran_data_plane::partition::Clock;
+use trimaran_metadata::record::MirrorStop;
+use trimaran_types::{Offset, Timestamp, TopicIdPartition};
+
+use crate::rules::lag::LagClock;
+
+/// The progress of one mirror on this broker. It outlives the mirror's fetchers.
+#[derive(Debug, Default)]
+pub struct Progress {
+    partitions: Mutex<BTreeMap<TopicIdPartition, PartitionProgress>>,
+    /// The bytes of records that this broker has fetched.
+    pub fetched_bytes: AtomicU64,
+}
+
+/// The progress of one partition.
+#[derive(Debug, Clone)]
+pub struct PartitionProgress {
+    /// When this broker last began to work on the partition, or made progress.
+    pub active_at: Timestamp,
+    /// The source's high watermark, and when it was seen. The source's log continued the copy then.
+    pub source_end: Option<(Offset, Timestamp)>,
+    /// When the copy was last complete.
+    pub clock: LagClock,
+    /// The largest timestamp in the last batch that was copied.
+    pub last_timestamp: Option<Timestamp>,
+    /// When the copy began with an empty log, or an operator accepted a loss.
+    pub(super) restarted_at: Option<Timestamp>,
+    /// Why the latest attempt failed.
+    pub error: Option<String>,
+    /// A stop that the controllers have not recorded yet.
+    pub stop: Option<MirrorStop>,
+}
+
+impl Progress {
+    /// Locks the partitions.
+    pub fn partitions(&self) -> MutexGuard<'_, BTreeMap<TopicIdPartition, PartitionProgress>> {
+        self.partitions.lock()
+    }
+
+    /// Changes a partition's progress, unless this broker no longer leads it.
+    pub fn update<T>(
+        &self,
+        id: TopicIdPartition,
+        change: impl FnOnce(&mut PartitionProgress) -> T,
+    ) -> Option<T> {
+        self.partitions().get_mut(&id).map(change)
+    }
+
+    /// Records why a partition makes no progress.
+    pub fn fail(&self, id: TopicIdPartition, cause: &dyn std::fmt::Display) {
+        self.update(id, |it| it.error = Some(cause.to_string()));
+    }
+}
+
+impl PartitionProgress {
+    pub(super) fn new(now: Timestamp) -> Self {
+        Self {
+            active_at: now,
+            source_end: None,
+            clock: LagClock::default(),
+            last_timestamp: None,
+            restarted_at: None,
+            error: None,
+            stop: None,
+        }
+    }
+
+    /// Records a successful fetch, and the ends of the source and of the committed copy.
+    pub(super) fn observe(&mut self, source_end: Offset, copied_end: Offset) {
+        let now = Clock::wall();
+        (self.active_at, self.source_end, self.error) = (now, Some((source_end, now)), None);
+        self.clock.observe(source_end, copied_end, now);
+    }
+}

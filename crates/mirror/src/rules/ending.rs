@@ -1,0 +1,282 @@
+//! Ends a copy: whether a partition may be promoted, the markers that prepare it for clients, and the
+//! records that a reversal must save.
+
+use trimaran_commit_log::{AbortedTransaction, SnapshotProducer};
+use trimaran_metadata::ProducerIdsImage;
+use trimaran_metadata::record::{CopyEnd, MirrorTopic};
+use trimaran_records::{BatchBuilder, Record, RecordBatch, TimestampType};
+use trimaran_types::limits::{BATCH_BYTES_MAX, TOPIC_NAME_LENGTH_MAX};
+use trimaran_types::{Offset, ProducerEpoch, Timestamp};
+
+use super::batches::abort_markers;
+use super::compare::decode;
+
+/// The epoch of a marker that makes a log forget a producer's sequence numbers. Every real epoch is
+/// higher, so the next producer with that id starts afresh.
+const RESET_EPOCH: ProducerEpoch = ProducerEpoch(-1);
+/// The header that holds a saved record's offset in its topic, as decimal text.
+const ORIGINAL_OFFSET: &str = "trimaran.original.offset";
+/// The size at which a batch of saved records ends.
+const SAVED_BATCH_BYTES: usize = 1024 * 1024;
+
+/// What is known about a partition before its promotion.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PromotionFacts {
+    /// The source's high watermark, read last.
+    pub source_end: Option<Offset>,
+    /// The source's last stable offset.
+    pub source_stable: Option<Offset>,
+    /// The source's high watermark as the fetcher saw it, after it had confirmed the last batch.
+    pub confirmed_end: Option<Offset>,
+    /// The local high watermark.
+    pub committed_end: Option<Offset>,
+}
+
+impl PromotionFacts {
+    /// Returns why the partition cannot be promoted yet (P-MIRROR).
+    pub fn obstacle(self) -> Option<String> {
+        let (Some(end), Some(stable)) = (self.source_end, self.source_stable) else {
+            return Some("the source does not report its end".to_owned());
+        };
+        match self.committed_end {
+            _ if stable < end => Some(format!(
+                "the source has an open transaction at offset {stable}"
+            )),
+            None => Some("its leader in this cluster does not respond".to_owned()),
+            Some(copied) if copied != end => Some(format!(
+                "the copy ends at offset {copied}, and the source at {end}"
+            )),
+            _ if self.confirmed_end != Some(end) => {
+                Some("the copy has not been compared with the source yet".to_owned())
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Returns the end of a copy whose log ends at `log_end`.
+pub fn copy_end(log_end: Offset, producers: &[SnapshotProducer]) -> CopyEnd {
+    let open = producers
+        .iter()
+        .filter_map(|it| Some((it.producer, it.transaction_start?)));
+    CopyEnd {
+        offset: log_end,
+        open_transactions: open.collect(),
+    }
+}
+
+/// Returns the markers that a log needs before clients write to it. They abort the open transactions,
+/// whose coordinators are in the source. They also reset the producers whose ids this cluster may
+/// allocate, because a local producer's batches would otherwise pass for duplicates of theirs.
+pub fn closing_markers(
+    log_end: Offset,
+    producers: &[SnapshotProducer],
+    local_ids: &ProducerIdsImage,
+    now: Timestamp,
+) -> Vec<RecordBatch> {
+    let markers = producers.iter().filter_map(|it| {
+        let is_low = it.producer.0.unsigned_abs() < ProducerIdsImage::RANDOM_BASE_MIN;
+        if local_ids.counts_from_zero() && is_low && it.epoch != RESET_EPOCH {
+            return Some((it.producer, RESET_EPOCH));
+        }
+        it.transaction_start.map(|_| (it.producer, it.epoch))
+    });
+    abort_markers(markers, log_end, now).collect()
+}
+
+/// Returns the name of the topic in which a reversal saves the records that it removes.
+pub fn diverged_topic(link: &MirrorTopic) -> String {
+    let suffix = format!(".diverged-{}", link.joined_at.0 / 1_000);
+    let room = TOPIC_NAME_LENGTH_MAX - suffix.len();
+    match link.name.as_str() {
+        name if name.len() <= room => format!("{name}{suffix}"),
+        _ => format!("{}{suffix}", link.topic_id),
+    }
+}
+
+/// Returns the first offset from which a reversal may have to save records.
+pub fn first_diverged(copy: &CopyEnd) -> Offset {
+    let starts = copy.open_transactions.iter().map(|(_, first)| *first);
+    starts.fold(copy.offset, Offset::min)
+}
+
+/// Returns the records from `from` on that the other cluster's readers do not see: those after the
+/// end of its copy, and those of the transactions that it aborted. Records that are aborted here too
+/// are left out.
+///
+/// # Errors
+/// Returns the offset of a batch that cannot be decoded, or has a record that is too large.
+pub fn diverged_records(
+    batches: &[RecordBatch],
+    from: Offset,
+    copy: &CopyEnd,
+    aborted: &[AbortedTransaction],
+) -> Result<Vec<RecordBatch>, Offset> {
+    let new_builder = || BatchBuilder::with_bytes_max(TimestampType::CreateTime, BATCH_BYTES_MAX);
+    let (mut saved, mut builder) = (Vec::new(), new_builder());
+    for batch in batches {
+        let (header, base) = (batch.header(), batch.header().base_offset);
+        let transaction = header
+            .producer
+            .filter(|_| header.attributes.is_transactional());
+        let is_of = |producer| transaction.is_some_and(|it| it.id == producer);
+        let mut open = copy.open_transactions.iter();
+        let is_lost = base >= copy.offset || open.any(|(id, first)| is_of(*id) && *first <= base);
+        let is_aborted =
+            (aborted.iter()).any(|it| is_of(it.producer) && (it.first..=it.last).contains(&base));
+        if !is_lost || is_aborted || header.attributes.is_control() {
+            continue;
+        }
+        for record in decode(batch)
+            .ok_or(base)?
+            .iter()
+            .filter(|it| it.offset >= from)
+        {
+            if builder.bytes() >= SAVED_BATCH_BYTES {
+                saved.extend(std::mem::replace(&mut builder, new_builder()).build());
+            }
+            push_with_offset(&mut builder, record).ok_or(base)?;
+        }
+    }
+    saved.extend(builder.build());
+    Ok(saved)
+}
+
+fn push_with_offset(builder: &mut BatchBuilder, record: &Record) -> Option<()> {
+    let offset = record.offset.0.to_string();
+    let keys: Vec<_> = (record
+        .headers
+        .iter()
+        .map(|it| String::from_utf8_lossy(&it.key)))
+    .collect();
+    let values = record.headers.iter().map(|it| it.value.as_deref());
+    let mut headers: Vec<_> = keys.iter().map(AsRef::as_ref).zip(values).collect();
+    headers.push((ORIGINAL_OFFSET, Some(offset.as_bytes())));
+    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+    builder.push(record.timestamp, key, value, &headers).ok()
+}
+
+/// Returns the original offset of the last record in a batch of saved records.
+pub fn last_saved_offset(batch: &RecordBatch) -> Option<Offset> {
+    let header = decode(batch)?.pop()?.headers.pop()?;
+    let text = header.value.filter(|_| header.key == ORIGINAL_OFFSET)?;
+    str::from_utf8(&text).ok()?.parse().ok().map(Offset)
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_commit_log::Sequence;
+    use trimaran_types::ProducerId;
+
+    use super::*;
+    use crate::rules::test_batches::{batch, transactional};
+
+    #[test]
+    fn a_promotion_needs_every_record_committed_and_confirmed() {
+        let at = |offset| Some(Offset(offset));
+        let ready = PromotionFacts {
+            source_end: at(9),
+            source_stable: at(9),
+            confirmed_end: at(9),
+            committed_end: at(9),
+        };
+        assert_eq!(ready.obstacle(), None);
+        for other in [None, at(8)] {
+            for facts in [
+                PromotionFacts {
+                    source_end: other,
+                    ..ready
+                },
+                PromotionFacts {
+                    source_stable: other,
+                    ..ready
+                },
+                PromotionFacts {
+                    confirmed_end: other,
+                    ..ready
+                },
+                PromotionFacts {
+                    committed_end: other,
+                    ..ready
+                },
+            ] {
+                assert!(facts.obstacle().is_some(), "{facts:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_cluster_that_counts_from_zero_resets_producers() {
+        let producer = |id, epoch, open: Option<i64>| SnapshotProducer {
+            producer: ProducerId(id),
+            epoch: ProducerEpoch(epoch),
+            last_sequence: Sequence::NONE,
+            last_batch: None,
+            last_timestamp: Timestamp(0),
+            coordinator_epoch: None,
+            transaction_start: open.map(Offset),
+        };
+        let producers = [
+            producer(1, 4, Some(2)),
+            producer(2, 0, None),
+            producer(3, -1, None),
+            producer(1 << 41, 0, None),
+        ];
+        let markers = |next_producer_id| {
+            let ids = ProducerIdsImage {
+                last_block: None,
+                next_producer_id,
+            };
+            let markers = closing_markers(Offset(7), &producers, &ids, Timestamp(0));
+            let headers = markers.iter().map(RecordBatch::header);
+            headers
+                .map(|it| {
+                    (
+                        it.base_offset.0,
+                        it.producer.unwrap().id.0,
+                        it.producer.unwrap().epoch.0,
+                    )
+                })
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(markers(0), [(7, 1, 4)]);
+        assert_eq!(markers(1 << 45), [(7, 1, 4)]);
+        assert_eq!(markers(1_000), [(7, 1, -1), (8, 2, -1)]);
+    }
+
+    #[test]
+    fn a_reversal_saves_the_tail_and_the_transactions_that_the_failover_aborted() {
+        let log = [
+            transactional(1, 0, &["earlier"]),
+            transactional(1, 2, &["torn"]),
+            batch(3, &["copied"]),
+            transactional(2, 4, &["aborted"]),
+            batch(5, &["tail", "end"]),
+        ];
+        let copy = CopyEnd {
+            offset: Offset(4),
+            open_transactions: vec![(ProducerId(1), Offset(2))],
+        };
+        let aborted = [AbortedTransaction {
+            producer: ProducerId(2),
+            first: Offset(4),
+            last: Offset(7),
+            last_stable: Offset(8),
+        }];
+        let save = |from| {
+            diverged_records(&log, from, &copy, &aborted)
+                .unwrap()
+                .remove(0)
+        };
+        let values = |batch| -> Vec<_> {
+            decode(&batch)
+                .unwrap()
+                .into_iter()
+                .filter_map(|it| it.value)
+                .collect()
+        };
+        assert_eq!(values(save(first_diverged(&copy))), ["torn", "tail", "end"]);
+        assert_eq!(values(save(Offset(6))), ["end"]);
+        assert_eq!(last_saved_offset(&save(Offset(2))), Some(Offset(6)));
+    }
+}

@@ -1,0 +1,100 @@
+//! [`Patterns`]: selects topics and groups by name.
+
+use regex::RegexSet;
+use trimaran_metadata::record::MirrorScope;
+
+/// A pattern is not a regular expression.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("'{0:.200}' is not a valid pattern; expected a regular expression, such as 'orders.*'")]
+pub struct InvalidPattern(String);
+
+/// Regular expressions that must match a whole name, as in MirrorMaker.
+#[derive(Debug, Clone)]
+pub struct Patterns(RegexSet);
+
+impl Patterns {
+    /// Compiles the patterns.
+    ///
+    /// # Errors
+    /// Fails if one is invalid or too large.
+    pub fn new(patterns: &[String]) -> Result<Self, InvalidPattern> {
+        // Anchoring would make some invalid patterns valid, such as `a)(b`.
+        if let Some(invalid) = patterns.iter().find(|it| regex::Regex::new(it).is_err()) {
+            return Err(InvalidPattern(invalid.clone()));
+        }
+        let anchored = RegexSet::new(patterns.iter().map(|it| format!("^(?:{it})$")));
+        (anchored.map(Self)).map_err(|_| InvalidPattern(patterns.join(",")))
+    }
+
+    /// Returns whether a pattern matches `name`, or there are no patterns.
+    pub fn selects(&self, name: &str) -> bool {
+        self.0.is_empty() || self.0.is_match(name)
+    }
+}
+
+/// The topics and groups of a mirror.
+#[derive(Debug, Clone)]
+pub struct Selection {
+    topics: Patterns,
+    excluded: Patterns,
+    /// The groups.
+    pub groups: Patterns,
+}
+
+impl Selection {
+    /// Compiles the patterns of a mirror.
+    ///
+    /// # Errors
+    /// Fails as [`Patterns::new`] does.
+    pub fn new(scope: &MirrorScope) -> Result<Self, InvalidPattern> {
+        Ok(Self {
+            topics: Patterns::new(&scope.topics)?,
+            excluded: Patterns::new(&scope.exclude_topics)?,
+            groups: Patterns::new(&scope.groups)?,
+        })
+    }
+
+    /// Returns why a topic is left out, or `None` if it is selected.
+    pub fn exclusion(&self, name: &str, is_internal: bool) -> Option<&'static str> {
+        // Other names that begin with `__` belong to applications, such as Debezium's heartbeats.
+        let is_state = matches!(
+            name,
+            "__consumer_offsets" | "__transaction_state" | "__share_group_state"
+        );
+        if is_internal || is_state || name.starts_with("__remote_log_") {
+            Some("it holds the source's own state")
+        } else if !self.topics.selects(name) || self.excluded.0.is_match(name) {
+            Some("the patterns do not select it")
+        } else {
+            None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_match_whole_names_and_never_internal_topics() {
+        let scope = MirrorScope {
+            topics: vec!["orders|pay.*".to_owned(), "__.*".to_owned()],
+            exclude_topics: vec![".*-test".to_owned()],
+            ..MirrorScope::default()
+        };
+        let selection = Selection::new(&scope).unwrap();
+        let names = [
+            "orders",
+            "orders2",
+            "payments",
+            "pay-test",
+            "__consumer_offsets",
+            "__heartbeat",
+        ];
+        let selected = names.map(|name| selection.exclusion(name, false).is_none());
+        assert_eq!(selected, [true, false, true, false, false, true]);
+        for invalid in ["*", "a)(b"] {
+            assert!(Patterns::new(&[invalid.to_owned()]).is_err(), "{invalid}");
+        }
+    }
+}

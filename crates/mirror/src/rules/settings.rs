@@ -1,0 +1,181 @@
+//! [`SettingsPlan`]: decides which of a source topic's settings a mirror copies.
+
+use std::collections::BTreeMap;
+
+use trimaran_metadata::settings::{DELETION_PROTECTION, TOPIC_SETTINGS, topic_setting};
+
+/// The settings that decide when records disappear. They are copied even as defaults, because this
+/// cluster's defaults may differ.
+const RETENTION: [&str; 5] = [
+    "retention.ms",
+    "retention.bytes",
+    "cleanup.policy",
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+];
+/// The settings that clients notice. They are also copied if the source's brokers set them.
+const OBSERVABLE: [&str; 6] = [
+    "compression.type",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.type",
+];
+
+/// Where the source's value of a setting comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SettingOrigin {
+    /// The topic sets it.
+    Topic,
+    /// The brokers set it.
+    Broker,
+    /// It is the built-in default.
+    Default,
+}
+
+/// The value of a source topic's setting.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SourceSetting {
+    /// The name.
+    pub name: String,
+    /// The value.
+    pub value: String,
+    /// Where the value comes from.
+    pub origin: SettingOrigin,
+}
+
+/// The settings of a mirrored topic.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SettingsPlan {
+    /// The settings that the topic gets.
+    pub copied: BTreeMap<String, String>,
+    /// The source topic's own settings that it does not get, each with the reason.
+    pub skipped: BTreeMap<String, String>,
+    keeps_deleted_records: bool,
+}
+
+impl SettingsPlan {
+    /// Sorts the source's settings.
+    pub fn new(source: &[SourceSetting], keeps_deleted_records: bool) -> Self {
+        let mut plan = Self {
+            keeps_deleted_records,
+            ..Self::default()
+        };
+        for SourceSetting {
+            name,
+            value,
+            origin,
+        } in source
+        {
+            let is_wanted = *origin == SettingOrigin::Topic
+                || RETENTION.contains(&name.as_str())
+                || (*origin == SettingOrigin::Broker && OBSERVABLE.contains(&name.as_str()));
+            let copied = match topic_setting(name) {
+                _ if !is_wanted => continue,
+                None => Err("Trimaran has no such setting".to_owned()),
+                Some(_) if plan.is_local(name) => Err("each cluster has its own".to_owned()),
+                Some(setting) => setting.values.normalise(value).map_err(|it| it.to_string()),
+            };
+            match copied {
+                Ok(value) => plan.copied.insert(name.clone(), value),
+                Err(reason) => plan.skipped.insert(name.clone(), reason),
+            };
+        }
+        if keeps_deleted_records {
+            plan.copied.extend(
+                RETENTION[..2]
+                    .iter()
+                    .map(|it| ((*it).to_owned(), "-1".to_owned())),
+            );
+        }
+        plan
+    }
+
+    /// Returns the changes for an existing topic with the settings `current`. `None` removes a setting.
+    pub fn changes(&self, current: &BTreeMap<&str, &str>) -> Vec<(&'static str, Option<String>)> {
+        let names = TOPIC_SETTINGS.iter().map(|setting| setting.name);
+        let followed =
+            names.filter(|name| !self.is_local(name) && !self.skipped.contains_key(*name));
+        let wanted = followed.map(|name| (name, self.copied.get(name).cloned()));
+        wanted
+            .filter(|(name, value)| current.get(name).copied() != value.as_deref())
+            .collect()
+    }
+
+    /// Returns whether a setting concerns this cluster's replicas and disks rather than the records.
+    fn is_local(&self, name: &str) -> bool {
+        let prefixes = ["flush.", "remote.", "local.retention."];
+        prefixes.iter().any(|prefix| name.starts_with(prefix))
+            || name.ends_with(".throttled.replicas")
+            || matches!(
+                name,
+                "min.insync.replicas"
+                    | "unclean.leader.election.enable"
+                    | "preallocate"
+                    | DELETION_PROTECTION
+            )
+            || (self.keeps_deleted_records && RETENTION[..2].contains(&name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SettingOrigin::{Broker, Default, Topic};
+    use super::*;
+
+    fn source() -> Vec<SourceSetting> {
+        let settings = [
+            ("retention.ms", "604800000", Default),
+            ("max.message.bytes", "20000000", Broker),
+            ("segment.bytes", "1000000", Broker),
+            ("segment.ms", "60000", Topic),
+            ("min.insync.replicas", "1", Topic),
+            ("confluent.tier.enable", "true", Topic),
+        ];
+        let setting = |(name, value, origin): (&str, &str, _)| SourceSetting {
+            name: name.to_owned(),
+            value: value.to_owned(),
+            origin,
+        };
+        settings.map(setting).into()
+    }
+
+    #[test]
+    fn retention_is_always_copied_and_replication_never() {
+        let plan = SettingsPlan::new(&source(), false);
+        assert!(
+            plan.copied
+                .keys()
+                .eq(["max.message.bytes", "retention.ms", "segment.ms"])
+        );
+        assert!(
+            plan.skipped
+                .keys()
+                .eq(["confluent.tier.enable", "min.insync.replicas"])
+        );
+        let current = [
+            ("max.message.bytes", "20000000"),
+            ("segment.bytes", "99"),
+            ("segment.ms", "60000"),
+            ("flush.ms", "5"),
+        ];
+        let expected = [
+            ("retention.ms", Some("604800000".to_owned())),
+            ("segment.bytes", None),
+        ];
+        assert_eq!(plan.changes(&current.into()), expected);
+    }
+
+    #[test]
+    fn a_topic_that_keeps_deleted_records_has_its_own_retention() {
+        let plan = SettingsPlan::new(&source(), true);
+        assert_eq!(plan.copied["retention.ms"], "-1");
+        let changes = plan.changes(&[("retention.ms", "5")].into());
+        assert!(
+            changes
+                .iter()
+                .all(|(name, _)| !name.starts_with("retention."))
+        );
+    }
+}

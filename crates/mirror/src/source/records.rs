@@ -1,0 +1,183 @@
+//! Reads the offsets and the records of the source's partitions.
+
+use std::collections::BTreeMap;
+
+use trimaran_kafka_client::{Target, check};
+use trimaran_kafka_wire::ErrorCode;
+use trimaran_kafka_wire::records::fetch::{self, FetchRequest, FetchResponse};
+use trimaran_kafka_wire::records::list_offsets::{self, ListOffsetsRequest};
+use trimaran_types::{KafkaError, Offset, TopicId};
+
+use super::{Source, SourceCluster, SourceError};
+use crate::rules::batches::SourceBatches;
+
+/// An offset that [`Source::offsets`] looks up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Boundary {
+    /// The log start offset.
+    Start,
+    /// The last stable offset.
+    Stable,
+    /// The high watermark.
+    End,
+}
+
+/// A partition in a fetch request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FetchTarget<'a> {
+    pub topic: &'a str,
+    pub topic_id: Option<TopicId>,
+    pub partition: i32,
+    /// The source rejects the fetch if it has another leader epoch, unless this is -1.
+    pub leader_epoch: i32,
+    pub offset: Offset,
+}
+
+impl Source {
+    /// Looks up an offset of every partition in `cluster`. It is `None` if the leader does not
+    /// report it.
+    pub async fn offsets(
+        &mut self,
+        cluster: &SourceCluster,
+        boundary: Boundary,
+    ) -> BTreeMap<String, Vec<Option<Offset>>> {
+        let mut offsets = BTreeMap::new();
+        let mut by_leader: BTreeMap<i32, Vec<(&str, i32, i32)>> = BTreeMap::new();
+        for (name, topic) in &cluster.topics {
+            offsets.insert(name.clone(), vec![None; topic.leaders.len()]);
+            for (index, &(leader, epoch)) in (0..).zip(&topic.leaders) {
+                by_leader
+                    .entry(leader)
+                    .or_default()
+                    .push((name, index, epoch));
+            }
+        }
+        by_leader.retain(|leader, _| cluster.brokers.contains_key(leader));
+        for (leader, partitions) in by_leader {
+            let (target, request) = (
+                Target::Broker(leader),
+                list_offsets_request(partitions, boundary),
+            );
+            let response = self.client.call(&target, &request, |_| Ok(())).await;
+            for topic in response.into_iter().flat_map(|it| it.topics) {
+                let found = topic
+                    .partitions
+                    .iter()
+                    .filter(|it| it.error_code == ErrorCode::NONE);
+                for partition in found.filter(|it| it.offset >= 0) {
+                    let slots = offsets.get_mut(&topic.name);
+                    if let Some(slot) =
+                        slots.and_then(|it| it.get_mut(partition.partition_index as usize))
+                    {
+                        *slot = Some(Offset(partition.offset));
+                    }
+                }
+            }
+        }
+        offsets
+    }
+
+    /// Reads about `bytes_max` from `offset` on, including aborted and open transactions.
+    ///
+    /// # Errors
+    /// Fails if the partition's leader does not respond, or does not have the offset.
+    pub async fn read(
+        &mut self,
+        (topic, topic_id): (&str, Option<TopicId>),
+        partition: u32,
+        offset: Offset,
+        bytes_max: i32,
+    ) -> Result<SourceBatches, SourceError> {
+        let target = FetchTarget {
+            topic,
+            topic_id,
+            partition: partition.cast_signed(),
+            leader_epoch: -1,
+            offset,
+        };
+        let request = fetch_request([target], bytes_max, bytes_max, 0);
+        let verify = |response: &FetchResponse| {
+            check(response.error_code, &None)?;
+            let first = response
+                .responses
+                .iter()
+                .flat_map(|it| &it.partitions)
+                .next();
+            // A throttled response has no partitions.
+            check(first.ok_or(KafkaError::RequestTimedOut)?.error_code, &None)
+        };
+        let leader = Target::Leader(topic.to_owned(), target.partition);
+        let response = self.client.call(&leader, &request, verify).await?;
+        let first = response
+            .responses
+            .into_iter()
+            .flat_map(|it| it.partitions)
+            .next();
+        Ok(SourceBatches::parse(
+            first.map(|it| it.records.into_bytes()).unwrap_or_default(),
+        ))
+    }
+}
+
+/// Builds a `read_uncommitted` fetch that keeps the order of `targets`. `read_committed` would withhold
+/// markers.
+pub(crate) fn fetch_request<'a>(
+    targets: impl IntoIterator<Item = FetchTarget<'a>>,
+    max_bytes: i32,
+    partition_max_bytes: i32,
+    max_wait_ms: i32,
+) -> FetchRequest {
+    let mut topics: Vec<fetch::RequestTopic> = Vec::new();
+    for target in targets {
+        let partition = fetch::RequestPartition {
+            partition: target.partition,
+            current_leader_epoch: target.leader_epoch,
+            fetch_offset: target.offset.0,
+            partition_max_bytes,
+            ..Default::default()
+        };
+        match topics.last_mut().filter(|it| it.topic == target.topic) {
+            Some(topic) => topic.partitions.push(partition),
+            None => topics.push(fetch::RequestTopic {
+                topic: target.topic.to_owned(),
+                topic_id: target.topic_id.map(TopicId::as_uuid).unwrap_or_default(),
+                partitions: vec![partition],
+            }),
+        }
+    }
+    FetchRequest {
+        max_wait_ms,
+        min_bytes: 1,
+        max_bytes,
+        topics,
+        ..Default::default()
+    }
+}
+
+/// Builds the request for partitions, each given as topic, index and leader epoch.
+pub(crate) fn list_offsets_request<'a>(
+    partitions: impl IntoIterator<Item = (&'a str, i32, i32)>,
+    boundary: Boundary,
+) -> ListOffsetsRequest {
+    let mut by_topic: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for (topic, partition_index, current_leader_epoch) in partitions {
+        by_topic
+            .entry(topic)
+            .or_default()
+            .push(list_offsets::RequestPartition {
+                partition_index,
+                current_leader_epoch,
+                timestamp: if boundary == Boundary::Start { -2 } else { -1 },
+            });
+    }
+    let topic = |(name, partitions): (&str, _)| list_offsets::RequestTopic {
+        name: name.to_owned(),
+        partitions,
+    };
+    ListOffsetsRequest {
+        replica_id: -1,
+        isolation_level: (boundary == Boundary::Stable).into(),
+        topics: by_topic.into_iter().map(topic).collect(),
+        timeout_ms: 5_000,
+    }
+}
