@@ -380,7 +380,6 @@ fn a_reversal_saves_what_the_failover_missed_and_the_topic_returns() {
         );
         let status = wait_for_status(standby, |it| it.state == MirrorState::FailedOver).await?;
         write(standby, "orders", 5..20).await?;
-        run(standby, "group seek billing --topic orders --to 7").await?;
 
         first.restart_all().await?;
         let request = json!({ "source": standby.bootstrap_servers(), "topics": status.topics });
@@ -398,6 +397,8 @@ fn a_reversal_saves_what_the_failover_missed_and_the_topic_returns() {
             .as_deref()
             .context("nothing was saved")?;
         expect_records(first, diverged, (0..8).zip(100..)).await?;
+        expect_offset(first, 5).await?;
+        run(standby, "group seek billing --topic orders --to 7").await?;
         expect_offset(first, 7).await?;
 
         promote(first).await?;

@@ -10,7 +10,7 @@ use trimaran_metadata::record::Mirror;
 use trimaran_mirror::fetcher::MirrorFetcher;
 use trimaran_types::BrokerId;
 
-use super::MirrorOps;
+use super::{MirrorOps, SyncReport};
 
 /// The work that a task does for a mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,7 +67,17 @@ impl MirrorOps {
         local.retain(|name, _| image.mirrors.get(name).is_some());
         for mirror in image.mirrors.iter() {
             let state = local.entry(mirror.name.clone()).or_default();
-            state.sync.take_if(|_| !syncs(mirror));
+            state
+                .sync
+                .take_if(|_| syncing_broker(image, &mirror.name) != Some(broker_id));
+            if let Some(sync) = state.sync.as_mut().filter(|_| mirror.is_paused) {
+                let (synced_at, groups) = (sync.synced_at, std::mem::take(&mut sync.groups));
+                *sync = SyncReport {
+                    synced_at,
+                    groups,
+                    ..SyncReport::default()
+                };
+            }
             let jobs = [Job::Fetch, Job::Lead]
                 .into_iter()
                 .chain(syncs(mirror).then_some(Job::Sync));

@@ -213,7 +213,7 @@ async fn check_groups(
     check: &mut MirrorCheck,
 ) {
     let groups = source
-        .groups(cluster, &selection.groups, false)
+        .groups(cluster, &selection.groups)
         .await
         .unwrap_or_else(|error| {
             check

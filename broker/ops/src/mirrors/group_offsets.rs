@@ -3,11 +3,16 @@
 //! They are committed without a leader epoch. With the source's epoch, a Java consumer would rewind or
 //! wait for ever, because this cluster has its own epochs.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use trimaran_broker_coordinators::groups::{
     CommitOffsets, CoordinatorHandle, SnapshotGroup, ensure_none_rejected,
 };
-use trimaran_coordinator::{CommitOptions, Committer, GroupId, OffsetCommit, OffsetToCommit};
+use trimaran_coordinator::{
+    CommitOptions, CommittedOffset, Committer, GroupId, OffsetCommit, OffsetToCommit,
+};
+use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::{Mirror, MirrorPhase};
 use trimaran_mirror::rules::group_offsets::{LocalOffset, replaces};
 use trimaran_mirror::source::SourceGroup;
@@ -66,6 +71,36 @@ impl MirrorOps {
         result
     }
 
+    /// Moves the offsets that point into records which a reversal removes back to where those begin.
+    /// The new source may have no offset that would replace them.
+    pub(super) async fn rewind_groups(&self) -> OpResult<()> {
+        let context = RequestContext::internal(INTERNAL_TIMEOUT);
+        let groups = self.groups.list_groups(&context).await?;
+        let rewinds = groups.into_iter().map(|listed| {
+            Box::pin(async move {
+                let group = parse_group_id_allowing_empty(&listed.overview.group_id)?;
+                self.commit_at_coordinator(CopyOffsets {
+                    group,
+                    offsets: Vec::new(),
+                    is_final: false,
+                })
+                .await
+            })
+        });
+        join_changes(rewinds)
+            .await
+            .into_iter()
+            .try_for_each(|result| result.map(drop))
+    }
+
+    async fn commit_at_coordinator(&self, operation: CopyOffsets) -> OpResult<bool> {
+        let (groups, context) = (&*self.groups, RequestContext::internal(INTERNAL_TIMEOUT));
+        groups
+            .forwarder
+            .run_at_coordinator(groups, &context, &operation)
+            .await
+    }
+
     async fn copy_group(
         &self,
         mirror: &Mirror,
@@ -109,22 +144,17 @@ impl MirrorOps {
             ));
         }
         let group = parse_group_id_allowing_empty(&group.id)?;
-        let (operation, context) = (
-            CopyOffsets {
-                group,
-                offsets,
-                is_final,
-            },
-            RequestContext::internal(INTERNAL_TIMEOUT),
-        );
-        self.groups
-            .forwarder
-            .run_at_coordinator(&*self.groups, &context, &operation)
-            .await
+        self.commit_at_coordinator(CopyOffsets {
+            group,
+            offsets,
+            is_final,
+        })
+        .await
     }
 }
 
-/// Commits those offsets of the source that replace the group's own. It returns `false` if the group
+/// Commits those offsets of the source that replace the group's own, and rewinds those that a reversal
+/// has made invalid. It returns `false` if the group
 /// has members.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CopyOffsets {
@@ -165,7 +195,10 @@ impl GroupOperation for CopyOffsets {
         let had_members = snapshot
             .as_ref()
             .is_some_and(|it| !it.description.protocol_type.is_empty());
-        let (image, mut offsets) = (ops.metadata.image(), Vec::new());
+        let (image, mut offsets) = (ops.metadata.image(), BTreeMap::new());
+        for (partition, local) in snapshot.iter().flat_map(|it| &it.offsets) {
+            offsets.extend(rewound(&image, partition, local).map(|it| (partition.clone(), it)));
+        }
         for (partition, offset) in &self.offsets {
             let link = &match image
                 .mirrors
@@ -185,7 +218,7 @@ impl GroupOperation for CopyOffsets {
                     has_consumers: had_members || it.leader_epoch >= Some(0),
                 });
             if replaces(offset.next_offset, local, link.joined_at) {
-                offsets.push((partition.clone(), offset.clone()));
+                offsets.insert(partition.clone(), offset.clone());
             }
         }
         if !offsets.is_empty() {
@@ -194,7 +227,7 @@ impl GroupOperation for CopyOffsets {
                 commit: OffsetCommit {
                     group,
                     committer,
-                    offsets,
+                    offsets: offsets.into_iter().collect(),
                 },
                 options: CommitOptions::default(),
                 always_creates_group: false,
@@ -203,4 +236,27 @@ impl GroupOperation for CopyOffsets {
         }
         Ok(true)
     }
+}
+
+/// Returns the replacement of an offset that was committed before a reversal, beyond the common records.
+fn rewound(
+    image: &MetadataImage,
+    partition: &TopicPartition,
+    local: &CommittedOffset,
+) -> Option<OffsetToCommit> {
+    let topic = image
+        .mirrors
+        .topic(image.topics.by_name(&partition.topic)?.topic_id)?;
+    let common_end = topic
+        .partition(partition.partition)
+        .reversed_from
+        .as_ref()?
+        .offset;
+    (local.committed_at < topic.link.joined_at && local.next_offset > common_end).then(|| {
+        OffsetToCommit {
+            next_offset: common_end,
+            leader_epoch: None,
+            metadata: local.metadata.clone(),
+        }
+    })
 }

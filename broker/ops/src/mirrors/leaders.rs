@@ -22,7 +22,7 @@ use trimaran_mirror::rules::ending::{
 use trimaran_records::{RecordBatch, split};
 use trimaran_types::limits::BATCH_BYTES_MAX;
 use trimaran_types::replica::{Isolation, ReadQuery, RequiredAcks};
-use trimaran_types::{Backoff, LeaderEpoch, Offset, TopicIdPartition, TopicName};
+use trimaran_types::{Backoff, KafkaError, LeaderEpoch, Offset, TopicIdPartition, TopicName};
 
 use super::{INTERNAL_TIMEOUT, MirrorOps};
 use crate::RequestContext;
@@ -85,11 +85,12 @@ impl MirrorOps {
         for (duty, event) in duties.iter().zip(events) {
             let (partition, leader_epoch) = (duty.id, duty.leader_epoch);
             match event {
-                Ok(event) => reports.extend(event.map(|event| MirrorLeaderReport {
+                Ok(Some(event)) => reports.push(MirrorLeaderReport {
                     partition,
                     leader_epoch,
                     event,
-                })),
+                }),
+                Ok(None) => progress.advance(partition),
                 Err(error) => progress.fail(partition, &error),
             }
         }
@@ -328,9 +329,18 @@ impl MirrorOps {
                 .into(),
             validate_only: false,
         };
-        self.topics
-            .create_topic(&RequestContext::internal(INTERNAL_TIMEOUT), request)
-            .await?;
+        let anywhere = CreateTopicRequest {
+            partitions: i64::try_from(original.partition_count()).ok(),
+            assignments: None,
+            ..request.clone()
+        };
+        let context = RequestContext::internal(INTERNAL_TIMEOUT);
+        match self.topics.create_topic(&context, request).await {
+            Err(error) if error.code == KafkaError::InvalidReplicaAssignment => {
+                self.topics.create_topic(&context, anywhere).await
+            }
+            created => created,
+        }?;
         Ok(None)
     }
 

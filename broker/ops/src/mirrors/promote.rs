@@ -337,7 +337,7 @@ impl MirrorOps {
                 let facts = PromotionFacts {
                     source_end: of_source(&ends[name]),
                     source_stable: of_source(&stable[name]),
-                    confirmed_end: report.and_then(|it| it.fresh_source_end()),
+                    confirmed_end: report.and_then(|it| it.current_source_end),
                     committed_end: report.and_then(|it| it.committed_end),
                 };
                 seen.ends
@@ -359,7 +359,9 @@ impl MirrorOps {
         cluster: &SourceCluster,
     ) -> OpResult<Vec<SourceGroup>> {
         let patterns = Selection::new(&attempt.mirror.scope)?.groups;
-        let groups = source.groups(cluster, &patterns, true).await?;
+        let sync = self.facts().await.syncs.remove(&attempt.mirror.name);
+        let known = sync.map(|it| it.groups).unwrap_or_default();
+        let groups = source.final_groups(cluster, &patterns, &known).await?;
         match self
             .copy_offsets(attempt.mirror, &groups, true)
             .await

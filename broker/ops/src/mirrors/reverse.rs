@@ -7,7 +7,7 @@ use trimaran_api::rest::mirrors::{
     CreateMirrorRequest, MirrorStatus, MirroredTopicStatus, ReverseMirrorRequest,
 };
 use trimaran_metadata::MetadataImage;
-use trimaran_metadata::record::CopyEnd;
+use trimaran_metadata::record::{CopyEnd, Mirror};
 use trimaran_mirror::source::SourceCluster;
 use trimaran_security::acl::{Acl, AclFilter, PatternFilter};
 use trimaran_types::ProducerId;
@@ -60,7 +60,11 @@ impl MirrorOps {
                 .map(|it| reversal(&image, &cluster, it))
                 .collect::<OpResult<_>>()?;
             let change = match image.mirrors.get(&name) {
-                None => MirrorChange::Create(Box::new(mirror)),
+                // A running mirror would report the topics as conflicts until they are reversed.
+                None => MirrorChange::Create(Box::new(Mirror {
+                    is_paused: true,
+                    ..mirror
+                })),
                 Some(existing) if existing.source_cluster_id == cluster.id => update_to(mirror),
                 Some(_) => {
                     return Err(conflict(format!(
@@ -77,6 +81,12 @@ impl MirrorOps {
             .await;
             results.into_iter().collect::<OpResult<()>>()?;
             self.remove_fences(context, &image, &topics).await?;
+            let resumption = MirrorChange::Resume {
+                topics: Vec::new(),
+                accept_loss: false,
+            };
+            self.change(context, &name, resumption).await?;
+            self.rewind_groups().await?;
             self.status(context, &name).await
         })
         .await

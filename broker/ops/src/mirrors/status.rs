@@ -40,6 +40,8 @@ pub(super) struct PartitionReport {
     pub committed_end: Option<Offset>,
     /// The source's end and when it was seen.
     pub source_end: Option<(Offset, Timestamp)>,
+    /// The source's end, if the source has confirmed the copy just now.
+    pub current_source_end: Option<Offset>,
     /// The time since the last progress.
     pub idle_ms: u64,
     /// The time since the copy was complete.
@@ -54,6 +56,8 @@ pub(super) struct SyncReport {
     pub errors: Vec<String>,
     pub failing_since: Option<Timestamp>,
     pub skipped_topics: Vec<SkippedTopic>,
+    /// The groups whose offsets this broker has copied.
+    pub groups: Vec<String>,
     /// The source's ends of the writable topics.
     pub source_ends: BTreeMap<String, Vec<Option<Offset>>>,
     pub source_seen_at: Option<Timestamp>,
@@ -66,14 +70,6 @@ pub(super) struct StatusFacts {
     pub image: std::sync::Arc<MetadataImage>,
     pub partitions: PartitionReports,
     pub syncs: BTreeMap<String, SyncReport>,
-}
-
-impl PartitionReport {
-    /// Returns the source's end, if the source has confirmed the copy just now.
-    pub(super) fn fresh_source_end(&self) -> Option<Offset> {
-        let is_fresh = self.error.is_none() && self.idle_ms <= FRESH_MS;
-        self.source_end.filter(|_| is_fresh).map(|(end, _)| end)
-    }
 }
 
 impl MirrorOps {
@@ -162,18 +158,23 @@ impl MirrorOps {
                 } = *progress;
                 let offsets = self.router.local().unconfirmed_offsets(id).ok();
                 let stop = progress.stop.as_ref().map(|it| it.cause.clone());
+                let error = stop.or_else(|| progress.error.clone());
+                let is_current = |(_, at): &(Offset, Timestamp)| {
+                    error.is_none() && *at >= progress.active_at && age(*at) <= FRESH_MS
+                };
                 report.partitions.push((
                     id,
                     PartitionReport {
                         committed_end: offsets.map(|it| it.high_watermark),
                         source_end,
+                        current_source_end: source_end.filter(is_current).map(|(end, _)| end),
                         idle_ms: age(progress.active_at),
                         // Until the copy has been complete once, its last record is the best estimate.
                         behind_ms: clock
                             .complete_at()
                             .or(source_end.and(last_timestamp))
                             .map(age),
-                        error: stop.or_else(|| progress.error.clone()),
+                        error,
                     },
                 ));
             }
@@ -319,7 +320,7 @@ impl StatusFacts {
         let (state, problem) = state_of(phase, stored.stop.as_ref(), mirror.is_paused, report);
         let mut source_end = report.and_then(|it| it.source_end);
         let mut current_end = report
-            .and_then(PartitionReport::fresh_source_end)
+            .and_then(|it| it.current_source_end)
             .filter(|_| state == MirrorState::Mirroring);
         if phase.is_writable()
             && let Some(sync) = self.syncs.get(&mirror.name)

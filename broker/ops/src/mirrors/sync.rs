@@ -29,6 +29,8 @@ use crate::{OpResult, RequestContext};
 
 /// The pause between two rounds. A slow round is followed by a pause of its own length.
 const SYNC_INTERVAL: Duration = Duration::from_secs(5);
+/// The most groups that a report remembers.
+const GROUPS_MAX: usize = 10_000;
 /// The most errors that a report lists.
 const ERRORS_MAX: usize = 20;
 
@@ -133,6 +135,11 @@ impl MirrorOps {
             report.errors.truncate(ERRORS_MAX);
             if let Some(local) = self.local.lock().get_mut(&mirror.name) {
                 let previous = local.sync.take().unwrap_or_default();
+                // A group may be missing from one round because its coordinator has failed.
+                report.groups.extend(previous.groups);
+                report.groups.sort();
+                report.groups.dedup();
+                report.groups.truncate(GROUPS_MAX);
                 report.synced_at = report.synced_at.or(previous.synced_at);
                 let failing_since = previous.failing_since.unwrap_or_else(wall_clock::now);
                 report.failing_since = (!report.errors.is_empty()).then_some(failing_since);
@@ -167,11 +174,10 @@ impl MirrorOps {
         let cluster = self.in_phase(mirror, cluster, |phase| phase == MirrorPhase::Mirroring);
         let started_at = wall_clock::now();
         let groups =
-            Box::pin(source.groups(&cluster, &Selection::new(&mirror.scope)?.groups, false))
-                .await?;
+            Box::pin(source.groups(&cluster, &Selection::new(&mirror.scope)?.groups)).await?;
         let copied = Box::pin(self.copy_offsets(mirror, &groups, false)).await;
         report.errors.extend(copied.errors);
-        report.synced_at = Some(started_at);
+        (report.synced_at, report.groups) = (Some(started_at), copied.copied);
         Ok(())
     }
 

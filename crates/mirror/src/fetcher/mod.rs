@@ -166,10 +166,14 @@ impl MirrorFetcher {
                 let entry = progress
                     .entry(id)
                     .or_insert(previous.remove(&id).unwrap_or_else(new));
-                let is_stopped = mirrored.partition(partition).stop.is_some();
-                if is_stopped || mirrored.link.phase != MirrorPhase::Mirroring {
-                    entry.stop = None;
-                } else if !self.mirror.is_paused {
+                let (phase, is_stopped) = (
+                    mirrored.link.phase,
+                    mirrored.partition(partition).stop.is_some(),
+                );
+                let is_copied =
+                    phase == MirrorPhase::Mirroring && !is_stopped && !self.mirror.is_paused;
+                entry.set_duty(phase, is_copied, now);
+                if is_copied {
                     work.push(self.work(&image, mirrored, id, state.leader_epoch));
                 }
             }

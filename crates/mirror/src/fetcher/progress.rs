@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 
 use parking_lot::{Mutex, MutexGuard};
 use trimaran_data_plane::partition::Clock;
-use trimaran_metadata::record::MirrorStop;
+use trimaran_metadata::record::{MirrorPhase, MirrorStop};
 use trimaran_types::{Offset, Timestamp, TopicIdPartition};
 
 use crate::rules::lag::LagClock;
@@ -23,6 +23,8 @@ pub struct Progress {
 pub struct PartitionProgress {
     /// When this broker last began to work on the partition, or made progress.
     pub active_at: Timestamp,
+    /// The topic's phase, and whether the partition is being copied.
+    duty: Option<(MirrorPhase, bool)>,
     /// The source's high watermark, and when it was seen. The source's log continued the copy then.
     pub source_end: Option<(Offset, Timestamp)>,
     /// When the copy was last complete.
@@ -52,6 +54,11 @@ impl Progress {
         self.partitions().get_mut(&id).map(change)
     }
 
+    /// Records that a partition has made progress other than by a fetch.
+    pub fn advance(&self, id: TopicIdPartition) {
+        self.update(id, |it| (it.active_at, it.error) = (Clock::wall(), None));
+    }
+
     /// Records why a partition makes no progress.
     pub fn fail(&self, id: TopicIdPartition, cause: &dyn std::fmt::Display) {
         self.update(id, |it| it.error = Some(cause.to_string()));
@@ -62,12 +69,20 @@ impl PartitionProgress {
     pub(super) fn new(now: Timestamp) -> Self {
         Self {
             active_at: now,
+            duty: None,
             source_end: None,
             clock: LagClock::default(),
             last_timestamp: None,
             restarted_at: None,
             error: None,
             stop: None,
+        }
+    }
+
+    /// Forgets the failures of an earlier duty, and the time that the partition was idle.
+    pub(super) fn set_duty(&mut self, phase: MirrorPhase, is_copied: bool, now: Timestamp) {
+        if self.duty.replace((phase, is_copied)) != self.duty {
+            (self.active_at, self.error, self.stop) = (now, None, None);
         }
     }
 

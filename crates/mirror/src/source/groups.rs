@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 
 use trimaran_kafka_client::{ClientError, Target, check};
+use trimaran_kafka_wire::ErrorCode;
 use trimaran_kafka_wire::groups::list_groups::ListGroupsRequest;
 use trimaran_kafka_wire::groups::offset_fetch::{
     OffsetFetchRequest, OffsetFetchResponse, RequestGroup,
 };
-use trimaran_types::{Offset, PartitionIndex, TopicId};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicId};
 
 use super::{Source, SourceCluster, SourceError};
 use crate::rules::selection::Patterns;
+
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// A group of the source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,8 +29,7 @@ pub struct SourceGroup {
 }
 
 impl Source {
-    /// Returns the groups that `patterns` select, with their offsets in the topics of `cluster`. With
-    /// `require_stable`, a group whose offsets an open transaction may change has an error.
+    /// Returns the groups that `patterns` select, with their offsets in the topics of `cluster`.
     ///
     /// # Errors
     /// Fails if a broker does not list its groups.
@@ -35,46 +37,87 @@ impl Source {
         &mut self,
         cluster: &SourceCluster,
         patterns: &Patterns,
-        require_stable: bool,
+    ) -> Result<Vec<SourceGroup>, SourceError> {
+        self.read_groups(cluster, patterns, None).await
+    }
+
+    /// Like [`Self::groups`], for a promotion. A group whose offsets an open transaction may change has
+    /// an error. No broker lists a group while its coordinator moves, so the `known` groups are also
+    /// looked up by name.
+    ///
+    /// # Errors
+    /// Also fails if a coordinator is missing or moves meanwhile.
+    pub async fn final_groups(
+        &mut self,
+        cluster: &SourceCluster,
+        patterns: &Patterns,
+        known: &[String],
+    ) -> Result<Vec<SourceGroup>, SourceError> {
+        let before = self.describe(Some(&[OFFSETS_TOPIC])).await?.topics;
+        let groups = self.read_groups(cluster, patterns, Some(known)).await?;
+        let after = self.describe(Some(&[OFFSETS_TOPIC])).await?.topics;
+        let mut leaders = after.values().flat_map(|it| &it.leaders);
+        if before != after || leaders.any(|(id, _)| !cluster.brokers.contains_key(id)) {
+            return Err(ClientError::from(KafkaError::CoordinatorNotAvailable).into());
+        }
+        Ok(groups)
+    }
+
+    async fn read_groups(
+        &mut self,
+        cluster: &SourceCluster,
+        patterns: &Patterns,
+        known: Option<&[String]>,
     ) -> Result<Vec<SourceGroup>, SourceError> {
         let ids = cluster
             .topics
             .iter()
             .filter_map(|(name, it)| Some((it.id?, name)));
         let names: BTreeMap<TopicId, &String> = ids.collect();
-        let (mut groups, request) = (Vec::new(), ListGroupsRequest::default());
+        // The coordinator, the state and the protocol type of each group.
+        let mut listed: BTreeMap<String, (Target, String, String)> = BTreeMap::new();
+        for id in known.into_iter().flatten() {
+            listed.insert(
+                id.clone(),
+                (
+                    Target::Coordinator(id.clone()),
+                    String::new(),
+                    String::new(),
+                ),
+            );
+        }
         for &broker in cluster.brokers.keys() {
-            let target = Target::Broker(broker);
-            let listed = self
+            let (target, request) = (Target::Broker(broker), ListGroupsRequest::default());
+            let response = self
                 .client
-                .call(&target, &request, |it| check(it.error_code, &None))
-                .await?;
-            for group in listed
-                .groups
-                .into_iter()
-                .filter(|it| patterns.selects(&it.group_id))
-            {
-                let is_queue = group.protocol_type == "share";
-                let offsets = match is_queue {
-                    true => Ok(OffsetFetchResponse::default()),
-                    false => {
-                        self.fetch_offsets(&target, &group.group_id, require_stable)
-                            .await
-                    }
-                };
-                // The other groups of an unreachable broker would each wait for it too.
-                if let Err(error @ ClientError::Network(..)) = offsets {
-                    return Err(error.into());
-                }
-                groups.push(SourceGroup {
-                    id: group.group_id,
-                    is_active: !matches!(group.group_state.as_str(), "" | "Empty" | "Dead"),
-                    is_queue,
-                    offsets: offsets.and_then(|it| commits(it, cluster, &names)),
-                });
+                .call(&target, &request, |it| check(it.error_code, &None));
+            for group in response.await?.groups {
+                listed.insert(
+                    group.group_id,
+                    (target.clone(), group.group_state, group.protocol_type),
+                );
             }
         }
-        groups.sort_by(|left, right| left.id.cmp(&right.id));
+        let mut groups = Vec::new();
+        for (id, (target, state, protocol_type)) in
+            listed.into_iter().filter(|(id, _)| patterns.selects(id))
+        {
+            let is_queue = protocol_type == "share";
+            let offsets = match is_queue {
+                true => Ok(OffsetFetchResponse::default()),
+                false => self.fetch_offsets(&target, &id, known.is_some()).await,
+            };
+            // The other groups of an unreachable broker would each wait for it too.
+            if let Err(error @ ClientError::Network(..)) = offsets {
+                return Err(error.into());
+            }
+            groups.push(SourceGroup {
+                id,
+                is_active: !matches!(state.as_str(), "" | "Empty" | "Dead"),
+                is_queue,
+                offsets: offsets.and_then(|it| commits(it, cluster, &names)),
+            });
+        }
         Ok(groups)
     }
 
@@ -95,8 +138,20 @@ impl Source {
             }],
             require_stable,
         };
-        self.client.call(coordinator, &request, |_| Ok(())).await
+        // A lookup by name is retried, because that also forgets an outdated coordinator.
+        let verify = |response: &OffsetFetchResponse| match coordinator {
+            Target::Coordinator(_) => check(group_error(response), &None),
+            _ => Ok(()),
+        };
+        self.client.call(coordinator, &request, verify).await
     }
+}
+
+fn group_error(response: &OffsetFetchResponse) -> ErrorCode {
+    response
+        .groups
+        .first()
+        .map_or(response.error_code, |group| group.error_code)
 }
 
 fn commits(
@@ -104,11 +159,11 @@ fn commits(
     cluster: &SourceCluster,
     names: &BTreeMap<TopicId, &String>,
 ) -> Result<Vec<(String, PartitionIndex, Offset, String)>, ClientError> {
-    let (code, topics) = match response.groups.pop() {
-        Some(group) => (group.error_code, group.topics),
-        None => (response.error_code, response.topics),
-    };
-    check(code, &None)?;
+    check(group_error(&response), &None)?;
+    let topics = response
+        .groups
+        .pop()
+        .map_or(response.topics, |group| group.topics);
     let mut commits = Vec::new();
     for topic in topics {
         // Version 10 names topics by id.
