@@ -44,7 +44,10 @@ async fn post(cluster: &Cluster, path: &str, body: Value) -> Result<JsonResponse
 }
 
 async fn try_write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result<JsonResponse> {
-    let records: Vec<Value> = values.map(|it| json!({ "key": it, "value": it })).collect();
+    // Four digits are valid base64.
+    let records: Vec<Value> = values
+        .map(|it| json!({ "value": format!("{it:04}") }))
+        .collect();
     post(
         cluster,
         &format!("/topics/{topic}/partitions/0"),
@@ -76,7 +79,11 @@ async fn expect_records(
             ))
             .await?;
         let records = response.body.as_array().into_iter().flatten();
-        let records = records.filter_map(|it| it["offset"].as_i64().zip(it["value"].as_i64()));
+        let records = records.filter_map(|it| {
+            it["offset"]
+                .as_i64()
+                .zip(it["value"].as_str()?.parse().ok())
+        });
         ensure!(
             response.is_success() && records.eq(expected.iter().copied()),
             "{response}"
