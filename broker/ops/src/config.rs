@@ -3,6 +3,8 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use trimaran_types::limits::READ_BYTES_MAX;
+
 const LEADER_CLASS: &str = "org.apache.kafka.common.replica.LeaderSelector";
 const RACK_AWARE_CLASS: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
@@ -18,6 +20,11 @@ pub struct RequestsConfig {
     /// `queued.max.response.bytes`: the memory limit, across all connections, for records waiting
     /// to be sent to clients and other brokers; default 256 MiB, or less on a small machine.
     pub response_bytes_max: usize,
+    /// `fetch.max.bytes`: the limit on the records in one response to a Kafka consumer, which the
+    /// first batch may exceed. Values above the default have no effect.
+    pub fetch_bytes_max: usize,
+    /// `group.share.max.share.sessions`: the most share sessions on this broker.
+    pub share_sessions_max: usize,
     /// The memory limit for all fetch sessions, above which clients fetch without a session. 64 MiB
     /// are enough for about 100,000 partitions.
     pub fetch_session_bytes_max: usize,
@@ -30,6 +37,13 @@ pub struct RequestsConfig {
     /// `fetch.zero.copy.enable`: whether verified records are sent to plaintext Kafka consumers with
     /// `sendfile`; default false.
     pub zero_copy: bool,
+}
+
+impl RequestsConfig {
+    /// The default and the highest effective value of `fetch.max.bytes`. It allows eight full reads.
+    pub const FETCH_BYTES_MAX: usize = 8 * READ_BYTES_MAX;
+    /// Kafka's default of `group.share.max.share.sessions`.
+    pub const SHARE_SESSIONS_DEFAULT: usize = 2_000;
 }
 
 /// Defaults of new topics.

@@ -25,7 +25,7 @@ use crate::groups::GroupOps;
 use crate::leaders::Leaders;
 use crate::memory::MemoryBudgets;
 use crate::metadata::BrokerMetadata;
-use crate::queues::QueueOps;
+use crate::queues::{QueueOps, ShareSessions};
 use crate::records::RecordOps;
 use crate::schemas::{RegistryState, SchemaOps};
 use crate::security::{Authorizer, Security, SecurityOps};
@@ -213,6 +213,9 @@ impl Ops {
             request_timeout: requests.timeout,
             replica_selector: requests.replica_selector,
             is_zero_copy_enabled: requests.zero_copy,
+            fetch_bytes_max: requests
+                .fetch_bytes_max
+                .min(RequestsConfig::FETCH_BYTES_MAX),
             file_settings: Arc::clone(&file_settings),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             sticky: Arc::default(),
@@ -247,7 +250,7 @@ impl Ops {
             request_timeout: requests.timeout,
             long_polls: Arc::default(),
             unrelated_counts: Arc::default(),
-            share_sessions: Arc::default(),
+            share_sessions: Arc::new(ShareSessions::new(requests.share_sessions_max).into()),
         });
         let cluster = Arc::new(ClusterOps {
             metadata: Arc::clone(&metadata),

@@ -7,8 +7,8 @@ use crate::{GroupId, InstanceId, MemberEpoch, MemberId};
 /// The reason why the coordinator rejected a request. The state is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
-    /// The group does not exist.
-    #[error("there is no group '{group}'")]
+    /// The group does not exist. The message is Kafka's, which its tools print.
+    #[error("Group {group} not found.")]
     UnknownGroup {
         /// The group.
         group: GroupId,
@@ -23,6 +23,14 @@ pub enum GroupError {
         group: GroupId,
         /// The protocol of the existing members.
         existing: &'static str,
+    },
+    /// A classic group that has members cannot become a consumer group.
+    #[error("Cannot upgrade classic group {group} to consumer group because {reason}.")]
+    UpgradeRejected {
+        /// The group.
+        group: GroupId,
+        /// The cause, in Kafka's words.
+        reason: &'static str,
     },
     /// The id belongs to a share group and the request is for a consumer group, or the reverse.
     #[error("group '{group}' is a {existing} group; use another group id")]
@@ -197,9 +205,9 @@ impl GroupError {
             Self::RebalanceInProgress { .. } => KafkaError::RebalanceInProgress,
             Self::MemberIdRequired { .. } => KafkaError::MemberIdRequired,
             Self::InvalidSessionTimeout { .. } => KafkaError::InvalidSessionTimeout,
-            Self::ProtocolMismatch { .. } | Self::NoCommonProtocol { .. } => {
-                KafkaError::InconsistentGroupProtocol
-            }
+            Self::ProtocolMismatch { .. }
+            | Self::UpgradeRejected { .. }
+            | Self::NoCommonProtocol { .. } => KafkaError::InconsistentGroupProtocol,
             Self::UnknownMember { .. }
             | Self::UnknownInstance { .. }
             | Self::CommitByNonMember { .. } => KafkaError::UnknownMemberId,

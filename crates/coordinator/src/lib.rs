@@ -79,7 +79,7 @@ pub use ids::{GroupId, InstanceId, InvalidId, MemberId, TransactionalId};
 pub use member_epoch::MemberEpoch;
 pub use offset_commit::{CommitOptions, Committer, OffsetCommit, OffsetToCommit, RejectedOffset};
 pub use pattern::{InvalidPattern, Pattern};
-pub use settings::CoordinatorSettings;
+pub use settings::{CoordinatorSettings, MigrationPolicy};
 pub use share::{
     AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
     Disposition, Holder, Lease, LogBounds, Losses, OffsetRange, ShareGroupDescription, ShareGroups,

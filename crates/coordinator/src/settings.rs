@@ -1,5 +1,8 @@
 //! [`CoordinatorSettings`]: the limits that all groups share.
 
+use std::fmt;
+use std::str::FromStr;
+
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{ConsumerTiming, ShareGroupSettings};
 
@@ -13,6 +16,10 @@ pub struct CoordinatorSettings {
     pub heartbeat_interval_ms: u32,
     /// `group.max.size`: the maximum number of members in a group.
     pub group_size_max: usize,
+    /// `group.consumer.migration.policy`.
+    pub migration_policy: MigrationPolicy,
+    /// `group.share.max.size`: the maximum number of Kafka clients in a share group.
+    pub share_group_size_max: usize,
     /// `group.share.*`: the defaults of share groups.
     pub share_defaults: ShareGroupSettings,
     /// `group.min.session.timeout.ms`: the minimum session timeout of a classic member.
@@ -42,13 +49,15 @@ impl CoordinatorSettings {
 }
 
 impl Default for CoordinatorSettings {
-    /// Returns Kafka's defaults, with two exceptions: the group size is bounded, and the initial
-    /// rebalance delay is shorter than Kafka's 3 s.
+    /// Returns Kafka's defaults, with three exceptions: the group size is bounded, share groups have
+    /// the highest size that Kafka allows, and the initial rebalance delay is shorter than Kafka's 3 s.
     fn default() -> Self {
         Self {
             session_timeout_ms: 45_000,
             heartbeat_interval_ms: 5_000,
             group_size_max: 10_000,
+            migration_policy: MigrationPolicy::Bidirectional,
+            share_group_size_max: 1_000,
             share_defaults: ShareGroupSettings::default(),
             classic_session_timeout_min_ms: 6_000,
             classic_session_timeout_max_ms: 1_800_000,
@@ -57,5 +66,56 @@ impl Default for CoordinatorSettings {
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
             offsets_check_interval_ms: 600_000,
         }
+    }
+}
+
+/// The directions in which a group that has members may change its protocol. An empty group can
+/// always change it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MigrationPolicy {
+    /// Both directions.
+    Bidirectional,
+    /// Only from the classic to the consumer protocol.
+    Upgrade,
+    /// Only from the consumer to the classic protocol.
+    Downgrade,
+    /// Neither direction, and classic members cannot join a consumer group.
+    Disabled,
+}
+
+impl MigrationPolicy {
+    pub(crate) const fn allows_upgrade(self) -> bool {
+        matches!(self, Self::Bidirectional | Self::Upgrade)
+    }
+
+    pub(crate) const fn allows_downgrade(self) -> bool {
+        matches!(self, Self::Bidirectional | Self::Downgrade)
+    }
+}
+
+impl fmt::Display for MigrationPolicy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Bidirectional => "bidirectional",
+            Self::Upgrade => "upgrade",
+            Self::Downgrade => "downgrade",
+            Self::Disabled => "disabled",
+        })
+    }
+}
+
+impl FromStr for MigrationPolicy {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        [
+            Self::Bidirectional,
+            Self::Upgrade,
+            Self::Downgrade,
+            Self::Disabled,
+        ]
+        .into_iter()
+        .find(|policy| policy.to_string().eq_ignore_ascii_case(text))
+        .ok_or("expected bidirectional, upgrade, downgrade or disabled")
     }
 }

@@ -62,20 +62,7 @@ pub(crate) fn explain_reassignment(
         explanation.add_cause("it is STUCK: the partition has no leader to replicate from");
         explanation.add_command(format!("trimaran explain partition {name}"));
     }
-    let rate = "follower.replication.throttled.rate";
-    let throttled = facts.image.brokers.iter().filter_map(|broker| {
-        let id = broker.broker_id;
-        let rate = facts.image.broker_config(id, rate)?;
-        state.adding_replicas.contains(&id).then_some((id, rate))
-    });
-    for (broker, bytes) in throttled {
-        explanation.add_cause(format!(
-            "broker {broker} is throttled to {bytes} bytes per second ({rate})"
-        ));
-        explanation.add_command(format!(
-            "trimaran config unset {rate}   (removes the throttle)"
-        ));
-    }
+    explain_throttles(facts, state, &mut explanation);
     explanation.add_effect(
         "reads and writes continue; the old replicas remain until the new ones are in sync",
     );
@@ -84,4 +71,23 @@ pub(crate) fn explain_reassignment(
         "trimaran reassign cancel {name}   (keeps the original replicas)"
     ));
     explanation
+}
+
+/// Adds the throttles of the brokers that receive the new replicas, and that of the leader.
+fn explain_throttles(facts: &ClusterFacts, state: &PartitionState, explanation: &mut Explanation) {
+    let followers = state.adding_replicas.iter();
+    let followers = followers.map(|it| (*it, "follower.replication.throttled.rate"));
+    let leader = state.leader.filter(|_| !state.adding_replicas.is_empty());
+    let leader = leader.map(|it| (it, "leader.replication.throttled.rate"));
+    for (broker, rate) in followers.chain(leader) {
+        let Some(bytes) = facts.image.broker_config(broker, rate) else {
+            continue;
+        };
+        explanation.add_cause(format!(
+            "broker {broker} is throttled to {bytes} bytes per second ({rate})"
+        ));
+        explanation.add_command(format!(
+            "trimaran config unset {rate}   (removes the throttle)"
+        ));
+    }
 }

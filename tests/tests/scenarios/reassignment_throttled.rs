@@ -32,6 +32,40 @@ fn leader_throttle_does_not_slow_in_sync_replicas() {
     throttled_by("leader.replication.throttled.rate");
 }
 
+#[test]
+fn raised_throttle_ends_the_pause_of_a_very_low_one() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (rest, admin) = cluster.clients()?;
+        admin.create_topic(MOVED, 1, 1, &[]).await?;
+        fill(&rest, MOVED, MOVED_RECORDS).await?;
+        let setting = "follower.replication.throttled.rate";
+        set_throttle(&admin, setting, 1).await?;
+        admin.reassign(MOVED, 0, &[1, 2]).await?;
+        let explain = format!("explain reassignment {MOVED}-0");
+        // The first fetch is not delayed, and causes a pause of ten days.
+        until("the first fetch", TIMEOUT, async || {
+            let text = cluster
+                .wait_for_output(&explain, &["% copied", "throttled to 1 bytes"])
+                .await?;
+            Ok((!text.contains(", 0% copied")).then_some(()))
+        })
+        .await?;
+        set_throttle(&admin, setting, 100 * BYTES_PER_SECOND).await?;
+        admin.wait_for_replicas(MOVED, 0, &[1, 2], TIMEOUT).await
+    });
+}
+
+async fn set_throttle(admin: &Admin, setting: &str, bytes_per_second: usize) -> Result<()> {
+    let path = format!(
+        "/v3/clusters/{}/broker-configs:alter",
+        admin.cluster_id().await?
+    );
+    let rate = json!({ "data": [{ "name": setting, "value": bytes_per_second }] });
+    let set = admin.rest().post(&path, &rate).await?;
+    ensure!(set.is_success(), "{set}");
+    Ok(())
+}
+
 fn throttled_by(setting: &str) {
     scenario(&ClusterSpec::new(1, 3), async |cluster| {
         run(cluster, setting).await
@@ -52,9 +86,7 @@ async fn run(cluster: &mut Cluster, setting: &str) -> Result<()> {
     }
     fill(&rest, MOVED, MOVED_RECORDS).await?;
     let base = format!("/v3/clusters/{}/broker-configs", admin.cluster_id().await?);
-    let rate = json!({ "data": [{ "name": setting, "value": BYTES_PER_SECOND }] });
-    let set = rest.post(&format!("{base}:alter"), &rate).await?;
-    ensure!(set.is_success(), "{set}");
+    set_throttle(&admin, setting, BYTES_PER_SECOND).await?;
     admin.reassign(MOVED, 0, &[1, 2, 3]).await?;
 
     let started = Instant::now();

@@ -208,10 +208,7 @@ impl Shard {
         Self {
             groups: Coordinator::new(config.groups.clone()),
             consumers: HttpConsumers::default(),
-            queues: Queues::new(
-                ShareGroups::new(config.groups.share_defaults.clone()),
-                Arc::clone(queue_tasks),
-            ),
+            queues: Queues::new(ShareGroups::new(&config.groups), Arc::clone(queue_tasks)),
             image,
             now: MonotonicTime(0),
             wall_time: Timestamp(0),

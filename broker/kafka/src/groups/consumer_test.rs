@@ -145,7 +145,7 @@ async fn both_describe_apis_list_the_members() {
         let not_found = KafkaError::GroupIdNotFound.code();
         assert_eq!(response.groups[1].error_code, not_found);
         let message = response.groups[1].error_message.as_deref();
-        assert_eq!(message, Some("there is no group 'no'"));
+        assert_eq!(message, Some("Group no not found."));
     }
     let request = DescribeGroupsRequest::default().with_groups(vec![text("g").into()]);
     let response = client.call(5, &request).await;

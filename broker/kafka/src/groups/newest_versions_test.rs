@@ -80,8 +80,9 @@ async fn offsets_are_committed_and_fetched_by_topic_id() {
             (known, KafkaError::UnknownTopicOrPartition.into())
         ]
     );
+    // The topics with errors come last.
     assert_eq!(
-        fetch(&mut client, Some(&[known, unknown])).await,
+        fetch(&mut client, Some(&[unknown, known])).await,
         [(known, 7, ErrorCode::NONE), (unknown, -1, unknown_id)]
     );
     assert_eq!(
@@ -105,7 +106,7 @@ async fn describing_an_unknown_group_fails_from_version_6() {
     assert_ne!(old.authorized_operations, i32::MIN);
     let new = client.call_declared(6, &request).await.groups.remove(0);
     assert_eq!(new.error_code, ErrorCode::from(KafkaError::GroupIdNotFound));
-    assert_eq!(new.error_message.unwrap(), "there is no group 'g'");
+    assert_eq!(new.error_message.unwrap(), "Group g not found.");
     assert_eq!(
         (&*new.group_state, new.authorized_operations),
         ("Dead", i32::MIN)

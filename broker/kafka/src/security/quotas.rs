@@ -68,7 +68,7 @@ fn to_filter(request: DescribeClientQuotasRequest) -> OpResult<QuotaFilter> {
         }
     }
     if filter.ip.is_some() && (filter.user.is_some() || filter.client_id.is_some()) {
-        let message = "the entity type ip cannot be combined with user or client-id";
+        let message = "Invalid entity filter component combination: the entity type ip cannot be combined with user or client-id";
         return Err(invalid(message));
     }
     Ok(filter)

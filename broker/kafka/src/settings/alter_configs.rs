@@ -157,7 +157,9 @@ fn validate<'a>(
         first_null = first_null.or(lacks_value.then_some(name));
     }
     if let Some(name) = first_null {
-        return Err(invalid_request(format!("'{name:.64}' has a null value")));
+        return Err(invalid_request(format!(
+            "Null value not supported for : {name:.64}"
+        )));
     }
     Ok(())
 }

@@ -9,7 +9,9 @@ use trimaran_kafka_wire::settings::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResponse, RequestResource, ResponseConfig,
     ResponseResource, Synonym,
 };
-use trimaran_metadata::settings::{ValueType, broker_setting, descriptions, value_type};
+use trimaran_metadata::settings::{
+    DIRECTORY_MOVE_RATE, ValueType, broker_setting, descriptions, value_type,
+};
 use trimaran_security::acl::Operation;
 
 use super::config_resource::{BROKER_LOGGER, ConfigResource};
@@ -20,6 +22,13 @@ use crate::{Context, Request, ResponseError};
 
 /// The wire value of the type of sensitive settings.
 const PASSWORD_TYPE: i8 = 9;
+
+/// The broker settings that Kafka describes only while they are set, and without a default.
+const THROTTLES: [&str; 3] = [
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    DIRECTORY_MOVE_RATE.name,
+];
 
 pub(super) async fn handle(
     context: &Context,
@@ -97,6 +106,15 @@ async fn describe(
             for setting in settings.iter_mut().filter(|setting| !setting.is_sensitive) {
                 setting.synonyms.retain(|synonym| synonym.value.is_some());
             }
+            settings.retain_mut(|setting| {
+                if !THROTTLES.contains(&setting.name.as_str()) {
+                    return true;
+                }
+                setting
+                    .synonyms
+                    .retain(|it| it.source != ConfigSource::DefaultConfig);
+                !setting.synonyms.is_empty()
+            });
             Ok(settings)
         }
         SettingsResource::Cluster => Ok(ops.settings.describe_cluster_defaults(caller)?),

@@ -200,3 +200,36 @@ async fn group_with_settings_is_listed_and_described() {
     }
     assert_eq!(results[2].error_code, KafkaError::InvalidRequest.code());
 }
+
+#[tokio::test]
+async fn throttles_are_described_only_while_they_are_set() {
+    let rate = "leader.replication.throttled.rate";
+    let records = [Config {
+        resource_type: ConfigResourceType::Broker,
+        resource_name: "1".to_owned(),
+        name: rate.to_owned(),
+        value: Some("1".to_owned()),
+    }
+    .into()];
+    let broker = TestBroker::serving().await;
+    broker.edit_image(|image| *image = image.replay_pending(&records).unwrap());
+    let mut client = Client::with_broker(broker).await;
+    let keys = [
+        rate,
+        "follower.replication.throttled.rate",
+        "replica.alter.log.dirs.io.max.bytes.per.second",
+    ];
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(BROKER)
+        .with_resource_name(text("1"))
+        .with_configuration_keys(Some(keys.map(text).into()));
+    let request = DescribeConfigsRequest::default()
+        .with_resources(vec![resource])
+        .with_include_synonyms(true);
+    let results = client.call(4, &request).await.results;
+    let described = results[0]
+        .configs
+        .iter()
+        .map(|it| (&*it.name, it.synonyms.len()));
+    assert_eq!(described.collect::<Vec<_>>(), [(rate, 1)]);
+}

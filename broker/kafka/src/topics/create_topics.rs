@@ -138,7 +138,7 @@ fn check_values(topic: &RequestTopic) -> Result<(), ResponseError> {
         return Ok(());
     };
     let name = &config.name;
-    let message = format!("'{name:.64}' has a null value; omit it to use the default");
+    let message = format!("Null value not supported for topic configs: {name:.64}");
     Err(ResponseError::new(KafkaError::InvalidConfig, message))
 }
 

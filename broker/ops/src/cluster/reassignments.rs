@@ -244,6 +244,15 @@ fn validate_reassignment(
 ) -> OpResult<Reassignment> {
     let resolved = requested.partition.resolve(image)?;
     let to = requested.replicas.map(parse_broker_ids).transpose()?;
+    // As in Kafka, the target may not even keep a replica on a cordoned broker. The controllers
+    // allow that, because Trimaran's plans drain several brokers one after the other.
+    if let Some(broker) = to.iter().flatten().find(|it| image.is_cordoned(**it)) {
+        let message = format!(
+            "the new replicas of {} include broker {broker}, which is cordoned",
+            requested.partition
+        );
+        return Err(OpError::new(KafkaError::InvalidReplicaAssignment, message));
+    }
     let current_factor = resolved.state.target_replicas().count();
     if let Some(to) = &to
         && !allows_factor_change
@@ -280,4 +289,40 @@ pub fn parse_broker_ids(ids: &[i32]) -> OpResult<Vec<BrokerId>> {
         })
     };
     ids.iter().map(parse).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_metadata::record::{Config, ConfigResourceType};
+    use trimaran_test_replicas::image;
+
+    use super::*;
+
+    #[test]
+    fn target_may_not_keep_a_replica_on_a_cordoned_broker() {
+        let image = image("t", &[Some(1)]);
+        let error = |image: &MetadataImage, replicas: Option<&[i32]>| {
+            let partition = RequestedPartition {
+                topic: "t",
+                index: 0,
+            };
+            let requested = RequestedReassignment {
+                partition,
+                replicas,
+            };
+            let result = validate_reassignment(image, requested, true);
+            result.err().map(|error| error.code)
+        };
+        assert_eq!(error(&image, Some(&[1])), None);
+        let cordon = Config {
+            resource_type: ConfigResourceType::Broker,
+            resource_name: "1".to_owned(),
+            name: "cordoned.log.dirs".to_owned(),
+            value: Some("*".to_owned()),
+        };
+        let cordoned = image.replay_pending(&[cordon.into()]).unwrap();
+        let invalid = Some(KafkaError::InvalidReplicaAssignment);
+        assert_eq!(error(&cordoned, Some(&[1])), invalid);
+        assert_eq!(error(&cordoned, None), None);
+    }
 }

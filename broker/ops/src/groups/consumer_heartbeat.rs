@@ -160,7 +160,7 @@ impl ConsumerGroupHeartbeat {
         #[rustfmt::skip]
         let violations = [
             (is_blank(&self.member), "the member id is empty"),
-            (is_blank(&self.group), "the group id is empty"),
+            (is_blank(&self.group), "GroupId can't be empty."),
             (self.instance.as_deref().is_some_and(is_blank), "the instance id is empty"),
             (self.rack.as_deref().is_some_and(is_blank), "the rack id is empty"),
             (is_join && self.rebalance_timeout_ms.is_none(), "a joining member must send its rebalance timeout"),
@@ -195,7 +195,8 @@ impl ConsumerGroupHeartbeat {
 fn parse_assignor(name: &str) -> OpResult<AssignorName> {
     AssignorName::from_name(name).ok_or_else(|| {
         let supported = AssignorName::ALL.map(AssignorName::as_str).join(", ");
-        let message = format!("assignor '{name}' is unknown; expected one of {supported}");
+        let message =
+            format!("ServerAssignor {name} is not supported. Supported assignors: {supported}.");
         OpError::new(KafkaError::UnsupportedAssignor, message)
     })
 }
@@ -207,9 +208,9 @@ fn parse_member_id(text: &str) -> OpResult<MemberId> {
 /// As in Kafka, a classic group that cannot be converted is reported as `GROUP_ID_NOT_FOUND`.
 fn heartbeat_error(error: CoordinationError) -> OpError {
     match error {
-        CoordinationError::Group(GroupError::ProtocolMismatch { .. }) => {
-            OpError::new(KafkaError::GroupIdNotFound, error.to_string())
-        }
+        CoordinationError::Group(
+            GroupError::ProtocolMismatch { .. } | GroupError::UpgradeRejected { .. },
+        ) => OpError::new(KafkaError::GroupIdNotFound, error.to_string()),
         error => error.into(),
     }
 }

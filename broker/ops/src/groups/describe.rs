@@ -149,7 +149,7 @@ impl GroupOps {
             .run_at_coordinator(self, context, &DescribeGroup { group })
             .await?;
         if group.kind != GroupKind::Consumer {
-            let message = "the group does not use the consumer protocol";
+            let message = format!("Group {name} is not a consumer group.");
             return Err(OpError::new(KafkaError::GroupIdNotFound, message));
         }
         let members = group.members.iter();

@@ -314,7 +314,10 @@ fn resolve_fetch(
             let partitions = partitions.collect();
             TopicEntries { topic, partitions }
         });
-    topics.collect()
+    let mut topics: Vec<PartitionsToFetch> = topics.collect();
+    // As in Kafka, the unknown and the forbidden topics come last.
+    topics.sort_by_key(|topic| topic.partitions.iter().any(|(_, it)| it.is_err()));
+    topics
 }
 
 /// Returns the partitions that have an offset. As in Kafka, a topic that must be identified by id

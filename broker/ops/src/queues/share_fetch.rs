@@ -161,7 +161,7 @@ impl QueueOps {
             },
             partitions,
             records_max: fetch.records_max,
-            bytes_max: fetch.bytes_max,
+            bytes_max: fetch.bytes_max.min(self.records.fetch_bytes_max),
             lease_ms: None,
             starts_at_earliest: false,
             acknowledgements,

@@ -131,7 +131,7 @@ impl ShareGroupHeartbeat {
         #[rustfmt::skip]
         let violations = [
             (is_blank(&self.member), "the member id is empty"),
-            (is_blank(&self.group), "the group id is empty"),
+            (is_blank(&self.group), "GroupId can't be empty."),
             (self.rack.as_deref().is_some_and(is_blank), "the rack id is empty"),
             (self.epoch == MemberEpoch::JOIN && !has_topics, "a joining member must subscribe to a topic"),
             (self.epoch < MemberEpoch::LEFT, "the member epoch is below -1"),

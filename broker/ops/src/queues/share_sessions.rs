@@ -17,8 +17,6 @@ pub(super) const OPEN_EPOCH: i32 = 0;
 /// The epoch of a request that closes a session.
 pub(super) const CLOSE_EPOCH: i32 = -1;
 
-/// The most sessions on one broker, which is Kafka's default.
-const SESSIONS_MAX: usize = 2_000;
 /// The most partitions in one session or request.
 pub(super) const SESSION_PARTITIONS_MAX: usize = 10_000;
 /// The most partitions in all sessions together. They take about 40 MB.
@@ -66,14 +64,23 @@ impl Session {
 }
 
 /// The share sessions of this broker.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ShareSessions {
+    sessions_max: usize,
     by_key: BTreeMap<SessionKey, Session>,
     /// The number of partitions in all sessions.
     partition_count: usize,
 }
 
 impl ShareSessions {
+    pub(crate) const fn new(sessions_max: usize) -> Self {
+        Self {
+            sessions_max,
+            by_key: BTreeMap::new(),
+            partition_count: 0,
+        }
+    }
+
     /// Opens a session. If it replaces one of the same member, it takes over that session's leases.
     pub(super) fn open(
         &mut self,
@@ -82,9 +89,11 @@ impl ShareSessions {
         partitions: BTreeSet<PartitionKey>,
     ) -> OpResult<SessionSnapshot> {
         let previous = self.by_key.get(key);
-        if previous.is_none() && self.by_key.len() >= SESSIONS_MAX {
-            let message =
-                format!("this broker has reached its limit of {SESSIONS_MAX} share sessions");
+        if previous.is_none() && self.by_key.len() >= self.sessions_max {
+            let message = format!(
+                "this broker has {} share sessions, the limit in group.share.max.share.sessions",
+                self.sessions_max
+            );
             return Err(OpError::new(KafkaError::ShareSessionLimitReached, message));
         }
         let others = self.partition_count - previous.map_or(0, |it| it.partitions.len());
@@ -172,6 +181,7 @@ fn check_partition_limits(count: usize, others: usize) -> OpResult<()> {
 mod tests {
     use super::*;
 
+    const SESSIONS_MAX: usize = 3;
     const TOPIC: TopicId = TopicId::from_uuid(uuid::Uuid::from_u128(7));
 
     fn key(member: usize) -> SessionKey {
@@ -189,7 +199,8 @@ mod tests {
 
     #[test]
     fn session_checks_epochs_and_tracks_partitions() {
-        let (mut sessions, connection) = (ShareSessions::default(), ShareConnection::default());
+        let (mut sessions, connection) =
+            (ShareSessions::new(SESSIONS_MAX), ShareConnection::default());
         let not_found = Some(KafkaError::ShareSessionNotFound);
         assert_eq!(advance_error(&mut sessions, 1), not_found);
         sessions
@@ -213,7 +224,7 @@ mod tests {
 
     #[test]
     fn reopened_session_keeps_its_holder_and_outlives_the_old_connection() {
-        let mut sessions = ShareSessions::default();
+        let mut sessions = ShareSessions::new(SESSIONS_MAX);
         let (old, new) = (ShareConnection::default(), ShareConnection::default());
         let holder = sessions
             .open(&key(0), &old, partitions([0]))
@@ -234,7 +245,8 @@ mod tests {
 
     #[test]
     fn limits_reject_new_sessions_and_partitions_but_keep_existing_ones() {
-        let (mut sessions, connection) = (ShareSessions::default(), ShareConnection::default());
+        let (mut sessions, connection) =
+            (ShareSessions::new(SESSIONS_MAX), ShareConnection::default());
         let limit_reached = KafkaError::ShareSessionLimitReached;
         for member in 0..SESSIONS_MAX {
             sessions

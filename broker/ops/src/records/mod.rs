@@ -59,6 +59,8 @@ pub struct RecordOps {
     pub(crate) request_timeout: Duration,
     pub(crate) replica_selector: ReplicaSelector,
     pub(crate) is_zero_copy_enabled: bool,
+    /// The limit on the records in one response to a Kafka consumer.
+    pub(crate) fetch_bytes_max: usize,
     pub(crate) file_settings: Arc<BTreeMap<String, String>>,
     /// One permit for each open produce stream.
     pub(crate) streams: Arc<Semaphore>,

@@ -78,8 +78,14 @@ impl SecurityOps {
         for name in names {
             results
                 .entry(name)
-                .and_modify(|result| *result = Err(duplicate_user()))
-                .or_insert_with(|| find_user(&image.users, name));
+                .and_modify(|result| {
+                    let message = format!("Cannot describe SCRAM credentials for the same user twice in a single request: {name:.256}");
+                    *result = Err(OpError::new(KafkaError::DuplicateResource, message));
+                })
+                .or_insert_with(|| find_user(&image.users, name).map_err(|error| {
+                    let message = format!("Attempt to describe a user credential that does not exist: {name:.256}");
+                    OpError::new(error.code, message)
+                }));
         }
         Ok(results)
     }
@@ -326,7 +332,10 @@ fn user_data<'a>(
 }
 
 fn validate_name(name: &str) -> OpResult<()> {
-    if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
+    if name.is_empty() {
+        return Err(unacceptable("Username must not be empty"));
+    }
+    if name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
         return Err(unacceptable(format!(
             "a user name must have 1 to {NAME_BYTES_MAX} bytes and no control characters"
         )));

@@ -14,9 +14,9 @@ use trimaran_api::controller::{
 use trimaran_api::paths;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{
-    CONTROLLER_SETTINGS, DEAD_LETTER_TOPIC, STATIC_BROKER_SETTINGS, SettingScope, ValueType,
-    broker_setting, group_setting, removed_setting, topic_setting, topic_setting_by_cluster_name,
-    value_type,
+    CONTROLLER_SETTINGS, CORDONED, DEAD_LETTER_TOPIC, SettingScope, ValueType, broker_setting,
+    group_setting, is_static_broker_setting, removed_setting, topic_setting,
+    topic_setting_by_cluster_name, value_type,
 };
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
@@ -295,12 +295,19 @@ fn explain_missing_route(error: OpError) -> OpError {
 }
 
 /// Whether Kafka rejects this change of a broker setting with `INVALID_REQUEST` instead of
-/// `INVALID_CONFIG`: the value is invalid, or the setting is read-only.
+/// `INVALID_CONFIG`: the value is invalid, or the setting is read-only. Only the controllers can tell
+/// whether a cordoned path is a log directory.
 fn is_invalid_request(entry: &ConfigEntry) -> bool {
     let (name, value) = (entry.name.as_str(), entry.value.as_deref());
     match broker_setting(name) {
+        Some(setting) if setting.name == CORDONED.name => value.is_some(),
         Some(setting) => value.is_some_and(|value| setting.values.normalise(value).is_err()),
-        None => STATIC_BROKER_SETTINGS.contains(&name) || CONTROLLER_SETTINGS.contains(&name),
+        None => {
+            // The types list the read-only times in hours and minutes too.
+            is_static_broker_setting(name)
+                || CONTROLLER_SETTINGS.contains(&name)
+                || (name.starts_with("log.") && value_type(name) != ValueType::String)
+        }
     }
 }
 
@@ -415,6 +422,24 @@ mod tests {
             (Some("compact,delete"), Subtract("compact".into()), "delete"),
         ] {
             assert_eq!(edit_policy(current, operation).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn read_only_settings_and_invalid_values_of_brokers_are_invalid_requests() {
+        for (name, value, expected) in [
+            ("advertised.listeners", "A://localhost:1", true),
+            ("log.retention.hours", "1", true),
+            ("log.retention.ms", "soon", true),
+            ("cordoned.log.dirs", "/unknown", true),
+            ("log.retention.ms", "1", false),
+            ("leader.replication.throttled.rate", "0", false),
+            ("leader.replication.throttled.rate", "-1", true),
+            ("no.such", "1", false),
+        ] {
+            let (name, value) = (name.to_owned(), Some(value.to_owned()));
+            let entry = ConfigEntry { name, value };
+            assert_eq!(is_invalid_request(&entry), expected, "{entry:?}");
         }
     }
 

@@ -7,8 +7,9 @@ use trimaran_api::rest::{ConfigSource, ConfigSynonym, SettingData};
 use trimaran_config::is_sensitive;
 use trimaran_data_plane::partition::honoured_value;
 use trimaran_metadata::settings::{
-    DIRECTORY_MOVE_RATE, GROUP_SETTINGS, MAINTENANCE_SETTINGS, TOPIC_SETTINGS, TopicSetting,
-    broker_setting, broker_settings, default_replication_factor, limited_replication_factor,
+    DIRECTORY_MOVE_RATE, GROUP_SETTINGS, MAINTENANCE_SETTINGS, ShareGroupSettings, TOPIC_SETTINGS,
+    TopicSetting, broker_setting, broker_settings, default_replication_factor, is_consumer_setting,
+    limited_replication_factor,
 };
 use trimaran_metadata::{ListenerEndpoint, MetadataImage};
 use trimaran_types::BrokerId;
@@ -162,8 +163,10 @@ pub(super) fn describe_group(
         let of_file = file.get(&key).map(String::as_str);
         synonyms
             .extend(of_file.map(|it| synonym(&key, Some(it), ConfigSource::StaticBrokerConfig)));
+        let has_broker_default =
+            is_consumer_setting(name) || ShareGroupSettings::BROKER_DEFAULTS.contains(&name);
         synonyms.push(synonym(
-            name,
+            if has_broker_default { &key } else { name },
             Some(setting.default),
             ConfigSource::DefaultConfig,
         ));
@@ -314,5 +317,25 @@ mod tests {
         assert_eq!(password.source, ConfigSource::StaticBrokerConfig);
         assert!(!setting("bootstrap.admin.user").is_sensitive);
         assert!(!format!("{settings:?}").contains("hunter2"));
+    }
+
+    #[test]
+    fn default_of_a_group_setting_has_the_name_of_the_broker_setting_if_there_is_one() {
+        let settings = describe_group(&MetadataImage::default(), "g", &BTreeMap::new());
+        for (name, default_name) in [
+            (
+                "consumer.session.timeout.ms",
+                "group.consumer.session.timeout.ms",
+            ),
+            (
+                "share.delivery.count.limit",
+                "group.share.delivery.count.limit",
+            ),
+            ("share.isolation.level", "share.isolation.level"),
+        ] {
+            let setting = settings.iter().find(|it| it.name == name).unwrap();
+            let names: Vec<_> = setting.synonyms.iter().map(|it| &it.name).collect();
+            assert_eq!(names, [default_name]);
+        }
     }
 }

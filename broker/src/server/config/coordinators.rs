@@ -89,6 +89,14 @@ fn coordinator_settings(settings: &Settings) -> Result<CoordinatorSettings, Conf
     let max_session_ms = defaults.classic_session_timeout_max_ms.max(min_session_ms);
     Ok(CoordinatorSettings {
         share_defaults: share_defaults(settings)?,
+        share_group_size_max: settings.limit(
+            "group.share.max.size",
+            defaults.share_group_size_max,
+            1,
+            defaults.share_group_size_max,
+        )?,
+        migration_policy: settings
+            .or("group.consumer.migration.policy", defaults.migration_policy)?,
         session_timeout_ms: ms(
             "group.consumer.session.timeout.ms",
             defaults.session_timeout_ms,

@@ -263,6 +263,7 @@ fn network_threads_default(resources: Resources) -> usize {
 }
 
 const MIB: usize = 1024 * 1024;
+const INT_MAX: usize = i32::MAX as usize;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Ten years: the upper bound of times that Kafka lets an operator set to "never".
 const NEVER_MS: u64 = 10 * 365 * DAY_MS;
@@ -280,6 +281,18 @@ fn requests_config(
             resources.budget(256 * MIB, 32 * MIB),
             32 * MIB,
             64 * 1024 * MIB,
+        )?,
+        fetch_bytes_max: settings.limit(
+            "fetch.max.bytes",
+            RequestsConfig::FETCH_BYTES_MAX,
+            1024,
+            INT_MAX,
+        )?,
+        share_sessions_max: settings.limit(
+            "group.share.max.share.sessions",
+            RequestsConfig::SHARE_SESSIONS_DEFAULT,
+            1,
+            INT_MAX,
         )?,
         fetch_session_bytes_max: resources.budget(64 * MIB, MIB),
         work_bytes_max: resources.budget(512 * MIB, 32 * MIB),

@@ -49,6 +49,8 @@ const REQUESTS: RequestsConfig = RequestsConfig {
     timeout: Duration::from_secs(20),
     body_bytes_max: 64 * 1024 * 1024,
     response_bytes_max: 64 * 1024 * 1024,
+    fetch_bytes_max: RequestsConfig::FETCH_BYTES_MAX,
+    share_sessions_max: RequestsConfig::SHARE_SESSIONS_DEFAULT,
     fetch_session_bytes_max: 64 * 1024 * 1024,
     work_bytes_max: 512 * 1024 * 1024,
     codec_bytes_max: u64::MAX,

@@ -77,9 +77,10 @@ pub(super) fn validate_broker_configs(
 ) -> Result<Vec<Change>, DecisionError> {
     validate_entries(entries, |name, value| {
         let setting = broker_setting(name).ok_or_else(|| {
-            if settings::STATIC_BROKER_SETTINGS.contains(&name) {
+            if settings::is_static_broker_setting(name) {
+                let name = shorten(name);
                 return invalid(format!(
-                    "{name} cannot change while a broker runs: set it in the broker's \
+                    "Cannot update these configs dynamically: [{name}]; set it in the broker's \
                      configuration file and restart the broker"
                 ));
             }

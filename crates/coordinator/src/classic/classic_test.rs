@@ -249,7 +249,7 @@ fn empty_group_can_be_reused_by_either_protocol() {
     let consumer = join_heartbeat("new", &["x"]);
     assert!(matches!(
         clients.world.send(&consumer),
-        Err(GroupError::ProtocolMismatch { .. })
+        Err(GroupError::UpgradeRejected { .. })
     ));
     clients.commit("a").unwrap();
     clients.leave("a");

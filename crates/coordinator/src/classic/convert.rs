@@ -12,31 +12,35 @@ use crate::records::{
 use crate::{MemberEpoch, Subscription};
 
 /// Builds the records that convert a classic group into a consumer group with server-side
-/// assignment. Returns `None` if the members are not consumers, or if their assignments carry user
-/// data that would be lost.
+/// assignment. Fails with Kafka's reason if the members are not consumers, or if their assignments
+/// carry user data that would be lost.
 pub(crate) fn upgrade_to_consumer(
     group: &ClassicGroup,
     image: &MetadataImage,
-) -> Option<Vec<Payload>> {
+) -> Result<Vec<Payload>, &'static str> {
+    const MALFORMED: &str = "the embedded consumer protocol is malformed";
     if group.protocol_type != "consumer" {
-        return None;
+        return Err("the group does not use the consumer embedded protocol");
     }
     // The first generation may not have started yet, and 0 is not a valid member epoch.
     let epoch = group.generation.max(1);
     let mut payloads = vec![Payload::Classic(None)];
     let mut claimed = Partitions::new();
     for (id, member) in &group.members {
-        let (_, encoded) = member.protocols.first()?;
-        let subscription = MemberSubscription::parse(encoded)?;
+        let (_, encoded) = member.protocols.first().ok_or(MALFORMED)?;
+        let subscription = MemberSubscription::parse(encoded).ok_or(MALFORMED)?;
         if has_user_data(&member.assignment) {
-            return None;
+            return Err(
+                "an unsupported custom assignor is in use. Please refer to the documentation or switch \
+                 to a default assignor before re-attempting the upgrade",
+            );
         }
         // A member that has rejoined and has no assignment yet reports its owned partitions in its
         // subscription.
         let owned = if member.assignment.is_empty() {
             subscription.owned.clone()
         } else {
-            decode_assignment(&member.assignment)?
+            decode_assignment(&member.assignment).ok_or(MALFORMED)?
         };
         let owned: Partitions = owned
             .iter()
@@ -54,7 +58,7 @@ pub(crate) fn upgrade_to_consumer(
         empty_since: None,
     })));
     payloads.push(Payload::TargetEpoch(Some(epoch)));
-    Some(payloads)
+    Ok(payloads)
 }
 
 fn member_metadata(member: &ClassicMember, subscription: MemberSubscription) -> MemberMetadata {

@@ -2,7 +2,8 @@
 //!
 //! A classic group is upgraded when the first member of the consumer protocol joins, and downgraded
 //! when the last one leaves. In between, classic members receive their assignment as soon as they
-//! join, and a heartbeat error makes them rejoin when it changes.
+//! join, and a heartbeat error makes them rejoin when it changes. The [`MigrationPolicy`] can forbid either
+//! conversion.
 
 use super::Coordinator;
 use crate::classic::{self, to_topic_partitions};
@@ -13,7 +14,8 @@ use crate::records::{MemberSubscription, Payload, assignment_for};
 use crate::timers::Timer;
 use crate::{
     ClassicJoin, ClassicResponse, ClassicSender, ClassicSync, Completion, Context, Decision,
-    GroupError, GroupId, Heartbeat, Join, MemberEpoch, MemberId, Subscription, Sync,
+    GroupError, GroupId, Heartbeat, Join, MemberEpoch, MemberId, MigrationPolicy, Subscription,
+    Sync,
 };
 
 impl Coordinator {
@@ -46,12 +48,14 @@ impl Coordinator {
             // Only a member that joins can convert the group.
             return Err(GroupError::UnknownGroup { group: id.clone() });
         }
-        let payloads = classic::upgrade_to_consumer(group, context.image).ok_or_else(|| {
-            GroupError::ProtocolMismatch {
-                group: id.clone(),
-                existing: "classic",
-            }
-        })?;
+        let rejection = |reason| GroupError::UpgradeRejected {
+            group: id.clone(),
+            reason,
+        };
+        if !self.settings.migration_policy.allows_upgrade() {
+            return Err(rejection("online upgrade is disabled"));
+        }
+        let payloads = classic::upgrade_to_consumer(group, context.image).map_err(rejection)?;
         // A rejected join must not upgrade the group, so try it on a copy first.
         let mut scratch = self.groups.clone_group(id);
         let mut trial = Changes::new(&mut scratch);
@@ -96,7 +100,8 @@ impl Coordinator {
 
     /// Downgrades the group to a classic group if all remaining members use the classic protocol.
     pub(super) fn maybe_downgrade(&mut self, context: Context<'_>, id: &GroupId) -> Decision<()> {
-        let group = self.consumer_group(id);
+        let allows_downgrade = self.settings.migration_policy.allows_downgrade();
+        let group = self.consumer_group(id).filter(|_| allows_downgrade);
         let classic = group.and_then(|group| classic::downgrade_to_classic(group, context.image));
         let Some(classic) = classic else {
             return Decision::empty();
@@ -118,6 +123,14 @@ impl Coordinator {
         decision
     }
 
+    fn check_accepts_classic_members(&self, id: &GroupId) -> Result<(), GroupError> {
+        if self.settings.migration_policy != MigrationPolicy::Disabled {
+            return Ok(());
+        }
+        let (group, existing) = (id.clone(), "consumer");
+        Err(GroupError::ProtocolMismatch { group, existing })
+    }
+
     /// Handles the JoinGroup request of a classic member, and responds immediately.
     pub(super) fn join_mixed(
         &mut self,
@@ -125,6 +138,7 @@ impl Coordinator {
         request: &ClassicJoin,
     ) -> Result<Decision<()>, GroupError> {
         let id = &request.group;
+        self.check_accepts_classic_members(id)?;
         let no_common = || GroupError::NoCommonProtocol { group: id.clone() };
         let (protocol, encoded) = request.protocols.first().ok_or_else(no_common)?;
         let subscription = MemberSubscription::parse(encoded).ok_or_else(no_common)?;

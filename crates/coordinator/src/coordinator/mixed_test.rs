@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::test_clients::{ClassicClient, ClientState, Clients};
-use crate::test_world::{group, join_heartbeat, member};
-use crate::{Committer, GroupError, GroupKind, InstanceId, Leave, MemberEpoch};
+use crate::test_world::{context, group, join_heartbeat, member};
+use crate::{Committer, GroupError, GroupKind, InstanceId, Leave, MemberEpoch, MigrationPolicy};
 
 /// A group with classic and KIP-848 clients.
 struct MixedGroup {
@@ -203,4 +203,52 @@ fn a_static_classic_member_restarts_with_the_consumer_protocol() {
     let reply = mixed.clients.world.send(&restarted).unwrap();
     assert_eq!(reply.assignment.len(), 6);
     assert_eq!(mixed.clients.describe().members.len(), 1);
+}
+
+fn set_policy(mixed: &mut MixedGroup, policy: MigrationPolicy) {
+    mixed.clients.world.coordinator.settings.migration_policy = policy;
+}
+
+#[test]
+fn migration_policy_restricts_upgrades_and_downgrades() {
+    for (policy, upgrades, downgrades) in [
+        ("Bidirectional", true, true),
+        ("upgrade", true, false),
+        ("downgrade", false, true),
+        ("disabled", false, false),
+    ] {
+        let mut mixed = mixed_group(&["a"], false, 0);
+        mixed.settle(&[6]);
+        set_policy(&mut mixed, policy.parse().unwrap());
+        let join = join_heartbeat("new", &["x"]);
+        let result = mixed.clients.world.send(&join);
+        let is_rejected = matches!(result, Err(GroupError::UpgradeRejected { .. }));
+        assert_eq!(is_rejected, !upgrades, "{policy}");
+        assert_eq!(mixed.kind() == GroupKind::Consumer, upgrades, "{policy}");
+
+        set_policy(&mut mixed, MigrationPolicy::Bidirectional);
+        mixed.clients.world.send(&join).unwrap();
+        set_policy(&mut mixed, policy.parse().unwrap());
+        let leave = Leave {
+            group: group("g"),
+            member: member("new"),
+            instance: None,
+            temporary: false,
+        };
+        mixed.clients.world.leave(&leave).unwrap();
+        assert_eq!(mixed.kind() == GroupKind::Classic, downgrades, "{policy}");
+    }
+}
+
+#[test]
+fn classic_member_cannot_join_a_consumer_group_if_migration_is_disabled() {
+    let mut mixed = mixed_group(&["a"], false, 0);
+    set_policy(&mut mixed, MigrationPolicy::Disabled);
+    let join = mixed.clients.request("a", None);
+    let world = &mut mixed.clients.world;
+    world.send(&join_heartbeat("new", &["x"])).unwrap();
+    let result = world
+        .coordinator
+        .join(context(&world.image, world.now), &join);
+    assert!(matches!(result, Err(GroupError::ProtocolMismatch { .. })));
 }

@@ -14,7 +14,7 @@ use super::{
     ShareGroupDescription, ShareHeartbeat, ShareHeartbeatReply,
 };
 use crate::timers::Timers;
-use crate::{Context, GroupError, GroupId, MemberEpoch};
+use crate::{Context, CoordinatorSettings, GroupError, GroupId, MemberEpoch};
 
 /// An upper bound on the stored size of an unfinished record, in bytes.
 const STORED_RECORD_BYTES_MAX: u64 = 32;
@@ -55,22 +55,33 @@ impl ShareGroup {
 pub(super) type Part = (GroupId, Option<TopicIdPartition>);
 
 /// The share groups of one partition of `__consumer_offsets`.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ShareGroups {
     pub(super) by_id: BTreeMap<GroupId, ShareGroup>,
     pub(super) storage: Storage,
     timers: Timers<Part>,
     defaults: ShareGroupSettings,
+    size_max: usize,
     /// The number of delayed records in each partition that hold up no others.
     pub(super) delayed_max: u64,
 }
 
+impl Default for ShareGroups {
+    fn default() -> Self {
+        Self::new(&CoordinatorSettings::default())
+    }
+}
+
 impl ShareGroups {
-    /// Creates an empty set of groups with a broker's default settings.
-    pub fn new(defaults: ShareGroupSettings) -> Self {
+    /// Creates an empty set of groups with a broker's settings.
+    pub fn new(settings: &CoordinatorSettings) -> Self {
         Self {
-            defaults,
-            ..Self::default()
+            by_id: BTreeMap::new(),
+            storage: Storage::default(),
+            timers: Timers::default(),
+            defaults: settings.share_defaults.clone(),
+            size_max: settings.share_group_size_max,
+            delayed_max: 0,
         }
     }
 
@@ -134,8 +145,9 @@ impl ShareGroups {
             self.create(id);
         }
         let settings = self.defaults.for_group(context.image, id.as_str());
+        let size_max = self.size_max;
         let members = &mut self.existing(id)?.members;
-        let reply = members.heartbeat(context, &settings, request)?;
+        let reply = members.heartbeat(context, &settings, size_max, request)?;
         self.mark_changed((id.clone(), None));
         Ok(reply)
     }

@@ -7,7 +7,7 @@ use trimaran_types::Offset;
 use super::fixture_test::{A, B, Queue};
 use super::{AcknowledgeError, Disposition, ShareHeartbeat, ShareHeartbeatReply};
 use crate::test_world::{group, member, topic};
-use crate::{Client, GroupError, MemberEpoch};
+use crate::{Client, CoordinatorSettings, GroupError, MemberEpoch, ShareGroups};
 
 /// Sends a heartbeat. Like a client, it names its topic only when it joins.
 fn heartbeat(queue: &mut Queue, id: &str, epoch: i32) -> Result<ShareHeartbeatReply, GroupError> {
@@ -37,14 +37,14 @@ fn epoch_and_member_count(queue: &Queue) -> (i32, usize) {
 #[test]
 fn every_member_is_assigned_every_partition_and_receives_only_changes() {
     let mut queue = Queue::new(0..0, &[]);
-    assert_eq!(reply(&mut queue, "a", 0), (1, Some(2)));
-    assert_eq!(reply(&mut queue, "b", 0), (2, Some(2)));
-    assert_eq!(reply(&mut queue, "a", 1), (2, None));
+    assert_eq!(reply(&mut queue, "a", 0), (2, Some(2)));
+    assert_eq!(reply(&mut queue, "b", 0), (3, Some(2)));
+    assert_eq!(reply(&mut queue, "a", 2), (3, None));
     queue.world.add_partitions("t", 1);
-    assert_eq!(reply(&mut queue, "a", 2), (3, Some(3)));
-    assert_eq!(reply(&mut queue, "a", 3), (3, None));
+    assert_eq!(reply(&mut queue, "a", 3), (4, Some(3)));
+    assert_eq!(reply(&mut queue, "a", 4), (4, None));
     assert_eq!(reply(&mut queue, "b", -1), (-1, None));
-    assert_eq!(epoch_and_member_count(&queue), (4, 1));
+    assert_eq!(epoch_and_member_count(&queue), (5, 1));
 }
 
 #[test]
@@ -52,18 +52,18 @@ fn previous_epoch_repeats_the_assignment_and_other_epochs_are_fenced() {
     let mut queue = Queue::new(0..0, &[]);
     reply(&mut queue, "a", 0);
     queue.world.add_partitions("t", 1);
-    assert_eq!(reply(&mut queue, "a", 1), (2, Some(3)));
-    assert_eq!(reply(&mut queue, "a", 1), (2, Some(3)));
-    assert_eq!(reply(&mut queue, "a", 2), (2, None));
-    for sent in [1, 3] {
+    assert_eq!(reply(&mut queue, "a", 2), (3, Some(3)));
+    assert_eq!(reply(&mut queue, "a", 2), (3, Some(3)));
+    assert_eq!(reply(&mut queue, "a", 3), (3, None));
+    for sent in [2, 4] {
         let fenced = GroupError::FencedMemberEpoch {
             member: member("a"),
             sent: MemberEpoch(sent),
-            current: MemberEpoch(2),
+            current: MemberEpoch(3),
         };
         assert_eq!(heartbeat(&mut queue, "a", sent), Err(fenced));
     }
-    assert_eq!(reply(&mut queue, "a", 0), (2, Some(3)));
+    assert_eq!(reply(&mut queue, "a", 0), (3, Some(3)));
 }
 
 #[test]
@@ -72,24 +72,28 @@ fn member_without_heartbeats_is_removed() {
     reply(&mut queue, "a", 0);
     reply(&mut queue, "b", 0);
     queue.advance(8_999);
-    reply(&mut queue, "b", 2);
-    assert_eq!(epoch_and_member_count(&queue), (2, 2));
+    reply(&mut queue, "b", 3);
+    assert_eq!(epoch_and_member_count(&queue), (3, 2));
     queue.advance(1);
-    assert_eq!(epoch_and_member_count(&queue), (3, 1));
+    assert_eq!(epoch_and_member_count(&queue), (4, 1));
     assert_eq!(queue.ms_until_deadline(), Some(8_999));
-    let result = heartbeat(&mut queue, "a", 1);
+    let result = heartbeat(&mut queue, "a", 2);
     assert!(matches!(result, Err(GroupError::UnknownMember { .. })));
 }
 
 #[test]
 fn full_group_rejects_only_new_members() {
     let mut queue = Queue::new(0..0, &[]);
-    for number in 0..1_000 {
+    queue.groups = ShareGroups::new(&CoordinatorSettings {
+        share_group_size_max: 2,
+        ..CoordinatorSettings::default()
+    });
+    for number in 0..2 {
         reply(&mut queue, &format!("m{number}"), 0);
     }
     let result = heartbeat(&mut queue, "new", 0);
     assert!(matches!(result, Err(GroupError::GroupFull { .. })));
-    assert_eq!(reply(&mut queue, "m0", 0), (1_000, Some(2)));
+    assert_eq!(reply(&mut queue, "m0", 0), (3, Some(2)));
 }
 
 #[test]
@@ -97,12 +101,12 @@ fn failover_forgets_the_members_but_keeps_the_group_epoch() {
     let mut queue = Queue::new(0..0, &[]);
     reply(&mut queue, "a", 0);
     queue.write();
-    reply(&mut queue, "a", 1);
+    reply(&mut queue, "a", 2);
     assert!(queue.write().is_empty());
     queue.fail_over();
-    let result = heartbeat(&mut queue, "a", 1);
+    let result = heartbeat(&mut queue, "a", 2);
     assert!(matches!(result, Err(GroupError::UnknownMember { .. })));
-    assert_eq!(reply(&mut queue, "a", 0), (2, Some(2)));
+    assert_eq!(reply(&mut queue, "a", 0), (3, Some(2)));
 }
 
 #[test]

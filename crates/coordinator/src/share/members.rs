@@ -10,9 +10,6 @@ use trimaran_types::{MonotonicTime, TopicIdPartition, TopicName};
 
 use crate::{Client, Context, GroupError, GroupId, MemberEpoch, MemberId};
 
-/// The most members of a share group, which is the highest `group.share.max.size` that Kafka allows.
-const MEMBERS_MAX: usize = 1_000;
-
 /// A heartbeat, with which a member joins, stays or leaves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareHeartbeat {
@@ -62,11 +59,21 @@ pub struct ShareMember {
 }
 
 /// The members of one group.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Members {
     /// The group epoch, which is persisted.
     pub(super) epoch: i32,
     pub(super) by_id: BTreeMap<MemberId, ShareMember>,
+}
+
+impl Default for Members {
+    /// As in Kafka, a new group has epoch 1, so its first member gets epoch 2.
+    fn default() -> Self {
+        Self {
+            epoch: 1,
+            by_id: BTreeMap::new(),
+        }
+    }
 }
 
 impl Members {
@@ -74,9 +81,10 @@ impl Members {
         &mut self,
         context: Context<'_>,
         settings: &ShareGroupSettings,
+        size_max: usize,
         request: &ShareHeartbeat,
     ) -> Result<ShareHeartbeatReply, GroupError> {
-        self.check(request)?;
+        self.check(size_max, request)?;
         if request.epoch == MemberEpoch::LEFT {
             self.by_id.remove(&request.member);
             self.epoch = self.epoch.saturating_add(1);
@@ -120,13 +128,13 @@ impl Members {
         })
     }
 
-    fn check(&self, request: &ShareHeartbeat) -> Result<(), GroupError> {
+    fn check(&self, size_max: usize, request: &ShareHeartbeat) -> Result<(), GroupError> {
         let (group, member, sent) = (request.group.clone(), request.member.clone(), request.epoch);
         match self.by_id.get(&member) {
             None if sent != MemberEpoch::JOIN => Err(GroupError::UnknownMember { group, member }),
-            None if self.by_id.len() >= MEMBERS_MAX => Err(GroupError::GroupFull {
+            None if self.by_id.len() >= size_max => Err(GroupError::GroupFull {
                 group,
-                limit: MEMBERS_MAX,
+                limit: size_max,
             }),
             Some(known)
                 if sent > MemberEpoch::JOIN

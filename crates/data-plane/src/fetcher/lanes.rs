@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use trimaran_types::{LeaderEpoch, TopicIdPartition};
 
+use super::throttle::ThrottleRates;
 use crate::partition::PartitionHandle;
 use crate::transfer_progress::TransferProgress;
 
@@ -59,6 +60,8 @@ pub(super) struct FollowedPartition {
     pub(super) handle: PartitionHandle,
     pub(super) epoch: LeaderEpoch,
     pub(super) paused_until: Option<Instant>,
+    /// The rates that caused the latest pause, or `None` if it is a backoff.
+    pub(super) throttled_by: Option<ThrottleRates>,
     pub(super) traffic: RecentTraffic,
 }
 
@@ -123,6 +126,7 @@ impl Lanes {
             handle,
             epoch,
             paused_until: None,
+            throttled_by: None,
             traffic: RecentTraffic::default(),
         };
         if let Some(shard) = self

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -26,6 +27,10 @@ use super::backoff::Backoff;
 use super::lanes::{FollowedPartition, Lane, LaneKind};
 use super::throttle::Throttle;
 use crate::partition::{Event, Fetched, NextFetch, last_batch};
+
+/// Interval between checks whether the throttle of a paused partition has changed. At a very low
+/// rate, a single fetch causes a pause of days, which must end when an operator raises the rate.
+const THROTTLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The fetch state of one partition.
 struct PartitionFetchState {
@@ -95,6 +100,7 @@ pub(super) struct Positions {
     /// The partitions whose position may differ from `session`.
     dirty: BTreeSet<TopicIdPartition>,
     pauses: BTreeSet<(Instant, TopicIdPartition)>,
+    next_throttle_check: Instant,
     replies: FuturesUnordered<BoxFuture<'static, (Delivery, Option<NextFetch>)>>,
     last_generation: u64,
     is_pipelined: bool,
@@ -112,6 +118,7 @@ impl Positions {
             session: BTreeMap::new(),
             dirty: BTreeSet::new(),
             pauses: BTreeSet::new(),
+            next_throttle_check: Instant::now(),
             replies: FuturesUnordered::new(),
             last_generation: 0,
             is_pipelined: false,
@@ -132,21 +139,44 @@ impl Positions {
         !self.replies.is_empty()
     }
 
-    /// Returns when the earliest pause ends, or `None` if no partition is paused.
+    /// Returns the earliest time at which a pause can end, or `None` if no partition is paused.
     pub(super) fn next_resume_at(&self) -> Option<Instant> {
-        self.pauses.first().map(|(until, _)| *until)
+        let (until, _) = self.pauses.first()?;
+        Some(self.next_throttle_check.min(*until))
     }
 
     /// Adds and removes partitions, takes the replies that have arrived, and ends the pauses that have expired.
     pub(super) async fn update(&mut self) {
         self.apply_lane_changes().await;
         while self.next_reply().now_or_never().is_some() {}
-        while self
-            .next_resume_at()
-            .is_some_and(|until| until <= Instant::now())
-        {
+        if self.pauses.is_empty() {
+            return;
+        }
+        let now = Instant::now();
+        while self.pauses.first().is_some_and(|(until, _)| *until <= now) {
             self.dirty.extend(self.pauses.pop_first().map(|(_, id)| id));
         }
+        if self.next_throttle_check <= now {
+            self.next_throttle_check = now + THROTTLE_CHECK_INTERVAL;
+            self.end_outdated_pauses();
+        }
+    }
+
+    /// Resumes the partitions whose throttle has changed, and forgets the pauses of removed ones.
+    fn end_outdated_pauses(&mut self) {
+        self.pauses.retain(|(until, id)| {
+            let followed = self.by_id.get_mut(id).map(|state| &mut state.followed);
+            let Some(followed) = followed.filter(|it| it.paused_until == Some(*until)) else {
+                return false;
+            };
+            let rates = followed.throttled_by;
+            let is_outdated = rates.is_some() && rates != self.throttle.rates(*id);
+            if is_outdated {
+                followed.paused_until = None;
+                self.dirty.insert(*id);
+            }
+            !is_outdated
+        });
     }
 
     async fn apply_lane_changes(&mut self) {
@@ -332,16 +362,18 @@ impl Positions {
         self.dirty.insert(id);
         state.record_position(position, delivery.end);
         let now = Instant::now();
-        let paused_until = if pause {
-            Some(now + state.backoff.next_delay())
+        let paused = if pause {
+            Some((now + state.backoff.next_delay(), None))
         } else {
             state.backoff.reset();
             // Do not throttle a replica at the high watermark: it may be in the ISR or about to join.
             let lags = position.fetch_offset < delivery.high_watermark;
             lags.then(|| self.throttle.pause_after(id, delivery.bytes))
                 .flatten()
+                .map(|(until, rates)| (until, Some(rates)))
         };
-        if let Some(until) = paused_until {
+        if let Some((until, rates)) = paused {
+            state.followed.throttled_by = rates;
             (state.followed.paused_until, state.started) = (Some(until), None);
             self.pauses.insert((until, id));
         }

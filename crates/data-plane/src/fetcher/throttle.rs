@@ -25,6 +25,14 @@ pub(super) struct Throttle {
     limits: Mutex<Limits>,
 }
 
+/// The limits on one replica, in bytes per second.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ThrottleRates {
+    leader: BrokerId,
+    follower_rate: Option<u64>,
+    leader_rate: Option<u64>,
+}
+
 #[derive(Debug, Default)]
 struct Limits {
     inbound: RateLimit,
@@ -48,23 +56,45 @@ impl Throttle {
         }
     }
 
-    /// Returns when a lagging replica may fetch again after receiving `bytes`, or `None` if it is
-    /// not throttled.
-    pub(super) fn pause_after(&self, partition: TopicIdPartition, bytes: usize) -> Option<Instant> {
-        let (local_id, image) = (self.context.broker_id, self.context.current_image());
+    /// Returns the rates that currently limit a replica, or `None` if it is not throttled.
+    pub(super) fn rates(&self, partition: TopicIdPartition) -> Option<ThrottleRates> {
+        self.rates_in(&self.context.current_image(), partition)
+    }
+
+    fn rates_in(
+        &self,
+        image: &MetadataImage,
+        partition: TopicIdPartition,
+    ) -> Option<ThrottleRates> {
+        let local_id = self.context.broker_id;
         let state = image.partition(partition)?;
         if !is_throttled(state, local_id) {
             return None;
         }
         let rate = |broker, key| image.broker_config(broker, key)?.parse::<u64>().ok();
         let leader = state.leader?;
-        let (follower_rate, leader_rate) = (
-            rate(local_id, FOLLOWER_RATE_KEY),
-            rate(leader, LEADER_RATE_KEY),
-        );
-        if (follower_rate, leader_rate) == (None, None) {
-            return None;
-        }
+        let rates = ThrottleRates {
+            leader,
+            follower_rate: rate(local_id, FOLLOWER_RATE_KEY),
+            leader_rate: rate(leader, LEADER_RATE_KEY),
+        };
+        rates.follower_rate.or(rates.leader_rate).map(|_| rates)
+    }
+
+    /// Returns when a lagging replica may fetch again after receiving `bytes`, and the rates from
+    /// which that follows. Returns `None` if the replica is not throttled.
+    pub(super) fn pause_after(
+        &self,
+        partition: TopicIdPartition,
+        bytes: usize,
+    ) -> Option<(Instant, ThrottleRates)> {
+        let image = self.context.current_image();
+        let rates = self.rates_in(&image, partition)?;
+        let ThrottleRates {
+            leader,
+            follower_rate,
+            leader_rate,
+        } = rates;
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let now = Instant::now();
         let mut limits = self.limits.lock();
@@ -73,7 +103,7 @@ impl Throttle {
             .pause_after(bytes, follower_rate, now.into_std());
         let leader_limit = limits.leaders.entry(leader).or_default();
         let pause = leader_limit.pause_after(bytes, leader_rate, &image, leader, now);
-        now.checked_add(pause.max(inbound_pause))
+        Some((now.checked_add(pause.max(inbound_pause))?, rates))
     }
 }
 

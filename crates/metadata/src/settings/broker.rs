@@ -64,8 +64,8 @@ pub(crate) const ALL_LOG_DIRS: &str = "*";
 const BROKER_ONLY_SETTINGS: &[BrokerSetting] = &[
     CORDONED,
     integer_setting("default.replication.factor", 1, 100, SettingScope::WholeCluster),
-    integer_setting("follower.replication.throttled.rate", 100 * 1024, i64::MAX, SettingScope::OneBroker),
-    integer_setting("leader.replication.throttled.rate", 100 * 1024, i64::MAX, SettingScope::OneBroker),
+    integer_setting("follower.replication.throttled.rate", 0, i64::MAX, SettingScope::OneBroker),
+    integer_setting("leader.replication.throttled.rate", 0, i64::MAX, SettingScope::OneBroker),
     integer_setting("log.cleaner.backoff.ms", 10, i64::MAX, SettingScope::OneBroker),
     CLEANER_RATE,
     DIRECTORY_MOVE_RATE,
@@ -103,13 +103,17 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "controlled.shutdown.timeout.ms",
     "controller.quorum.bootstrap.servers",
     "delete.topic.enable",
+    "fetch.max.bytes",
     "fetch.zero.copy.enable",
     "group.consumer.heartbeat.interval.ms",
+    "group.consumer.migration.policy",
     "group.consumer.session.timeout.ms",
     "group.initial.rebalance.delay.ms",
     "group.max.session.timeout.ms",
     "group.max.size",
     "group.min.session.timeout.ms",
+    "group.share.max.share.sessions",
+    "group.share.max.size",
     "http.allowed.hosts",
     "http.allowed.origins",
     "initial.broker.registration.timeout.ms",
@@ -156,6 +160,23 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "transaction.state.log.segment.bytes",
     "transactional.id.expiration.ms",
 ];
+
+/// The settings of a broker's file that are not in [`STATIC_BROKER_SETTINGS`]: Kafka's names for
+/// listeners and roles, and security settings. A name that ends in a dot is a prefix.
+#[rustfmt::skip]
+const OTHER_FILE_SETTINGS: &[&str] = &[
+    "advertised.listeners", "allow.everyone.if.no.acl.found", "authorizer.class.name", "broker.id",
+    "connections.max.idle.ms", "connections.max.reauth.ms", "controller.listener.names",
+    "inter.broker.listener.name", "listener.name.", "listener.security.protocol.map", "listeners",
+    "log.dir", "max.connections.per.ip", "max.connections.per.ip.overrides", "process.roles", "sasl.",
+    "security.inter.broker.protocol", "ssl.", "super.users",
+];
+
+/// Returns whether a broker reads `name` only from its configuration file, at startup.
+pub fn is_static_broker_setting(name: &str) -> bool {
+    let covers = |it: &&str| *it == name || (it.ends_with('.') && name.starts_with(it));
+    STATIC_BROKER_SETTINGS.contains(&name) || OTHER_FILE_SETTINGS.iter().any(covers)
+}
 
 /// Iterates over all dynamic broker settings.
 pub fn broker_settings() -> impl Iterator<Item = BrokerSetting> {
@@ -207,6 +228,15 @@ mod tests {
         names.dedup();
         assert_eq!(names.len(), count);
         assert_eq!(broker_setting("retention.ms"), None);
+    }
+
+    #[test]
+    fn static_settings_include_listeners_and_security_but_no_dynamic_setting() {
+        for name in ["log.dirs", "advertised.listeners", "ssl.keystore.type"] {
+            assert!(is_static_broker_setting(name), "{name}");
+        }
+        assert!(!is_static_broker_setting("listeners.typo"));
+        assert!(!broker_settings().any(|it| is_static_broker_setting(it.name)));
     }
 
     #[test]

@@ -20,7 +20,7 @@ mod values;
 pub(crate) use broker::ALL_LOG_DIRS;
 pub use broker::{
     BrokerSetting, CLEANER_RATE, CONTROLLER_SETTINGS, CORDONED, DIRECTORY_MOVE_RATE,
-    STATIC_BROKER_SETTINGS, broker_setting, broker_settings,
+    STATIC_BROKER_SETTINGS, broker_setting, broker_settings, is_static_broker_setting,
 };
 pub use group::{
     ConsumerTiming, DEAD_LETTER_TOPIC, GROUP_ID_BYTES_MAX, GROUP_SETTINGS, GroupSetting,

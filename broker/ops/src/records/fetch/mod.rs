@@ -23,7 +23,7 @@ use trimaran_api::replica::{Isolation, ReadQuery};
 use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 use trimaran_metadata::TopicImage;
 use trimaran_security::quota::QuotaKind;
-use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
+use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use crate::RequestContext;
@@ -32,10 +32,6 @@ use crate::records::RecordOps;
 use crate::topics::{TopicRef, partition_id};
 pub use session::FetchSession;
 use watches::{PartitionSet, Watches};
-
-/// The maximum size of the records in one response, even if the client requests more. It allows
-/// eight full reads.
-const RESPONSE_BYTES_MAX: usize = 8 * READ_BYTES_MAX;
 
 /// A response may use at most the free response memory divided by this. A slow client holds its
 /// response in memory, so this leaves memory for other clients however many are slow.
@@ -122,9 +118,9 @@ impl Fetch {
     }
 
     /// Replaces the requested values with those that this broker honours.
-    fn apply_limits(&mut self) {
+    fn apply_limits(&mut self, bytes_max: usize) {
         self.wait = self.wait.min(Duration::from_millis(LONG_POLL_MS_MAX));
-        self.bytes_max = self.bytes_max.min(RESPONSE_BYTES_MAX);
+        self.bytes_max = self.bytes_max.min(bytes_max);
         // A minimum above the maximum could never be reached.
         self.bytes_min = self.bytes_min.min(self.bytes_max.max(1));
         if self.fetcher != Fetcher::Consumer {
@@ -216,7 +212,7 @@ impl RecordOps {
         if let Some(allowance) = &allowance {
             fetch.bytes_max = fetch.bytes_max.min(allowance.burst_bytes());
         }
-        fetch.apply_limits();
+        fetch.apply_limits(self.fetch_bytes_max);
         let budget = &self.memory.for_fetch_sessions(&context.principal);
         let mut session = FetchSession::resolve(
             &mut session_slot.lock(),
@@ -520,5 +516,32 @@ async fn wait_for_changes(
     let _ = tokio::time::timeout_at(until, watches.wait(changed)).await;
     if had_records {
         tokio::time::sleep_until(deadline.min(Instant::now() + GATHER_PAUSE)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_of_the_broker_lowers_both_sizes_of_a_fetch() {
+        let mut fetch = Fetch {
+            fetcher: Fetcher::Consumer,
+            accepts_followers: false,
+            client_rack: None,
+            wait: Duration::ZERO,
+            bytes_min: 2_000,
+            bytes_max: 3_000,
+            isolation: Isolation::ReadUncommitted,
+            session: SessionAction::Create,
+            uses_topic_ids: false,
+            accepts_file_ranges: false,
+            topics: Vec::new(),
+            forgotten: Vec::new(),
+        };
+        fetch.apply_limits(4_000);
+        assert_eq!((fetch.bytes_min, fetch.bytes_max), (2_000, 3_000));
+        fetch.apply_limits(1_024);
+        assert_eq!((fetch.bytes_min, fetch.bytes_max), (1_024, 1_024));
     }
 }

@@ -114,8 +114,9 @@ fn settings_go_to_exactly_the_roles_that_read_them() {
         let by_broker = is_read(parse_broker(key, "1"));
         // A controller reads `ssl.client.auth` only to reject `none`.
         let by_controller = is_read(parse_controller(key, "1")) && key != "ssl.client.auth";
-        // A share group's default reaches the broker only if it is within its bounds.
-        let default = kafka_defaults().find(|(it, _)| it == key && it.starts_with("group.share."));
+        // These settings reach the broker only if they are within their bounds.
+        let is_bounded = key.starts_with("group.share.") || key == "fetch.max.bytes";
+        let default = kafka_defaults().find(|(it, _)| it == key && is_bounded);
         let treatment = classify(key, default.map_or("1", |(_, value)| value));
         let to_broker = matches!(treatment, Treatment::Broker | Treatment::Both);
         let to_controller = matches!(treatment, Treatment::Controller | Treatment::Both);
@@ -201,6 +202,24 @@ fn keys_that_kafka_ignores_and_limits_that_it_applies_are_reported() {
             matches!(classify(key, value), Treatment::Report(_)),
             "{key}"
         );
+    }
+}
+
+#[test]
+fn limits_are_honoured_within_their_bounds_and_reported_outside() {
+    for (key, low, high) in [
+        ("fetch.max.bytes", 1024, i64::from(i32::MAX)),
+        ("group.share.max.share.sessions", 1, i64::from(i32::MAX)),
+        ("group.share.max.size", 1, 1000),
+    ] {
+        for value in [low, high].map(|it| it.to_string()) {
+            assert_eq!(classify(key, &value), Treatment::Broker, "{key}={value}");
+            parse_broker(key, &value).unwrap();
+        }
+        for value in [low - 1, high + 1].map(|it| it.to_string()) {
+            let treatment = classify(key, &value);
+            assert!(matches!(treatment, Treatment::Report(_)), "{key}={value}");
+        }
     }
 }
 

@@ -235,6 +235,19 @@ fn share_default(key: &str, value: &str) -> Treatment {
     }
 }
 
+/// A limit outside of Kafka's bounds, which the broker has too, must not keep the node from starting.
+fn bounded_limit(key: &str, value: &str) -> Treatment {
+    let bounds = match key {
+        "fetch.max.bytes" => 1024..=i32::MAX,
+        "group.share.max.size" => 1..=1000,
+        _ => 1..=i32::MAX,
+    };
+    match without_unit(key, value).unwrap_or_default().parse() {
+        Ok(limit) if bounds.contains(&limit) => Treatment::Broker,
+        _ => Treatment::Report("the value is outside of Kafka's bounds, so the default applies"),
+    }
+}
+
 /// Kafka needs this class to validate tokens with the keys of an identity provider.
 fn server_callback_handler(key: &str, value: &str) -> Treatment {
     let class = value.strip_prefix("org.apache.kafka.common.security.oauthbearer.");

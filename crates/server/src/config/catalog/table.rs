@@ -68,7 +68,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         min.insync.replicas unclean.leader.election.enable"),
     // Groups and transactions.
     (Broker,
-        "group.consumer.heartbeat.interval.ms group.consumer.session.timeout.ms
+        "group.consumer.heartbeat.interval.ms group.consumer.migration.policy group.consumer.session.timeout.ms
         group.initial.rebalance.delay.ms group.max.session.timeout.ms group.max.size
         group.min.session.timeout.ms offset.metadata.max.bytes offsets.retention.check.interval.ms
         offsets.retention.minutes offsets.topic.num.partitions offsets.topic.replication.factor
@@ -215,9 +215,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes
         share.coordinator.threads share.coordinator.write.timeout.ms
         share.fetch.purgatory.purge.interval.requests"),
-    (Report("Trimaran has its own fixed limit"), "fetch.max.bytes group.share.max.size"),
-    (ReportUnless("2000", "Trimaran has its own fixed limit"),
-        "group.share.max.share.sessions max.request.partition.size.limit"),
+    (Convert(super::bounded_limit), "fetch.max.bytes group.share.max.share.sessions group.share.max.size"),
+    (ReportUnless("2000", "Trimaran has its own fixed limit"), "max.request.partition.size.limit"),
     (ReportUnless("true", "share groups are always available"), "group.share.enable"),
     (Skip("the streams group protocol is not supported; Kafka Streams uses the classic protocol"),
         "group.streams.acceptable.recovery.lag group.streams.assignment.interval.ms
@@ -277,8 +276,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "group.consumer.max.size"),
     (Only(&["uniform,range"], "the assignors are always 'uniform', the default, and 'range'"),
         "group.consumer.assignors"),
-    (Only(&["bidirectional"], "a group can always change between the two protocols"),
-        "group.consumer.migration.policy"),
     (Only(&["-1"], "committed offsets are always written to all in-sync replicas"),
         "offsets.commit.required.acks"),
     (ReportUnless("true", "a partition is always verified to be part of the transaction"),
