@@ -196,6 +196,7 @@ fn keys_that_kafka_ignores_and_limits_that_it_applies_are_reported() {
     for (key, value) in [
         ("socket.request.max.bytes", "1024"),
         ("group.share.enable", "false"),
+        ("unstable.api.versions.enable", "true"),
         ("transaction.partition.verification.enable", "false"),
     ] {
         assert!(

@@ -247,7 +247,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         remote.log.reader.threads remote.log.storage.manager.class.name
         remote.log.storage.manager.class.path remote.log.storage.manager.impl.prefix rlmm.config.
         rsm.config."),
-    (Skip("there are no unstable APIs or features"),
+    (ReportUnless("false", "there are no unstable APIs or features"),
         "unstable.api.versions.enable unstable.feature.versions.enable"),
     (Skip("it configures a component of Confluent Platform that Trimaran does not have"),
         "confluent.balancer. confluent.cluster.link. confluent.command.topic.replication
