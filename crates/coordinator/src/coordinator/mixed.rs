@@ -141,7 +141,6 @@ impl Coordinator {
         self.check_accepts_classic_members(id)?;
         let no_common = || GroupError::NoCommonProtocol { group: id.clone() };
         let (protocol, encoded) = request.protocols.first().ok_or_else(no_common)?;
-        let subscription = MemberSubscription::parse(encoded).ok_or_else(no_common)?;
         let group = self.consumer_group(id).ok_or_else(no_common)?;
         if request.protocol_type != "consumer" || !shares_protocol(group, request) {
             return Err(no_common());
@@ -161,6 +160,8 @@ impl Coordinator {
             }
             (None, _) => request.generated_member_id.clone(),
         };
+        // As in Kafka, a new member gets its id before its subscription is validated.
+        let subscription = MemberSubscription::parse(encoded).ok_or_else(no_common)?;
         let previous = group.current.get(&member).cloned();
         let replaced = holder.filter(|holder| **holder != member).and_then(|it| {
             let current = group.current.get(it)?;

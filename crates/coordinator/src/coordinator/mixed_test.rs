@@ -252,3 +252,18 @@ fn classic_member_cannot_join_a_consumer_group_if_migration_is_disabled() {
         .join(context(&world.image, world.now), &join);
     assert!(matches!(result, Err(GroupError::ProtocolMismatch { .. })));
 }
+
+#[test]
+fn new_classic_member_gets_its_id_before_its_subscription_is_parsed() {
+    let mut mixed = mixed_group(&["a"], false, 0);
+    mixed.clients.custom_metadata = Some(vec![7]);
+    let mut join = mixed.clients.request("a", None);
+    let world = &mut mixed.clients.world;
+    world.send(&join_heartbeat("new", &["x"])).unwrap();
+    let context = context(&world.image, world.now);
+    let result = world.coordinator.join(context, &join);
+    assert!(matches!(result, Err(GroupError::MemberIdRequired { .. })));
+    join.member = Some(join.generated_member_id.clone());
+    let result = world.coordinator.join(context, &join);
+    assert!(matches!(result, Err(GroupError::NoCommonProtocol { .. })));
+}
