@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `server` | Starts and stops the controller, and connects the layers. |
 //! | `recovery` | Restores a quorum that has lost its majority, on a stopped controller. |
+//! | `kafka` | Serves Kafka's tools, by translating their requests into those of `http`. |
 //! | `http` | Authorises and decodes requests, forwards them to the active controller and handles them. |
 //! | `sessions` | Tracks which brokers are alive, and fences the others. |
 //! | `proposer` | Runs decisions one at a time on the pending image, and batches their records. |
@@ -24,6 +25,7 @@ mod bootstrap;
 mod config;
 mod decide;
 mod http;
+mod kafka;
 mod proposer;
 mod raft;
 mod recovery;

@@ -72,7 +72,7 @@ const CONTROLLER: Layering = Layering {
         &["proposer"],
         &["sessions"],
         &["http"],
-        &["recovery"],
+        &["kafka", "recovery"],
         &["server"],
     ],
     shared: &[],

@@ -1,7 +1,6 @@
 //! Converts internal errors to the error codes and messages of Kafka responses.
 
-use trimaran_broker_ops::OpError;
-use trimaran_kafka_wire::ErrorCode;
+pub(super) use trimaran_kafka_admin::{ResponseError, error_fields};
 use trimaran_types::KafkaError;
 
 /// Replaces `KAFKA_STORAGE_ERROR` (KIP-112) with `NOT_LEADER_OR_FOLLOWER` for old clients, so that
@@ -13,42 +12,6 @@ pub(super) const fn downgrade_storage_error(
     match error {
         KafkaError::KafkaStorageError if !supports_storage_error => KafkaError::NotLeaderOrFollower,
         error => error,
-    }
-}
-
-/// An error code and its message.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ResponseError {
-    pub(super) error: KafkaError,
-    pub(super) message: String,
-}
-
-impl ResponseError {
-    pub(super) fn new(error: KafkaError, message: impl Into<String>) -> Self {
-        let message = message.into();
-        Self { error, message }
-    }
-}
-
-impl From<OpError> for ResponseError {
-    fn from(error: OpError) -> Self {
-        let code = match error.code {
-            // No controller could decide. A Kafka broker that cannot forward a request reports a timeout,
-            // which clients treat as retriable.
-            KafkaError::NotController
-            | KafkaError::BrokerNotAvailable
-            | KafkaError::NetworkException => KafkaError::RequestTimedOut,
-            code => code,
-        };
-        Self::new(code, error.message)
-    }
-}
-
-/// Returns the `error_code` and `error_message` fields for a result.
-pub(super) fn error_fields<T>(result: &Result<T, ResponseError>) -> (ErrorCode, Option<String>) {
-    match result {
-        Ok(_) => (ErrorCode::NONE, None),
-        Err(failure) => (failure.error.into(), Some(failure.message.clone())),
     }
 }
 

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{ApiError, with_outcome};
+use trimaran_kafka_admin::ResponseError;
 use trimaran_types::KafkaError;
 
 /// The result of an operation.
@@ -132,6 +133,26 @@ impl OpError {
 
 /// Chooses the status and the error code of the REST API for the error of an operation. Other nodes
 /// receive the same form.
+impl From<ResponseError> for OpError {
+    fn from(failure: ResponseError) -> Self {
+        Self::new(failure.error, failure.message)
+    }
+}
+
+impl From<OpError> for ResponseError {
+    fn from(error: OpError) -> Self {
+        let code = match error.code {
+            // No controller could decide. A Kafka broker that cannot forward a request reports a timeout,
+            // which clients treat as retriable.
+            KafkaError::NotController
+            | KafkaError::BrokerNotAvailable
+            | KafkaError::NetworkException => KafkaError::RequestTimedOut,
+            code => code,
+        };
+        Self::new(code, error.message)
+    }
+}
+
 impl From<OpError> for ApiError {
     fn from(error: OpError) -> Self {
         let mut response = Self::kafka(error.code, error.message);

@@ -14,9 +14,9 @@ use super::{Options, Result, Script, ScriptError, connect};
 pub(super) const SCRIPT: Script = Script {
     name: "kafka-acls",
     commands: &[],
-    options: "bootstrap-server= command-config= add list topic=* group=* transactional-id=* cluster \
-              resource-pattern-type= operation=* producer consumer idempotent allow-principal=* \
-              allow-host=* deny-principal=* deny-host=* force",
+    options: "bootstrap-server= bootstrap-controller= command-config= add list topic=* group=* \
+              transactional-id=* cluster resource-pattern-type= operation=* producer consumer \
+              idempotent allow-principal=* allow-host=* deny-principal=* deny-host=* force",
     alternative: "'trimaran acl'",
     run: |options| Box::pin(run(options)),
 };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use trimaran_kafka_client::{Client, Connection, Endpoint, Target, check};
 use trimaran_kafka_wire::ApiKey;
 use trimaran_kafka_wire::cluster::describe_quorum::{
-    DescribeQuorumRequest, Node, ReplicaState, RequestPartition, RequestTopic,
+    DescribeQuorumRequest, Node, ReplicaState, RequestPartition, RequestTopic, ResponsePartition,
 };
 use trimaran_types::DirectoryId;
 
@@ -24,7 +24,7 @@ pub(super) const API_VERSIONS: Script = Script {
 pub(super) const CLUSTER: Script = Script {
     name: "kafka-cluster",
     commands: &["cluster-id", "list-endpoints"],
-    options: "bootstrap-server|b= command-config|config|c=",
+    options: "bootstrap-server|b= bootstrap-controller|C= command-config|config|c=",
     alternative: "'trimaran broker', 'trimaran quorum' or 'trimaran-server health'",
     run: |options| Box::pin(describe_cluster(options)),
 };
@@ -32,9 +32,9 @@ pub(super) const CLUSTER: Script = Script {
 pub(super) const QUORUM: Script = Script {
     name: "kafka-metadata-quorum",
     commands: &["describe"],
-    options: "bootstrap-server= command-config= status",
+    options: "bootstrap-server= bootstrap-controller= command-config= status replication",
     alternative: "'trimaran quorum'",
-    run: |options| Box::pin(quorum_status(options)),
+    run: |options| Box::pin(describe_quorum(options)),
 };
 
 async fn api_versions(options: &Options) -> Result {
@@ -69,6 +69,9 @@ fn list_versions(connection: &Connection) -> String {
 }
 
 async fn cluster_id(client: &mut Client) -> Result<String> {
+    if client.config().targets_controllers {
+        return Ok(client.controllers().await?.cluster_id);
+    }
     let id = client.metadata(Some(&[])).await?.cluster_id;
     id.ok_or_else(|| ScriptError::Failed("the cluster has no id yet".to_owned()))
 }
@@ -78,6 +81,9 @@ async fn describe_cluster(options: &Options) -> Result {
     if options.positional[0] == "cluster-id" {
         print_line!("Cluster ID: {}", cluster_id(client).await?);
         return Ok(());
+    }
+    if client.config().targets_controllers {
+        return list_controllers(client).await;
     }
     let brokers = client.metadata(Some(&[])).await?.brokers;
     let hosts = brokers.iter().map(|it| it.host.len()).max().unwrap_or(0);
@@ -95,8 +101,26 @@ async fn describe_cluster(options: &Options) -> Result {
     Ok(())
 }
 
-async fn quorum_status(options: &Options) -> Result {
-    options.required("status")?;
+async fn list_controllers(client: &mut Client) -> Result {
+    let controllers = client.controllers().await?.brokers;
+    let hosts = controllers
+        .iter()
+        .map(|it| it.host.len())
+        .max()
+        .unwrap_or(0);
+    let print = |[id, host, port, rack, kind]: [&str; 5]| {
+        print_line!("{id:10} {host:hosts$} {port:10} {rack:10} {kind:15}");
+    };
+    print(["ID", "HOST", "PORT", "RACK", "ENDPOINT_TYPE"]);
+    for it in &controllers {
+        let [id, port] = [it.broker_id, it.port].map(|number| number.to_string());
+        print([&id, &it.host, &port, "null", "controller"]);
+    }
+    Ok(())
+}
+
+async fn describe_quorum(options: &Options) -> Result {
+    let action = options.action(&["status", "replication"])?;
     let client = &mut connect(options)?;
     let id = cluster_id(client).await?;
     let request = DescribeQuorumRequest {
@@ -117,6 +141,10 @@ async fn quorum_status(options: &Options) -> Result {
     let voters = &quorum.current_voters;
     let leader = voters.iter().find(|it| it.replica_id == quorum.leader_id);
     let leader = leader.ok_or_else(no_leader)?;
+    if action == "replication" {
+        print_replication(quorum, leader);
+        return Ok(());
+    }
     let slowest = voters.iter().min_by_key(|it| it.log_end_offset);
     let slowest = slowest.unwrap_or(leader);
     let lag_ms = match [leader, slowest].map(|it| it.last_caught_up_timestamp) {
@@ -134,6 +162,34 @@ async fn quorum_status(options: &Options) -> Result {
     let [voters, observers] = [voters, &quorum.observers].map(|it| replicas(it, &response.nodes));
     print_line!("CurrentVoters:          [{voters}]\nCurrentObservers:       [{observers}]");
     Ok(())
+}
+
+fn print_replication(quorum: &ResponsePartition, leader: &ReplicaState) {
+    let header =
+        "NodeId DirectoryId LogEndOffset Lag LastFetchTimestamp LastCaughtUpTimestamp Status";
+    let mut rows: Vec<Vec<String>> = vec![header.split(' ').map(str::to_owned).collect()];
+    let followers = quorum.current_voters.iter().filter(|it| *it != leader);
+    let replicas = std::iter::once((leader, "Leader"))
+        .chain(followers.map(|it| (it, "Follower")))
+        .chain(quorum.observers.iter().map(|it| (it, "Observer")));
+    for (it, status) in replicas {
+        rows.push(vec![
+            it.replica_id.to_string(),
+            DirectoryId::from_uuid(it.replica_directory_id).to_string(),
+            it.log_end_offset.to_string(),
+            (leader.log_end_offset.saturating_sub(it.log_end_offset)).to_string(),
+            it.last_fetch_timestamp.to_string(),
+            it.last_caught_up_timestamp.to_string(),
+            status.to_owned(),
+        ]);
+    }
+    for row in &rows {
+        let cells = row.iter().enumerate().map(|(column, cell)| {
+            let width = rows.iter().map(|it| it[column].len()).max().unwrap_or(0);
+            format!("{cell:width$}\t")
+        });
+        print_line!("{}", cells.collect::<String>());
+    }
 }
 
 fn replicas(replicas: &[ReplicaState], nodes: &[Node]) -> String {

@@ -128,11 +128,17 @@ fn write_line(line: std::fmt::Arguments<'_>) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-/// Returns the content of `--command-config`, with the address of `--bootstrap-server`.
+/// Returns the content of `--command-config`, with the address of `--bootstrap-server` or
+/// `--bootstrap-controller`.
 fn client_properties(options: &Options) -> Result<Properties> {
     let file = options.value("command-config").map(Properties::read);
     let mut properties = file.transpose()?.unwrap_or_default();
-    properties.set("bootstrap.servers", options.required("bootstrap-server")?);
+    options.exclude("bootstrap-server", &["bootstrap-controller"])?;
+    let servers = match options.value("bootstrap-controller") {
+        Some(controllers) => controllers,
+        None => options.required("bootstrap-server")?,
+    };
+    properties.set("bootstrap.servers", servers);
     Ok(properties)
 }
 
@@ -147,7 +153,9 @@ fn client_config(properties: &Properties) -> Result<ClientConfig> {
 }
 
 fn connect(options: &Options) -> Result<Client> {
-    Ok(Client::new(client_config(&client_properties(options)?)?))
+    let mut config = client_config(&client_properties(options)?)?;
+    config.targets_controllers = options.has("bootstrap-controller");
+    Ok(Client::new(config))
 }
 
 /// Returns how long a broker may work on a request.

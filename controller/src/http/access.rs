@@ -165,11 +165,15 @@ impl AccessControl {
         }
     }
 
-    fn require_node_or_super_user(&self, peer: &Peer, path: &str) -> Result<(), HttpError> {
+    /// Returns whether the caller may use the views and the administrative routes. It logs nothing.
+    pub(crate) fn is_node_or_super_user(&self, peer: &Peer) -> bool {
         let is_super_user = |principal| self.super_users.contains(&principal);
-        let is_allowed = |certificate: &CertificateInfo| {
-            !certificate.nodes.is_empty() || self.principal(peer).is_some_and(is_super_user)
-        };
+        let is_certified = matches!(self.nodes.caller(peer), Caller::Certified(_));
+        self.is_node(peer) || (is_certified && self.principal(peer).is_some_and(is_super_user))
+    }
+
+    fn require_node_or_super_user(&self, peer: &Peer, path: &str) -> Result<(), HttpError> {
+        let is_allowed = |_: &CertificateInfo| self.is_node_or_super_user(peer);
         self.require(peer, path, is_allowed, || {
             "the certificate of a node, or of a principal in this controller's super.users"
                 .to_owned()

@@ -88,7 +88,7 @@ impl App {
     ///
     /// # Errors
     /// Returns a retriable 503 with the reason while the node is starting.
-    pub(super) fn node(&self) -> Result<Arc<Node>, ApiError> {
+    pub(crate) fn node(&self) -> Result<Arc<Node>, ApiError> {
         self.node.get().cloned().ok_or_else(|| {
             let message = format!(
                 "{} is starting: {}",
@@ -129,7 +129,7 @@ pub(crate) struct Node {
 impl Node {
     /// Returns whether this controller is active and its image has the cluster's metadata version.
     /// A new cluster's image is at version 1 until the record of its initial version is applied.
-    pub(super) fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         self.proposer.active_term().is_some()
             && (self.initial_version <= MetadataVersion::V1
                 || self.raft.published().image().position.next_offset > MetadataOffset::ZERO)

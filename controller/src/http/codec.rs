@@ -11,7 +11,7 @@ use trimaran_types::KafkaError;
 
 /// The maximum body size of non-Raft requests, such as a registration, a topic creation or a list
 /// of ISR changes.
-pub(super) const REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
+pub(crate) const REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The result of an HTTP handler.
 pub(super) type HandlerResult = Result<Response, HttpError>;

@@ -27,5 +27,6 @@ mod topics;
 
 pub(crate) use access::AccessControl;
 pub(crate) use app::{App, Node};
+pub(crate) use codec::REQUEST_BYTES_MAX;
 pub(crate) use router::router;
 pub(crate) use status::readiness_reasons;

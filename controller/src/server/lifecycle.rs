@@ -23,6 +23,7 @@ use super::running::{RunningNode, open_store};
 use crate::bootstrap::{BootstrapState, MetadataDirectory, Storage, bootstrap_cluster};
 use crate::config::{ControllerConfig, controller_name};
 use crate::http::{AccessControl, App, readiness_reasons, router};
+use crate::kafka;
 use crate::raft::SyncTimes;
 use crate::recovery::restore_staged;
 
@@ -249,7 +250,10 @@ fn open_access_control(config: &ControllerConfig) -> Result<AccessControl, Start
 /// Serves the listener and reloads its certificates until `stop` is cancelled, and then flushes the
 /// audit log.
 async fn serve(listener: Listener, app: Arc<App>, limits: Limits, stop: CancellationToken) {
-    let serving = trimaran_transport::serve(listener, router(Arc::clone(&app)), limits, stop);
+    let routes = router(Arc::clone(&app));
+    let kafka = kafka::handler(Arc::clone(&app), routes.clone(), &limits);
+    let serving =
+        trimaran_transport::serve_with_frames(listener, routes, Some(kafka), limits, stop);
     // A task of its own keeps a slow file system from delaying the accept loop.
     let reloading = app
         .access()

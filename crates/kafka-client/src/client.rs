@@ -5,11 +5,17 @@ use std::sync::Arc;
 
 use tokio::time::{Instant, sleep};
 use trimaran_kafka_wire::ApiRequest;
+use trimaran_kafka_wire::cluster::describe_cluster::{
+    DescribeClusterRequest, DescribeClusterResponse,
+};
 use trimaran_kafka_wire::groups::find_coordinator::FindCoordinatorRequest;
 use trimaran_kafka_wire::topics::metadata::{MetadataRequest, MetadataResponse, RequestTopic};
 use trimaran_types::{Backoff, KafkaError};
 
 use crate::{ClientConfig, ClientError, Connection, Endpoint, check};
+
+/// Kafka's `EndpointType` code for controllers.
+const CONTROLLER_ENDPOINTS: i8 = 2;
 
 /// The broker that must receive a request.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +40,8 @@ pub struct Client {
     routes: BTreeMap<Target, Endpoint>,
     /// The brokers of the latest lookup, which replace bootstrap servers that are unreachable.
     brokers: Vec<Endpoint>,
+    /// How many of the known servers a new connection skips at first.
+    bootstrap_offset: usize,
 }
 
 impl Client {
@@ -44,6 +52,7 @@ impl Client {
             connections: BTreeMap::new(),
             routes: BTreeMap::new(),
             brokers: Vec::new(),
+            bootstrap_offset: 0,
         }
     }
 
@@ -99,6 +108,15 @@ impl Client {
         (self.call(&Target::Any, &metadata_request(topics), verify)).await
     }
 
+    /// Returns the cluster's id and its controllers. It needs [`ClientConfig::targets_controllers`].
+    ///
+    /// # Errors
+    /// Fails as [`Self::call`] does.
+    pub async fn controllers(&mut self) -> Result<DescribeClusterResponse, ClientError> {
+        let verify = |it: &DescribeClusterResponse| check(it.error_code, &it.error_message);
+        (self.call(&Target::Any, &controllers_request(), verify)).await
+    }
+
     async fn send<R: ApiRequest>(
         &mut self,
         endpoint: Endpoint,
@@ -123,6 +141,7 @@ impl Client {
         }
         let any = self.any_broker().await?;
         let endpoint = match target {
+            _ if self.config.targets_controllers => self.find_active_controller(any).await?,
             Target::Any => any,
             Target::Coordinator(group) => self.find_coordinator(any, group).await?,
             _ => self.find_broker(any, target).await?,
@@ -137,7 +156,10 @@ impl Client {
             return Ok(endpoint.clone());
         }
         let mut failure = KafkaError::BrokerNotAvailable.into();
-        for endpoint in [&self.config.bootstrap_servers[..], &self.brokers].concat() {
+        let mut servers = [&self.config.bootstrap_servers[..], &self.brokers].concat();
+        let skipped = self.bootstrap_offset % servers.len();
+        servers.rotate_left(skipped);
+        for endpoint in servers {
             match self.take_connection(&endpoint).await {
                 Ok(connection) => {
                     self.connections.insert(endpoint.clone(), connection);
@@ -177,6 +199,23 @@ impl Client {
         Ok(self.brokers[position.ok_or(KafkaError::BrokerNotAvailable)?].clone())
     }
 
+    async fn find_active_controller(&mut self, any: Endpoint) -> Result<Endpoint, ClientError> {
+        let cluster = self.send(any.clone(), &controllers_request()).await?;
+        let nodes = cluster.brokers.iter();
+        let position = nodes
+            .clone()
+            .position(|it| it.broker_id == cluster.controller_id);
+        let position = check(cluster.error_code, &cluster.error_message)
+            .and_then(|()| Ok(position.ok_or(KafkaError::NotController)?));
+        if position.is_err() {
+            // This controller may be starting or isolated, so the retry begins with another one.
+            self.connections.remove(&any);
+            self.bootstrap_offset += 1;
+        }
+        self.brokers = nodes.map(|it| Endpoint::new(&it.host, it.port)).collect();
+        Ok(self.brokers[position?].clone())
+    }
+
     async fn find_coordinator(
         &mut self,
         any: Endpoint,
@@ -195,6 +234,13 @@ impl Client {
                 .map(|()| (&response.host, response.port)),
         }
         .map(|(host, port)| Endpoint::new(host, port))
+    }
+}
+
+fn controllers_request() -> DescribeClusterRequest {
+    DescribeClusterRequest {
+        endpoint_type: CONTROLLER_ENDPOINTS,
+        ..Default::default()
     }
 }
 

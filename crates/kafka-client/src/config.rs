@@ -104,6 +104,9 @@ pub struct ClientConfig {
     pub request_timeout: Duration,
     /// The time after which a [`Client`](crate::Client) stops retrying: `default.api.timeout.ms`.
     pub retry_timeout: Duration,
+    /// Whether the bootstrap servers are controllers. A [`Client`](crate::Client) then sends every
+    /// request to the active one (KIP-919).
+    pub targets_controllers: bool,
 }
 
 impl ClientConfig {
@@ -138,6 +141,7 @@ impl ClientConfig {
             connect_timeout: properties.duration("socket.connection.setup.timeout.ms", 10_000)?,
             request_timeout: properties.duration("request.timeout.ms", 30_000)?,
             retry_timeout: properties.duration("default.api.timeout.ms", 60_000)?,
+            targets_controllers: false,
         })
     }
 }

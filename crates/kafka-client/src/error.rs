@@ -41,7 +41,7 @@ pub enum ClientError {
     #[error("invalid response from {0}: {1}")]
     Protocol(Endpoint, String),
     /// The broker and the client have no common version of the API.
-    #[error("the broker does not support {0}")]
+    #[error("the node does not support {0}")]
     Unsupported(ApiKey),
     /// The response has an error code, and possibly a message.
     #[error("{}", describe(*.0, .1.as_deref()))]

@@ -19,7 +19,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use parking_lot::Mutex;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::oneshot;
@@ -230,6 +230,8 @@ impl<S: Sync> FromRequestParts<S> for Peer {
 pub(crate) struct Connection {
     /// `None` if the socket is simulated.
     reading: Option<OwnedReadHalf>,
+    /// The byte that [`Self::peek_byte`] has read, and that the next read returns.
+    peeked: Option<u8>,
     shared: Arc<Shared>,
 }
 
@@ -256,7 +258,18 @@ impl Connection {
             attachments: Attachments::default(),
             flush_waiters: Mutex::default(),
         });
-        Self { reading, shared }
+        Self {
+            reading,
+            peeked: None,
+            shared,
+        }
+    }
+
+    /// Returns the next byte, after decryption, without consuming it. This method is cancel safe.
+    pub(crate) async fn peek_byte(&mut self) -> io::Result<u8> {
+        let byte = self.read_u8().await?;
+        self.peeked = Some(byte);
+        Ok(byte)
     }
 
     pub(crate) fn peer(&self) -> Peer {
@@ -317,8 +330,16 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { reading, shared } = self.get_mut();
+        let Self {
+            reading,
+            peeked,
+            shared,
+        } = self.get_mut();
         if shared.is_closed.load(Ordering::Relaxed) {
+            return Poll::Ready(Ok(()));
+        }
+        if let Some(byte) = peeked.take_if(|_| buffer.remaining() > 0) {
+            buffer.put_slice(&[byte]);
             return Poll::Ready(Ok(()));
         }
         if let Socket::Simulated(socket) = &shared.socket {

@@ -2,9 +2,11 @@
 //!
 //! The exchange is two HTTP requests with the headers of RFC 7804. It uses SCRAM-SHA-256 whichever
 //! mechanism the configuration names, so no password is sent, and both nodes prove that they have it.
+//! Kafka's tools log in to a controller as the same users, with [`Login::authenticate`].
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -15,10 +17,11 @@ use http::{HeaderMap, StatusCode, header};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use trimaran_certificates::NodeRole;
-use trimaran_security::scram::{ClientFirst, ScramError, ScramExchange};
+use trimaran_security::sasl::{PlainMessage, SaslMechanism, quoted};
+use trimaran_security::scram::{ClientFirst, CredentialError, ScramError, ScramExchange};
 use trimaran_security::scram_login::ScramLogin;
 use trimaran_security::users::{ITERATIONS_DEFAULT, ScramCredential, ScramMechanism, UserSet};
-use trimaran_security::{NodeTrust, Secret};
+use trimaran_security::{NodeTrust, Secret, secrets_equal};
 
 use crate::{Peer, RejectionObserver, Stream};
 
@@ -48,6 +51,15 @@ pub struct Login {
     decoy_key: Secret,
 }
 
+/// The server's message in response to one of the client's.
+#[derive(Debug)]
+pub enum LoginStep {
+    /// The client must respond to this message.
+    Challenge(String),
+    /// The client has logged in.
+    Complete(String),
+}
+
 /// The progress of the login on one accepted connection.
 #[derive(Default)]
 struct ConnectionLogin {
@@ -66,11 +78,17 @@ impl Login {
     pub(crate) fn new(trust: &NodeTrust, role: NodeRole) -> Option<Self> {
         trust.login.as_ref()?;
         let mut node_users = UserSet::default();
+        let mechanisms = match role {
+            NodeRole::Controller => &ScramMechanism::ALL[..],
+            NodeRole::Broker => &[MECHANISM],
+        };
         for (name, password) in trust.node_users() {
-            let (password, salt) = (password.expose().as_bytes(), random_bytes().to_vec());
-            let credential =
-                ScramCredential::from_password(MECHANISM, password, salt, ITERATIONS_DEFAULT);
-            node_users.insert(name, MECHANISM, credential);
+            for &mechanism in mechanisms {
+                let (password, salt) = (password.expose().as_bytes(), random_bytes().to_vec());
+                let credential =
+                    ScramCredential::from_password(mechanism, password, salt, ITERATIONS_DEFAULT);
+                node_users.insert(name, mechanism, credential);
+            }
         }
         let passwords = trust.node_users();
         let mut passwords: Vec<_> = passwords
@@ -126,41 +144,99 @@ impl Login {
     ) -> Response {
         let message = headers.get(header::AUTHORIZATION);
         let message = message.and_then(|it| decode(it.to_str().ok()?));
-        let cause = match self.advance(peer, &message.unwrap_or_default()) {
-            Ok(response) => return response,
+        let (mechanism, message) = (SaslMechanism::Scram(MECHANISM), message.unwrap_or_default());
+        let notify = |address, cause: &str| {
+            observer.inspect(|it| it.notify(address, cause));
+        };
+        match self.authenticate(peer, mechanism, &message, notify).await {
+            Some(LoginStep::Challenge(challenge)) => {
+                let headers = [(header::WWW_AUTHENTICATE, encode(&challenge))];
+                (StatusCode::UNAUTHORIZED, headers).into_response()
+            }
+            Some(LoginStep::Complete(signature)) => {
+                let headers = [(AUTHENTICATION_INFO, encode(&signature))];
+                (StatusCode::NO_CONTENT, headers).into_response()
+            }
+            None => {
+                let close = [(header::CONNECTION, "close")];
+                let role = [(ROLE, self.role.to_string())];
+                (StatusCode::UNAUTHORIZED, close, role).into_response()
+            }
+        }
+    }
+
+    /// Processes one message of a login with PLAIN or SCRAM. After the last one, `peer` is logged in.
+    ///
+    /// A failure is logged, passed to `on_rejected`, and returned as `None` after a delay. The caller
+    /// must then close the connection.
+    pub async fn authenticate(
+        &self,
+        peer: &Peer,
+        mechanism: SaslMechanism,
+        message: &[u8],
+        on_rejected: impl FnOnce(SocketAddr, &str),
+    ) -> Option<LoginStep> {
+        let cause = match self.advance(peer, mechanism, message) {
+            Ok(step) => return Some(step),
             Err(cause) => cause,
         };
         if let Some(address) = peer.address() {
             let ip = address.ip().to_canonical();
             tracing::warn!(address = %ip, cause, "rejected the login of a node");
-            observer.inspect(|it| it.notify(address, &cause));
+            on_rejected(address, &cause);
         }
         tokio::time::sleep(FAILURE_DELAY).await;
-        let (close, role) = (
-            [(header::CONNECTION, "close")],
-            [(ROLE, self.role.to_string())],
-        );
-        (StatusCode::UNAUTHORIZED, close, role).into_response()
+        None
     }
 
-    fn advance(&self, peer: &Peer, message: &[u8]) -> Result<Response, String> {
+    fn advance(
+        &self,
+        peer: &Peer,
+        mechanism: SaslMechanism,
+        message: &[u8],
+    ) -> Result<LoginStep, String> {
         let state = peer.attachment::<ConnectionLogin>();
         let state = state.ok_or("the request has no connection")?;
+        let mechanism = match mechanism {
+            SaslMechanism::Scram(mechanism) => mechanism,
+            SaslMechanism::Plain => {
+                let user = self.verify_plain(message)?;
+                state.user.get_or_init(|| user);
+                return Ok(LoginStep::Complete(String::new()));
+            }
+            SaslMechanism::OAuthBearer => return Err("nodes accept no tokens".to_owned()),
+        };
         let mut pending = state.exchange.lock();
         if let Some((user, exchange)) = pending.take() {
             let describe = |error: ScramError| format!("cannot admit {user:?} as a node: {error}");
             let signature = exchange.finish(message, &self.node_users);
-            let headers = [(AUTHENTICATION_INFO, encode(&signature.map_err(describe)?))];
+            let signature = signature.map_err(describe)?;
             state.user.get_or_init(|| user);
-            return Ok((StatusCode::NO_CONTENT, headers).into_response());
+            return Ok(LoginStep::Complete(signature));
         }
         let first = ClientFirst::parse(message).map_err(|error| error.to_string())?;
         let (user, decoy_key) = (first.user().to_owned(), self.decoy_key.expose().as_bytes());
         let exchange =
-            ScramExchange::start(MECHANISM, first, &self.node_users, &nonce(), decoy_key);
-        let headers = [(header::WWW_AUTHENTICATE, encode(exchange.challenge()))];
+            ScramExchange::start(mechanism, first, &self.node_users, &nonce(), decoy_key);
+        let challenge = exchange.challenge().to_owned();
         *pending = Some((user, exchange));
-        Ok((StatusCode::UNAUTHORIZED, headers).into_response())
+        Ok(LoginStep::Challenge(challenge))
+    }
+
+    /// Returns the user of a PLAIN message that has the right password.
+    fn verify_plain(&self, message: &[u8]) -> Result<String, String> {
+        let PlainMessage { user, password } =
+            PlainMessage::parse(message).map_err(|error| error.to_string())?;
+        let stored = self.passwords.iter().find(|(name, _)| *name == user);
+        // The comparison also runs for an unknown user, so that it takes the same time.
+        let expected = stored.map_or(&self.decoy_key, |(_, password)| password);
+        let is_equal = secrets_equal(expected.expose().as_bytes(), password.expose().as_bytes());
+        let cause = match stored {
+            Some(_) if is_equal => return Ok(user),
+            Some(_) => CredentialError::WrongPassword,
+            None => CredentialError::UnknownUser,
+        };
+        Err(format!("cannot admit {} as a node: {cause}", quoted(&user)))
     }
 }
 

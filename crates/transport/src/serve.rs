@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, header};
 use axum::response::Response;
+use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -22,7 +23,7 @@ use crate::host;
 use crate::login::LOGIN_PATH;
 use crate::tls::inbound;
 use crate::write_timeout::WriteTimeout;
-use crate::{BrowserPolicy, Limits, Listener, Login, Peer, RejectionObserver};
+use crate::{BrowserPolicy, ClientStream, Limits, Listener, Login, Peer, RejectionObserver};
 
 /// The complete response sent to connections that exceed the limit.
 const OVERLOADED: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\n\
@@ -63,8 +64,26 @@ pub async fn serve(
     limits: Limits,
     stop: CancellationToken,
 ) {
+    serve_with_frames(listener, routes, None, limits, stop).await;
+}
+
+/// Serves a connection whose protocol has length-prefixed frames, as Kafka's has. When the token is
+/// cancelled, it must finish the current request and close.
+pub type FrameHandler =
+    Box<dyn Fn(ClientStream, CancellationToken) -> BoxFuture<'static, ()> + Send + Sync>;
+
+/// Serves `routes` as [`serve`] does, but passes a connection to `frames` if its first byte, after
+/// any TLS handshake, is zero. That byte starts every length below 16 MiB, and no HTTP request.
+pub async fn serve_with_frames(
+    listener: impl Into<Listener> + Send,
+    routes: impl Routes,
+    frames: Option<FrameHandler>,
+    limits: Limits,
+    stop: CancellationToken,
+) {
     let handler = Arc::new(RequestHandler {
         routes,
+        frames,
         browser_policy: Arc::clone(&limits.browser_policy),
         login: limits.login.clone(),
         on_login_rejected: limits.on_login_rejected.clone(),
@@ -96,6 +115,7 @@ fn close_connection_if(is_last: bool, mut response: Response) -> Response {
 /// several allocations per request, and cloning the cancellation token would take several locks.
 struct RequestHandler<R> {
     routes: R,
+    frames: Option<FrameHandler>,
     browser_policy: Arc<BrowserPolicy>,
     login: Option<Arc<Login>>,
     on_login_rejected: Option<RejectionObserver>,
@@ -133,9 +153,18 @@ async fn serve_connection(
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let Some(stream) = inbound::secure(stream, &limits, TLS_REQUIRED, &stop).await else {
+    let Some(mut stream) = inbound::secure(stream, &limits, TLS_REQUIRED, &stop).await else {
         return;
     };
+    if let Some(frames) = &handler.frames {
+        let first = tokio::time::timeout(limits.header_timeout, stream.peek_byte());
+        match stop.run_until_cancelled(first).await {
+            Some(Ok(Ok(0))) => return frames(ClientStream::new(stream, &limits), stop).await,
+            Some(Ok(Ok(_))) | None => {}
+            // The client has closed the connection, or has sent nothing in time.
+            Some(_) => return,
+        }
+    }
     let peer = stream.peer();
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());

@@ -30,7 +30,7 @@ pub struct ClientStream {
 }
 
 impl ClientStream {
-    fn new(stream: Connection, limits: &Limits) -> Self {
+    pub(crate) fn new(stream: Connection, limits: &Limits) -> Self {
         Self {
             address: stream.peer_address(),
             peer: stream.peer(),

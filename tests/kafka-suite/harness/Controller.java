@@ -48,9 +48,7 @@ public final class Controller {
 
     public SocketServer socketServer() {
         return new View<>(SocketServer.class)
-            .with("boundPort", call -> {
-                throw new AssertionError("controllers do not serve the Kafka protocol");
-            })
+            .with("boundPort", call -> port())
             .with("config", call -> server.config())
             .build();
     }

@@ -1,18 +1,22 @@
 //! A controller misses more entries than the others retain, and must catch up from a snapshot.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use tokio::task::JoinSet;
+use futures_util::future::try_join_all;
+use serde_json::json;
 use trimaran_api::controller::QuorumStatus;
+use trimaran_api::paths;
 use trimaran_tests::client::Admin;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 use trimaran_tests::workload::{Workload, WorkloadPlan};
 
 const MISSED_ENTRIES: u64 = 10_000;
-const CREATORS: usize = 8;
+/// How many topics the controller misses the creation and the deletion of.
+const MISSED_TOPICS: usize = 50;
+/// More writers would mostly share entries.
+const WRITERS: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
@@ -30,7 +34,11 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let offline = (1..=3).find(|id| *id != active).context("a follower")?;
     cluster.kill(NodeName::Controller(offline))?;
     let missed_from = admin.quorum().await?.high_watermark;
-    write_entries(&admin, missed_from + MISSED_ENTRIES).await?;
+    create_and_delete_topics(&admin).await?;
+    let leader = cluster.node(NodeName::Controller(active))?.address();
+    let writers = (0..WRITERS)
+        .map(|writer| write_entries(&admin, leader, writer, missed_from + MISSED_ENTRIES));
+    try_join_all(writers).await?;
 
     cluster.restart(NodeName::Controller(offline)).await?;
     let goal = admin.quorum().await?.high_watermark;
@@ -67,31 +75,35 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Creates and deletes small topics until the log has grown to `goal` entries. Deleting keeps the
-/// image and the brokers' disks small; the log keeps both entries.
-async fn write_entries(admin: &Admin, goal: u64) -> Result<()> {
-    let cluster_id: Arc<str> = admin.cluster_id().await?.into();
-    let mut creators = JoinSet::new();
-    for creator in 0..CREATORS {
-        let (admin, cluster_id) = (admin.clone(), cluster_id.clone());
-        creators.spawn(async move {
-            for number in 0..usize::try_from(MISSED_ENTRIES)? {
-                let topic = format!("entry-{creator}-{number}");
-                let created = admin.try_create(&cluster_id, &topic, 1, 1, &[]).await?;
-                if created.status != 201 {
-                    bail!("creating {topic} returned {created}");
-                }
-                let deleted = admin.try_delete(&cluster_id, &topic).await?;
-                ensure!(deleted.is_success(), "deleting {topic} returned {deleted}");
-                if number % 20 == 0 && admin.quorum().await?.high_watermark >= goal {
-                    return Ok(());
-                }
-            }
-            bail!("the log did not grow to {goal} entries")
-        });
-    }
-    while let Some(result) = creators.join_next().await {
-        result.context("a creator panicked")??;
+async fn create_and_delete_topics(admin: &Admin) -> Result<()> {
+    let cluster_id = admin.cluster_id().await?;
+    for number in 0..MISSED_TOPICS {
+        let topic = format!("entry-{number}");
+        let created = admin.try_create(&cluster_id, &topic, 1, 1, &[]).await?;
+        ensure!(created.status == 201, "creating {topic} returned {created}");
+        let deleted = admin.try_delete(&cluster_id, &topic).await?;
+        ensure!(deleted.is_success(), "deleting {topic} returned {deleted}");
     }
     Ok(())
+}
+
+/// Changes a setting of a group until the log has grown to `goal` entries. Unlike a topic, such an
+/// entry makes no broker create files.
+async fn write_entries(admin: &Admin, controller: &str, writer: usize, goal: u64) -> Result<()> {
+    let url = format!("http://{controller}{}", paths::GROUP_CONFIGS);
+    for number in 0..MISSED_ENTRIES {
+        let value = (45_001 + number).to_string();
+        let change = json!({
+            "group": format!("writer-{writer}"),
+            "configs": [{ "name": "share.session.timeout.ms", "value": value }],
+        });
+        let request = admin.rest().http().post(&url).body(change.to_string());
+        let response = request.send().await?;
+        let (status, body) = (response.status(), response.text().await?);
+        ensure!(status.is_success(), "{change} returned {status}: {body}");
+        if number % 100 == 99 && admin.quorum().await?.high_watermark >= goal {
+            return Ok(());
+        }
+    }
+    bail!("the log did not grow to {goal} entries")
 }

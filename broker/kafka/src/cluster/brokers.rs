@@ -1,7 +1,9 @@
 //! `DescribeCluster` (60) returns the cluster id and the brokers, and `UnregisterBroker` (64)
 //! permanently removes a broker's registration.
 
-use trimaran_api::controller::RemoveBrokerRequest;
+use trimaran_kafka_admin::cluster::{
+    BROKERS, check_endpoint_type, error_response, parse_unregistration,
+};
 use trimaran_kafka_wire::cluster::describe_cluster::{
     Broker, DescribeClusterRequest, DescribeClusterResponse,
 };
@@ -9,28 +11,19 @@ use trimaran_kafka_wire::cluster::unregister_broker::{
     UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 use trimaran_security::acl::Operation;
-use trimaran_types::{BrokerId, KafkaError};
 
 use super::{BrokerAddresses, reject_if_denied};
 use crate::error::error_fields;
 use crate::fields::{operations_if, wire_broker_id};
 use crate::{Context, Request, ResponseError};
 
-/// Kafka's `EndpointType` codes.
-const BROKERS: i8 = 1;
-const CONTROLLERS: i8 = 2;
-
 pub(super) async fn describe_cluster(
     context: &Context,
     request: Request<DescribeClusterRequest>,
 ) -> DescribeClusterResponse {
     let body = &request.body;
-    if let Err(failure) = check_endpoint_type(body.endpoint_type) {
-        return DescribeClusterResponse {
-            error_code: failure.error.into(),
-            error_message: Some(failure.message),
-            ..Default::default()
-        };
+    if let Err(failure) = check_endpoint_type(body.endpoint_type, BROKERS) {
+        return error_response(failure);
     }
     let registrations = context.ops.cluster.list_brokers(&request.context);
     let listed = (registrations.iter()).filter(|it| body.include_fenced_brokers || !it.fenced);
@@ -61,20 +54,6 @@ pub(super) async fn describe_cluster(
     }
 }
 
-fn check_endpoint_type(endpoint_type: i8) -> Result<(), ResponseError> {
-    match endpoint_type {
-        BROKERS => Ok(()),
-        CONTROLLERS => Err(ResponseError::new(
-            KafkaError::MismatchedEndpointType,
-            "this is a broker, and controllers do not serve the Kafka protocol; use bootstrap.servers",
-        )),
-        _ => Err(ResponseError::new(
-            KafkaError::UnsupportedEndpointType,
-            format!("unknown endpoint type {endpoint_type}; use 1 for brokers"),
-        )),
-    }
-}
-
 pub(super) async fn unregister(
     context: &Context,
     request: Request<UnregisterBrokerRequest>,
@@ -92,12 +71,7 @@ async fn remove_broker(
     request: &Request<UnregisterBrokerRequest>,
 ) -> Result<(), ResponseError> {
     reject_if_denied(context, request, Operation::Alter)?;
-    let id = request.body.broker_id;
-    let broker_id = u32::try_from(id).map(BrokerId).map_err(|_| {
-        let message = format!("broker {id} is not registered");
-        ResponseError::new(KafkaError::BrokerIdNotRegistered, message)
-    })?;
-    let change = RemoveBrokerRequest { broker_id };
+    let change = parse_unregistration(&request.body)?;
     context
         .ops
         .cluster

@@ -16,6 +16,7 @@ mod cluster_test;
 mod quorum_test;
 
 use trimaran_broker_ops::cluster::RequestedPartition;
+use trimaran_kafka_admin::saturating_i64;
 use trimaran_kafka_wire::cluster::add_raft_voter::AddRaftVoterRequest;
 use trimaran_kafka_wire::cluster::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
 use trimaran_kafka_wire::cluster::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
@@ -32,7 +33,6 @@ use trimaran_security::acl::{Operation, Resource};
 use crate::apis::{Api, api};
 use crate::{Context, Request, ResponseError};
 pub(super) use addresses::BrokerAddresses;
-pub(super) use features::advertised_features;
 
 /// The APIs that this module serves.
 pub(super) static APIS: &[Api] = &[
@@ -69,9 +69,4 @@ fn requested_partitions<'a>(
 ) -> impl Iterator<Item = RequestedPartition<'a>> {
     let indexes = indexes.iter().copied();
     indexes.map(move |index| RequestedPartition { topic, index })
-}
-
-/// Converts a size, an offset or an index to its wire type.
-fn saturating_i64(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
 }

@@ -1,278 +1,53 @@
 //! `DescribeAcls` (29), `CreateAcls` (30) and `DeleteAcls` (31).
-//!
-//! The enumerations of an ACL are treated as Kafka treats them:
-//!
-//! - The code 0, which is reserved for "unknown", closes the connection.
-//! - An unassigned code selects nothing in `DescribeAcls`, and fails its item in the other APIs.
-//! - A code that only filters may have fails all items of `CreateAcls` with `UNKNOWN_SERVER_ERROR`.
-//!
-//! Kafka has no resource type for subjects, so these APIs neither list nor delete their ACLs.
 
-use trimaran_broker_ops::{OpError, OpResult};
-use trimaran_kafka_wire::security::create_acls::{
-    AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
-};
-use trimaran_kafka_wire::security::delete_acls::{
-    self, DeleteAclsRequest, DeleteAclsResponse, FilterResult, MatchingAcl,
-};
-use trimaran_kafka_wire::security::describe_acls::{
-    DescribeAclsRequest, DescribeAclsResponse, ResponseAcl, ResponseResource,
-};
-use trimaran_security::acl::{
-    Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType,
-};
-use trimaran_types::KafkaError;
+use trimaran_broker_ops::OpResult;
+use trimaran_kafka_admin::acls::{self, Items, UnknownAclElement};
+use trimaran_kafka_wire::security::create_acls::{CreateAclsRequest, CreateAclsResponse};
+use trimaran_kafka_wire::security::delete_acls::{DeleteAclsRequest, DeleteAclsResponse};
+use trimaran_kafka_wire::security::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 
-use super::result_fields;
 use crate::{Context, NoResponse, Request};
 
-/// The code for "unknown" in every enumeration.
-const UNKNOWN: i8 = 0;
-/// The code with which a filter selects any value of an enumeration.
-const ANY: i8 = 1;
-/// The pattern type with which a filter selects the ACLs that apply to a resource.
-const MATCH: i8 = 2;
+impl From<UnknownAclElement> for NoResponse {
+    fn from(_: UnknownAclElement) -> Self {
+        Self::UnknownAclElement
+    }
+}
 
 pub(super) async fn describe(
     context: &Context,
     request: Request<DescribeAclsRequest>,
 ) -> Result<DescribeAclsResponse, NoResponse> {
-    let body = request.body;
-    let filter = delete_acls::AclFilter {
-        resource_type_filter: body.resource_type_filter,
-        resource_name_filter: body.resource_name_filter,
-        pattern_type_filter: body.pattern_type_filter,
-        principal_filter: body.principal_filter,
-        host_filter: body.host_filter,
-        operation: body.operation,
-        permission_type: body.permission_type,
-    };
-    reject_unknown(filter_codes(&filter))?;
-    let filter = to_filter(filter);
-    let is_selected = |acl: &Acl| filter.as_ref().is_some_and(|filter| filter.matches(acl));
-    let acls = context
-        .ops
-        .security
-        .describe_acls(&request.context, is_selected);
-    let (acls, error_code, error_message) = result_fields(acls);
-    Ok(DescribeAclsResponse {
-        error_code,
-        error_message,
-        resources: group_by_pattern(acls.unwrap_or_default()),
-        ..Default::default()
-    })
+    let is_selected = acls::parse_selection(request.body)?;
+    let selected = (context.ops.security).describe_acls(&request.context, is_selected);
+    Ok(acls::describe_response(selected.map_err(Into::into)))
 }
 
 pub(super) async fn create(
     context: &Context,
     request: Request<CreateAclsRequest>,
 ) -> Result<CreateAclsResponse, NoResponse> {
-    let creations = request.body.creations;
-    let codes = || creations.iter().flat_map(creation_codes);
-    reject_unknown(codes())?;
-    let has_filter_code = codes().any(|code| code == ANY)
-        || creations.iter().any(|it| it.resource_pattern_type == MATCH);
-    let count = creations.len();
-    let items = creations.into_iter().map(|creation| {
-        if has_filter_code {
-            let message =
-                "an ACL in the request has the value ANY or MATCH, which only filters allow";
-            return Err(OpError::new(KafkaError::UnknownServerError, message));
-        }
-        to_acl(creation).ok_or_else(unassigned_code)
-    });
-    let items = items.collect();
-    let results = context
-        .ops
-        .security
-        .create_acls(&request.context, items)
-        .await;
-    let results = per_item(results, count).map(|result| {
-        let (_, error_code, error_message) = result_fields(result);
-        AclCreationResult {
-            error_code,
-            error_message,
-        }
-    });
-    Ok(CreateAclsResponse {
-        results: results.collect(),
-        ..Default::default()
-    })
+    let items = convert_errors(acls::parse_creations(request.body)?);
+    let count = items.len();
+    let results = context.ops.security.create_acls(&request.context, items);
+    Ok(acls::create_response(per_item(results.await, count)))
 }
 
 pub(super) async fn delete(
     context: &Context,
     request: Request<DeleteAclsRequest>,
 ) -> Result<DeleteAclsResponse, NoResponse> {
-    let filters = request.body.filters;
-    reject_unknown(filters.iter().flat_map(filter_codes))?;
+    let filters = convert_errors(acls::parse_deletions(request.body)?);
     let count = filters.len();
-    let filters = filters.into_iter().map(to_filter);
-    let filters = filters.map(|it| it.ok_or_else(unassigned_code)).collect();
-    let results = context
-        .ops
-        .security
-        .delete_acls(&request.context, filters)
-        .await;
-    let results = per_item(results, count).map(|result| {
-        let (acls, error_code, error_message) = result_fields(result);
-        FilterResult {
-            error_code,
-            error_message,
-            matching_acls: acls.into_iter().flatten().map(to_matching_acl).collect(),
-        }
-    });
-    Ok(DeleteAclsResponse {
-        filter_results: results.collect(),
-        ..Default::default()
-    })
+    let results = context.ops.security.delete_acls(&request.context, filters);
+    Ok(acls::delete_response(per_item(results.await, count)))
 }
 
 /// Repeats the error of a whole request for each of its `count` items.
-fn per_item<T: Clone>(
-    results: OpResult<Vec<OpResult<T>>>,
-    count: usize,
-) -> impl Iterator<Item = OpResult<T>> {
-    let results = results.unwrap_or_else(|error| vec![Err(error); count]);
-    results.into_iter()
+fn per_item<T: Clone>(results: OpResult<Vec<OpResult<T>>>, count: usize) -> Items<T> {
+    convert_errors(results.unwrap_or_else(|error| vec![Err(error); count]))
 }
 
-const fn creation_codes(acl: &AclCreation) -> [i8; 4] {
-    [
-        acl.resource_type,
-        acl.resource_pattern_type,
-        acl.operation,
-        acl.permission_type,
-    ]
-}
-
-const fn filter_codes(filter: &delete_acls::AclFilter) -> [i8; 4] {
-    [
-        filter.resource_type_filter,
-        filter.pattern_type_filter,
-        filter.operation,
-        filter.permission_type,
-    ]
-}
-
-fn reject_unknown(codes: impl IntoIterator<Item = i8>) -> Result<(), NoResponse> {
-    if codes.into_iter().any(|code| code == UNKNOWN) {
-        return Err(NoResponse::UnknownAclElement);
-    }
-    Ok(())
-}
-
-fn unassigned_code() -> OpError {
-    let message = "the resource type, pattern type, operation or permission has an unknown code";
-    OpError::new(KafkaError::InvalidRequest, message)
-}
-
-fn to_resource_type(code: i8) -> Option<ResourceType> {
-    ResourceType::from_code(code).filter(|resource_type| resource_type.exists_in_kafka())
-}
-
-/// Returns `None` if a code is unassigned.
-fn to_acl(creation: AclCreation) -> Option<Acl> {
-    Some(Acl {
-        resource_type: to_resource_type(creation.resource_type)?,
-        resource_name: creation.resource_name,
-        pattern_type: PatternType::from_code(creation.resource_pattern_type)?,
-        principal: creation.principal,
-        host: creation.host,
-        operation: Operation::from_code(creation.operation)?,
-        permission: Permission::from_code(creation.permission_type)?,
-    })
-}
-
-/// Returns `None` if a code is unassigned.
-fn to_filter(filter: delete_acls::AclFilter) -> Option<AclFilter> {
-    Some(AclFilter {
-        resource_type: match filter.resource_type_filter {
-            ANY => None,
-            code => Some(to_resource_type(code)?),
-        },
-        resource_name: filter.resource_name_filter,
-        pattern_type: PatternFilter::from_code(filter.pattern_type_filter)?,
-        principal: filter.principal_filter,
-        host: filter.host_filter,
-        operation: match filter.operation {
-            ANY => None,
-            code => Some(Operation::from_code(code)?),
-        },
-        permission: match filter.permission_type {
-            ANY => None,
-            code => Some(Permission::from_code(code)?),
-        },
-        kafka_types_only: filter.resource_type_filter == ANY,
-    })
-}
-
-fn group_by_pattern(mut acls: Vec<Acl>) -> Vec<ResponseResource> {
-    fn pattern(acl: &Acl) -> (ResourceType, &str, PatternType) {
-        (acl.resource_type, &acl.resource_name, acl.pattern_type)
-    }
-    // The fields of the pattern come first in the order of ACLs.
-    acls.sort_unstable();
-    let groups = acls.chunk_by(|left, right| pattern(left) == pattern(right));
-    let resources = groups.map(|group| {
-        let (resource_type, name, pattern_type) = pattern(&group[0]);
-        let acls = group.iter().map(|acl| ResponseAcl {
-            principal: acl.principal.clone(),
-            host: acl.host.clone(),
-            operation: acl.operation.code(),
-            permission_type: acl.permission.code(),
-        });
-        ResponseResource {
-            resource_type: resource_type.code(),
-            resource_name: name.to_owned(),
-            pattern_type: pattern_type.code(),
-            acls: acls.collect(),
-        }
-    });
-    resources.collect()
-}
-
-fn to_matching_acl(acl: Acl) -> MatchingAcl {
-    MatchingAcl {
-        resource_type: acl.resource_type.code(),
-        resource_name: acl.resource_name,
-        pattern_type: acl.pattern_type.code(),
-        principal: acl.principal,
-        host: acl.host,
-        operation: acl.operation.code(),
-        permission_type: acl.permission.code(),
-        ..Default::default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_filter_selects_an_acl_on_a_subject() {
-        let filter = |resource_type_filter| {
-            to_filter(delete_acls::AclFilter {
-                resource_type_filter,
-                resource_name_filter: None,
-                pattern_type_filter: ANY,
-                principal_filter: None,
-                host_filter: None,
-                operation: ANY,
-                permission_type: ANY,
-            })
-        };
-        let acl = |resource_type| Acl {
-            resource_type,
-            resource_name: "orders".to_owned(),
-            pattern_type: PatternType::Literal,
-            principal: "User:alice".to_owned(),
-            host: "*".to_owned(),
-            operation: Operation::Read,
-            permission: Permission::Allow,
-        };
-        assert!(filter(ANY).unwrap().matches(&acl(ResourceType::Topic)));
-        assert!(!filter(ANY).unwrap().matches(&acl(ResourceType::Subject)));
-        assert_eq!(filter(ResourceType::Subject.code()), None);
-    }
+fn convert_errors<T, E, F: From<E>>(items: Vec<Result<T, E>>) -> Vec<Result<T, F>> {
+    items.into_iter().map(|it| it.map_err(F::from)).collect()
 }

@@ -5,39 +5,23 @@ use std::time::Duration;
 
 use serde_json::json;
 use trimaran_api::controller::{
-    AddControllerRequest, BootstrapStatus, BrokerStatus, ClusterStatus, QuorumChange, QuorumStatus,
+    AddControllerRequest, BootstrapStatus, ClusterStatus, QuorumChange, QuorumStatus,
     RemoveBrokerRequest, RemoveBrokerResponse, RemoveControllerRequest, TransferLeadershipRequest,
 };
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
-use trimaran_metadata::{BrokerRegistration, ImagePosition, MetadataVersion};
+use trimaran_kafka_admin::quorum::{
+    QuorumDescription, check_addable, check_identity, check_removable,
+};
+use trimaran_metadata::{BrokerRegistration, MetadataVersion};
 use trimaran_security::acl::Operation;
-use trimaran_types::{BrokerId, ControllerId, DirectoryId, KafkaError, MetadataOffset};
+use trimaran_types::{BrokerId, DirectoryId, KafkaError};
 
 use super::ClusterOps;
 use crate::{OpError, OpResult, RequestContext};
 
 /// Timeout for asking a new controller for its identity.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The replication of the metadata log. Controllers are voters, and brokers are observers.
-#[derive(Debug, Clone)]
-pub struct QuorumDescription {
-    /// The status of the voters. It always names a leader.
-    pub status: QuorumStatus,
-    pub observers: Vec<ObserverStatus>,
-}
-
-/// A broker's progress in the metadata log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ObserverStatus {
-    pub broker_id: BrokerId,
-    /// An estimate of the first Raft index that the broker has not applied.
-    pub log_end: Option<u64>,
-    pub is_caught_up: bool,
-    /// Milliseconds since the broker's last heartbeat.
-    pub last_contact_ms: Option<u64>,
-}
 
 impl ClusterOps {
     /// Returns the identity and the version of this broker. It takes no context, because other nodes
@@ -79,15 +63,11 @@ impl ClusterOps {
         let status = self.quorum_with_leader(context).await?;
         let brokers = self.broker_statuses(context).await?.brokers;
         let position = self.metadata.image().position;
-        let observe = |broker: &BrokerStatus| ObserverStatus {
-            broker_id: broker.broker_id,
-            log_end: (broker.metadata_end)
-                .map(|end| estimate_log_end(end, position, status.high_watermark)),
-            is_caught_up: (broker.metadata_end).is_some_and(|end| end >= position.next_offset),
-            last_contact_ms: broker.last_contact_ms,
-        };
-        let observers = brokers.iter().map(observe).collect();
-        Ok(QuorumDescription { status, observers })
+        Ok(QuorumDescription {
+            status,
+            brokers,
+            position,
+        })
     }
 
     /// Transfers the quorum's leadership to another controller.
@@ -133,14 +113,8 @@ impl ClusterOps {
         directory_id: Option<DirectoryId>,
     ) -> OpResult<QuorumChange> {
         if let Some(directory_id) = directory_id {
-            let id = request.controller_id;
-            let voters = self.quorum_with_leader(context).await?.voters;
-            if let Some(voter) = voters.iter().find(|it| it.controller_id == id) {
-                let directory = voter.directory_id;
-                let message =
-                    format!("controller {id} is already a voter, with directory {directory}");
-                return Err(OpError::new(KafkaError::DuplicateVoter, message));
-            }
+            let status = self.quorum_with_leader(context).await?;
+            check_addable(&status, request.controller_id)?;
             self.check_new_controller(request, directory_id).await?;
         }
         self.controllers
@@ -215,73 +189,9 @@ impl ClusterOps {
                 .and_then(|it| it.json::<BootstrapStatus>()),
             Err(error) => Err(error),
         };
-        // Do not pass the error on: it may contain the response of an unrelated service at that
-        // address.
-        let identity = identity.map_err(|error| {
+        let identity = identity.inspect_err(|error| {
             tracing::info!(controller = %id, address, %error, "cannot add the controller yet");
-            let message = format!(
-                "no controller responds at {address}; start controller {id} first, and check its log"
-            );
-            OpError::new(KafkaError::RequestTimedOut, message)
-        })?;
-        if identity.directory_id == expected {
-            return Ok(());
-        }
-        let message = format!(
-            "{address} is controller {} with directory {}, not controller {id} with directory \
-             {expected}",
-            identity.controller_id, identity.directory_id
-        );
-        Err(OpError::new(KafkaError::InvalidRequest, message))
-    }
-}
-
-/// Converts a broker's position from a record offset to a Raft index, the unit of the voters.
-///
-/// The result is exact for a broker that is level with `local`. Otherwise each missing record counts as
-/// one entry, which overstates the lag if entries hold several records. `local` is read after
-/// `high_watermark` and may be newer, so the result is capped to keep the lag from being negative.
-fn estimate_log_end(end: MetadataOffset, local: ImagePosition, high_watermark: u64) -> u64 {
-    let missing_records = local.next_offset.0.saturating_sub(end.0);
-    let log_end = (local.index + 1).saturating_sub(missing_records);
-    log_end.min(high_watermark)
-}
-
-/// Checks that the quorum has this voter and at least one other. Kafka reports `VOTER_NOT_FOUND` for
-/// the last voter too.
-fn check_removable(
-    status: &QuorumStatus,
-    id: ControllerId,
-    directory_id: DirectoryId,
-) -> OpResult<()> {
-    let message = match status.voters.iter().find(|it| it.controller_id == id) {
-        None => format!("controller {id} is not a voter"),
-        Some(voter) if voter.directory_id != directory_id => format!(
-            "controller {id} is a voter with directory {}, not {directory_id}",
-            voter.directory_id
-        ),
-        Some(_) if status.voters.len() == 1 => format!("controller {id} is the last voter"),
-        Some(_) => return Ok(()),
-    };
-    Err(OpError::new(KafkaError::VoterNotFound, message))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn observer_log_end_is_a_raft_index_up_to_the_high_watermark() {
-        let local = ImagePosition {
-            index: 19,
-            term: 1,
-            next_offset: MetadataOffset(500),
-        };
-        let estimate =
-            |end, high_watermark| estimate_log_end(MetadataOffset(end), local, high_watermark);
-        assert_eq!(estimate(500, 20), 20);
-        assert_eq!(estimate(498, 20), 18);
-        assert_eq!(estimate(400, 20), 0);
-        assert_eq!(estimate(500, 19), 19);
+        });
+        Ok(check_identity(request, expected, identity.ok())?)
     }
 }

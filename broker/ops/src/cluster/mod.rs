@@ -25,8 +25,6 @@ use crate::security::Authorizer;
 use crate::topics::TopicOps;
 
 pub use elections::ElectionRequest;
-pub use features::FeatureUpdate;
-pub use membership::{ObserverStatus, QuorumDescription};
 pub use nodes::{NodeId, change_local_log_levels};
 pub use reassignments::{ReassignmentStatus, RequestedReassignment, parse_broker_ids};
 pub use requested_partition::RequestedPartition;

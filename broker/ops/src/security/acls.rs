@@ -247,13 +247,7 @@ impl SecurityOps {
 }
 
 fn validated(acl: Acl) -> OpResult<Acl> {
-    match acl.validate() {
-        Ok(()) => Ok(acl),
-        Err(cause) => {
-            let message = format!("invalid ACL for {}: {cause}", resource_of(&acl));
-            Err(OpError::new(KafkaError::InvalidRequest, message))
-        }
-    }
+    Ok(trimaran_kafka_admin::acls::validated(acl)?)
 }
 
 fn resource_of(acl: &Acl) -> Resource<'_> {
