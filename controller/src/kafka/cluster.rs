@@ -1,6 +1,8 @@
 //! `DescribeCluster` (60), `UnregisterBroker` (64), `UpdateFeatures` (57), and the features in
 //! `ApiVersions`.
 
+use std::net::{IpAddr, SocketAddr};
+
 use trimaran_api::paths;
 use trimaran_kafka_admin::cluster::{
     CONTROLLERS, check_endpoint_type, error_response, parse_unregistration,
@@ -44,7 +46,10 @@ async fn try_describe(
         let listener = listener(voter);
         Broker {
             broker_id: wire_controller_id(voter.controller_id),
-            host: listener.host,
+            host: match voter.controller_id == status.observed_by {
+                true => reachable_host(listener.host, context.peer.local_address()),
+                false => listener.host,
+            },
             port: listener.port.into(),
             ..Default::default()
         }
@@ -66,6 +71,16 @@ async fn try_describe(
         },
         ..Default::default()
     })
+}
+
+/// Returns this controller's host for a client that has connected to `local`. A sole voter often
+/// calls itself `localhost`, which would send a remote client to its own machine.
+fn reachable_host(host: String, local: Option<SocketAddr>) -> String {
+    let is_loopback = host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+    match local.map(|it| it.ip().to_canonical()) {
+        Some(ip) if is_loopback && !ip.is_loopback() => ip.to_string(),
+        _ => host,
+    }
 }
 
 /// Returns the feature fields of `ApiVersions`, if the caller may read them over HTTP too, and this
@@ -119,5 +134,23 @@ pub(super) async fn unregister_broker(
         error_code,
         error_message,
         ..Default::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remote_client_is_not_sent_to_a_loopback_address() {
+        for (host, local, expected) in [
+            ("localhost", "192.0.2.1:9093", "192.0.2.1"),
+            ("127.0.0.1", "[::ffff:192.0.2.1]:9093", "192.0.2.1"),
+            ("localhost", "127.0.0.1:9093", "localhost"),
+            ("controller", "192.0.2.1:9093", "controller"),
+        ] {
+            let reported = reachable_host(host.to_owned(), local.parse().ok());
+            assert_eq!(reported, expected);
+        }
     }
 }
