@@ -17,6 +17,7 @@ use crate::explain::ExplainCommand;
 use crate::features::FeaturesCommand;
 use crate::group::GroupCommand;
 use crate::health::HealthArguments;
+use crate::import::ImportCommand;
 use crate::log_files::LogCommand;
 use crate::log_level::LogLevelArguments;
 use crate::metadata::MetadataCommand;
@@ -114,6 +115,9 @@ pub(crate) enum Command {
     /// Dump or verify partition files offline.
     #[command(subcommand)]
     Log(LogCommand),
+    /// Convert the data of a stopped Kafka node into a data directory.
+    #[command(subcommand)]
+    Import(ImportCommand),
     /// Create and delete users, and set their passwords.
     User(UserArguments),
     /// Allow or deny access, and check what a principal may do.

@@ -27,6 +27,7 @@ mod files;
 mod group;
 mod group_member;
 mod health;
+mod import;
 mod log_files;
 mod log_level;
 mod metadata;
@@ -90,6 +91,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Dev(dev) => Box::pin(dev.run(printer)).await,
             Command::Demo(demo) => Box::pin(demo.run(printer)).await,
             Command::Log(log) => log.run(printer),
+            Command::Import(import) => import.run(printer),
             Command::Certs(certs) => certs.run(printer),
             Command::Profile(profile) => profile.run(options, printer),
             Command::Completion(completion) => completion.run(printer),

@@ -127,6 +127,22 @@ const RULES: &[Rule] = &[
         ]),
     },
     Rule {
+        name: "kafka-import",
+        internal: &[
+            "types",
+            "runtime",
+            "records",
+            "security",
+            "metadata",
+            "coordinator",
+            "commit-log",
+            "config",
+        ],
+        external: ExternalCrates::AnyExcept(&[
+            "openraft", "rocksdb", "tokio", "axum", "reqwest", "hyper",
+        ]),
+    },
+    Rule {
         name: "base2histogram",
         internal: &[],
         external: ExternalCrates::Only(&[]),
@@ -371,7 +387,14 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "server",
-        internal: &["security", "config", "logging", "controller", "broker"],
+        internal: &[
+            "security",
+            "config",
+            "logging",
+            "kafka-import",
+            "controller",
+            "broker",
+        ],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
@@ -390,6 +413,7 @@ const RULES: &[Rule] = &[
             "config",
             "kafka-wire",
             "kafka-client",
+            "kafka-import",
         ],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },

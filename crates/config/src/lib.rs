@@ -25,7 +25,8 @@ mod values;
 
 pub use address::{Address, InvalidAddress, split_scheme};
 pub use directory::{
-    DirectoryRole, UnusableDirectory, check_data_directory, directory_advice, sync_parents,
+    DirectoryRole, IMPORT_MARKER, IMPORT_VARIABLE, UnusableDirectory, check_data_directory,
+    directory_advice, sync_parents,
 };
 pub use error::{ConfigError, UnknownKey};
 pub use kafka_security::{advice as security_advice, general_setting};

@@ -2,10 +2,11 @@
 //!
 //! `config` turns a file, the environment and the command line into a [`NodeConfig`], which holds the
 //! configuration of each role. `run` starts and stops the roles, and `health` reports their readiness
-//! to a container's health check.
+//! to a container's health check. `import` converts Kafka's volume before the first start.
 
 mod config;
 mod health;
+mod import;
 mod run;
 
 pub use config::{InvalidConfig, NodeConfig, Sources};

@@ -13,7 +13,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const AFTER_HELP: &str = "Without any configuration, one node serves Kafka clients at localhost:9092 and \
      HTTP at localhost:8082,\nand stores its data in ./trimaran-data.\n\nSettings come from the file, \
      then from KAFKA_* variables and CLUSTER_ID, then from --set.\nKAFKA_NUM_PARTITIONS sets \
-     num.partitions: _ stands for a dot, __ for _ and ___ for -.\n\nSIGTERM or SIGINT hands over the \
+     num.partitions: _ stands for a dot, __ for _ and ___ for -.\n\nTRIMARAN_IMPORT_KAFKA=true \
+     imports the data that Kafka has left in log.dirs at the first start.\n\nSIGTERM or SIGINT hands over the \
      leaderships, closes the logs and ends the process.\n\nExit status: 0 after a clean stop, 2 if an \
      operator must intervene before a restart can succeed\n(an invalid configuration, a directory of \
      another node), any other if a restart may help.";

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use trimaran_broker::server::config::BrokerConfig;
 use trimaran_broker::server::{self as broker, ReadinessProbe};
 use trimaran_controller::{self as controller, Controller, EXIT_NEEDS_OPERATOR};
+use trimaran_kafka_import::ImportError;
 
 use crate::config::{InvalidConfig, NodeConfig};
 use crate::health::{self, Probes};
@@ -50,6 +51,9 @@ pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
 pub fn run(config: NodeConfig, health_socket: Option<&Path>) -> anyhow::Result<()> {
     start_logging(&config)?;
     check(&config)?;
+    if let Some((request, broker)) = config.import.as_ref().zip(config.broker.as_ref()) {
+        crate::import::run(request, broker.authorization.is_enforced())?;
+    }
     // The directories of both roles are checked here, before either role writes anything.
     if let Some(config) = &config.broker {
         broker::check_log_directories(config)?;
@@ -76,7 +80,9 @@ pub fn exit_status(error: &anyhow::Error) -> u8 {
     }
     let start_error = error.downcast_ref::<controller::StartError>();
     let broker_error = error.downcast_ref::<broker::Fatal>();
+    let import_error = error.downcast_ref::<ImportError>();
     let needs_operator = error.is::<InvalidConfig>()
+        || import_error.is_some_and(ImportError::needs_operator)
         || start_error.is_some_and(controller::StartError::needs_operator)
         || broker_error.is_some_and(broker::Fatal::needs_operator);
     if needs_operator {

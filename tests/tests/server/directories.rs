@@ -65,7 +65,7 @@ fn write_files(directory: &Path, properties: Option<&str>, files: &[&str]) -> Re
 }
 
 /// Returns the modification time and content of `path` and of everything below it.
-fn snapshot(path: &Path) -> Result<BTreeMap<PathBuf, (SystemTime, Vec<u8>)>> {
+pub(super) fn snapshot(path: &Path) -> Result<BTreeMap<PathBuf, (SystemTime, Vec<u8>)>> {
     let metadata = fs::metadata(path)?;
     let (mut entries, mut content) = (BTreeMap::new(), Vec::new());
     if metadata.is_dir() {
@@ -114,8 +114,12 @@ fn foreign_data_is_rejected_and_not_modified() -> Result<()> {
         ] {
             for mut server in all_programs()? {
                 write_files(&server.path(directory), properties, files)?;
-                assert_rejected(&mut server, &[cause, "an empty directory", "MirrorMaker 2"])
-                    .await?;
+                let remedy = if cause == kafka {
+                    "TRIMARAN_IMPORT_KAFKA=true"
+                } else {
+                    "trimaran mirror"
+                };
+                assert_rejected(&mut server, &[cause, "an empty directory", remedy]).await?;
             }
         }
         Ok(())

@@ -11,6 +11,7 @@ mod configuration;
 mod directories;
 mod dynamic_quorum;
 mod file_defaults;
+mod kafka_import;
 mod lost_controller;
 mod memory;
 mod node_credentials;

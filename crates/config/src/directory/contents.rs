@@ -8,9 +8,11 @@ use std::fs::{self, File};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use super::{DirectoryRole, UnusableDirectory, belongs_to_volume, is_partition_name};
+use super::{
+    DirectoryRole, IMPORT_MARKER, UnusableDirectory, belongs_to_volume, is_partition_name,
+};
 
-const KAFKA: &str = "Apache Kafka";
+pub(super) const KAFKA: &str = "Apache Kafka";
 const REDPANDA: &str = "Redpanda";
 const META_PROPERTIES: &str = "meta.properties";
 /// A broker writes this file at its first start, after `meta.properties`.
@@ -38,6 +40,9 @@ type Evidence = (&'static str, PathBuf);
 /// Fails if `directory` holds the data of another product or of the other role.
 pub(super) fn check(directory: &Path, role: DirectoryRole) -> Result<(), UnusableDirectory> {
     let contents = Contents::read(directory);
+    if contents.has(IMPORT_MARKER) {
+        return Err(UnusableDirectory::UnfinishedImport(directory.to_owned()));
+    }
     // Earlier releases adopted directories that Kafka had formatted or used. A node keeps a
     // directory in which it has already stored data, whatever else is there.
     let is_in_use = match role {

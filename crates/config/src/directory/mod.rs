@@ -16,6 +16,11 @@ use std::path::{Path, PathBuf};
 pub use access::directory_advice;
 pub use parents::sync_parents;
 
+/// The variable with which `trimaran-server` imports Kafka's data at its first start.
+pub const IMPORT_VARIABLE: &str = "TRIMARAN_IMPORT_KAFKA";
+/// The file that exists in a data directory until an import into it has finished.
+pub const IMPORT_MARKER: &str = "import-incomplete";
+
 /// The role for which a directory is configured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DirectoryRole {
@@ -40,12 +45,11 @@ pub enum UnusableDirectory {
     /// The directory holds the data of another product.
     #[error(
         "{} holds data of {product} (found {}), which Trimaran cannot use and has not modified: \
-         set {} to an empty directory, or mount an empty volume. To migrate, copy the topics from \
-         the running {product} cluster with MirrorMaker 2, or pipe their records into 'trimaran \
-         produce'",
+         set {} to an empty directory, or mount an empty volume. {}",
         .directory.display(),
         .evidence.display(),
-        .role.setting()
+        .role.setting(),
+        migration_advice(.product)
     )]
     Foreign {
         /// The configured directory.
@@ -57,6 +61,13 @@ pub enum UnusableDirectory {
         /// The entry that identifies the product, relative to `directory`.
         evidence: PathBuf,
     },
+    /// An import into the directory was interrupted, or is still running.
+    #[error(
+        "{} holds an unfinished import: run 'trimaran import kafka' again, or start with \
+         {IMPORT_VARIABLE} set",
+        .0.display()
+    )]
+    UnfinishedImport(PathBuf),
     /// A broker was given a controller's directory.
     #[error(
         "{} is the metadata directory of a Trimaran controller, which a broker cannot share: set \
@@ -82,6 +93,17 @@ pub enum UnusableDirectory {
         /// The users involved, and the remedy.
         advice: String,
     },
+}
+
+fn migration_advice(product: &str) -> String {
+    let copy = format!("copy the topics from the running {product} cluster with 'trimaran mirror'");
+    match product {
+        contents::KAFKA => format!(
+            "To keep the data of a single KRaft node, set {IMPORT_VARIABLE}=true or run 'trimaran \
+             import kafka'; both copy it, and leave the original usable. Otherwise {copy}"
+        ),
+        _ => format!("To migrate, {copy}"),
+    }
 }
 
 /// Checks that a node may use `directory`, which need not exist. Writes nothing, and blocks.

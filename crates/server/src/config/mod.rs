@@ -4,6 +4,7 @@
 //!
 //! 1. `values` merges the file, the variables that `environment` translates, and the command line.
 //!    `providers` expands the placeholders in them, and `bootstrap` adds what `kafka-storage` has written.
+//!    `import` redirects `log.dirs` if that is Kafka's directory.
 //! 2. `topology` takes the settings that describe roles, ids, voters (`quorum`) and directories, and
 //!    `listeners` those that describe listeners. Both fill in the defaults of a single node. `nodes` takes
 //!    the credentials of the connections between nodes.
@@ -17,6 +18,7 @@ mod bootstrap;
 mod catalog;
 mod environment;
 mod host;
+mod import;
 mod listeners;
 mod nodes;
 mod providers;
@@ -32,6 +34,7 @@ use std::path::{Path, PathBuf};
 use trimaran_broker::server::config::{BrokerConfig, LoggingConfig};
 use trimaran_config::ConfigError;
 use trimaran_controller::ControllerConfig;
+use trimaran_kafka_import::ImportRequest;
 
 use host::{Host, ThisMachine};
 use values::{Source, Values};
@@ -99,6 +102,8 @@ pub struct NodeConfig {
     pub(crate) controller: Option<ControllerConfig>,
     pub(crate) broker: Option<BrokerConfig>,
     pub(crate) logging: LoggingConfig,
+    /// The import that must precede the start.
+    pub(crate) import: Option<ImportRequest>,
     notes: Vec<String>,
 }
 
@@ -146,12 +151,18 @@ impl NodeConfig {
         let explain = |errors: Vec<ConfigError>| InvalidConfig(original.explain(&errors));
         providers::expand(&mut values, &sources.variables).map_err(|error| explain(vec![error]))?;
         bootstrap::read_file(&mut values, platform, host)?;
+        let kafka_directories = import::plan(&mut values, &sources.variables, platform, host)?;
         let is_toml = sources
             .file
             .as_deref()
             .and_then(Path::extension)
             .is_some_and(|it| it == "toml");
-        roles::configure(values, platform, is_toml, host, notes).map_err(explain)
+        let mut config =
+            roles::configure(values, platform, is_toml, host, notes).map_err(explain)?;
+        if let Some(directories) = kafka_directories {
+            config.import = import::request(&config, directories)?;
+        }
+        Ok(config)
     }
 
     /// Returns what the operator should know about the way in which the settings were read: the roles

@@ -132,6 +132,7 @@ impl Node<'_> {
             controller,
             broker,
             logging: self.logging.clone(),
+            import: None,
             notes,
         })
     }

@@ -14,10 +14,10 @@ use super::quorum::{
 use super::values::{Values, elements};
 
 const ROLES: &str = "process.roles";
-const METADATA_DIRECTORY: &str = "metadata.log.dir";
+pub(super) const METADATA_DIRECTORY: &str = "metadata.log.dir";
 
 /// The subdirectory of a log directory in which a combined node keeps its metadata log.
-const CONTROLLER_SUBDIRECTORY: &str = "controller";
+pub(super) const CONTROLLER_SUBDIRECTORY: &str = "controller";
 const DATA_DIRECTORY: &str = "trimaran-data";
 const CONTAINER_DATA_DIRECTORY: &str = "/var/lib/kafka/data";
 /// Compose files for Bitnami's image mount their volume at the parent of this directory.
@@ -155,14 +155,13 @@ impl Topology {
         host: &dyn Host,
     ) -> Result<(), ConfigError> {
         let default = default_directory(platform, host);
-        // As in Kafka, `log.dir` applies only if `log.dirs` is not set anywhere.
-        let log_dirs = [values.take("log.dirs"), values.take("log.dir")]
-            .into_iter()
-            .flatten()
-            .next();
-        let log_dirs = log_dirs.map_or_else(|| default.to_owned(), |entry| entry.value);
+        let log_dirs = log_directories(values, platform, host);
+        values.take("log.dirs");
+        values.take("log.dir");
         let directories: Vec<&Path> = elements(&log_dirs).map(Path::new).collect();
-        let holds_metadata = |it: &PathBuf| host.exists(&it.join("meta.properties"));
+        // After an import, the controller's directory holds only the image from which it will start.
+        let files = ["meta.properties", "recovery-image"];
+        let holds_metadata = |it: &PathBuf| files.iter().any(|file| host.exists(&it.join(file)));
         let nested = |it: &Path| it.join(CONTROLLER_SUBDIRECTORY);
         // An existing metadata log is found again after a change of the roles or of the order.
         let existing = directories.iter().map(|it| nested(it)).find(holds_metadata);
@@ -245,6 +244,14 @@ impl Topology {
             ),
         }
     }
+}
+
+/// Returns the value of `log.dirs`. As in Kafka, `log.dir` applies only if that is not set anywhere.
+pub(super) fn log_directories(values: &Values, platform: Platform, host: &dyn Host) -> String {
+    let configured = values.get("log.dirs").or_else(|| values.get("log.dir"));
+    configured
+        .unwrap_or_else(|| default_directory(platform, host))
+        .to_owned()
 }
 
 /// Returns the default of `log.dirs`. In a container, it is the directory that has data, or else the one
