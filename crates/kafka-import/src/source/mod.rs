@@ -13,6 +13,7 @@ mod source_test;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{
     BrokerId, ClusterId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition,
 };
@@ -22,6 +23,7 @@ pub(crate) use segments::{Segment, list_segments};
 
 use crate::entry_names;
 use crate::error::{ImportError, Result};
+use crate::internal_topics::SHARE_STATE_TOPIC;
 use crate::kraft::{KafkaMetadata, KafkaPartition};
 use crate::report::ImportReport;
 use directory::{KafkaDirectory, read_optional};
@@ -166,6 +168,13 @@ impl Volume {
         }
         let mut logs = Vec::new();
         for (&topic_id, topic) in &metadata.topics {
+            if topic.partitions.len() > TOPIC_PARTITIONS_MAX as usize {
+                let reason = format!(
+                    "{} has more than {TOPIC_PARTITIONS_MAX} partitions",
+                    topic.name
+                );
+                return Err(ImportError::unsupported(&self.metadata_directory, reason));
+            }
             for (&index, state) in &topic.partitions {
                 let partition = TopicPartition {
                     topic: topic.name.clone(),
@@ -236,12 +245,11 @@ fn add_candidates<'a>(
             .strip_suffix("-future")
             .and_then(|it| it.rsplit_once('.'));
         let plain = future.map_or(name.as_str(), |(plain, _)| plain);
-        let index = plain.rsplit_once('-').and_then(|(_, it)| it.parse().ok());
-        let is_ignored = name == METADATA_LOG || name.starts_with(crate::SHARE_STATE_TOPIC);
-        let Some(index) = index
-            .filter(|_| path.is_dir() && !is_ignored)
-            .map(PartitionIndex)
-        else {
+        let Some((topic, index)) = plain.rsplit_once('-') else {
+            continue;
+        };
+        let is_log = path.is_dir() && name != METADATA_LOG && topic != SHARE_STATE_TOPIC;
+        let Some(index) = index.parse().ok().filter(|_| is_log).map(PartitionIndex) else {
             continue;
         };
         let topic_id = directory::read_topic_id(&path)?;
@@ -270,8 +278,8 @@ fn add_candidates<'a>(
     Ok(())
 }
 
-/// Selects a partition's log. As in Kafka's `recoverAbandonedFutureLogs`, the copy of a move between
-/// directories counts once the metadata assigns the partition to its directory.
+/// Selects a partition's log. The copy of a move between directories counts only without the original,
+/// and, as in Kafka's `recoverAbandonedFutureLogs`, once the metadata assigns the partition to its directory.
 fn choose<'a>(found: Vec<Candidate<'a>>, state: &KafkaPartition) -> Result<Option<Candidate<'a>>> {
     let (futures, mut current): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| it.is_future);
     let is_assigned = |it: &Candidate<'_>| {
@@ -283,10 +291,9 @@ fn choose<'a>(found: Vec<Candidate<'a>>, state: &KafkaPartition) -> Result<Optio
         let cause = format!("{} is the log of the same partition", second.path.display());
         return Err(ImportError::damaged(&first.path, cause));
     }
-    Ok(futures
-        .into_iter()
-        .find(is_assigned)
-        .or_else(|| current.pop()))
+    Ok(current
+        .pop()
+        .or_else(|| futures.into_iter().find(is_assigned)))
 }
 
 /// Fills in the segments and the checkpointed offsets of `log`.
