@@ -239,6 +239,58 @@ groups:
           summary: "Transactions keep timing out, which delays read_committed consumers."
           runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-transactions-timing-out'
 
+  - name: trimaran-mirrors
+    rules:
+      - alert: TrimaranMirrorStopped
+        expr: sum by (cluster, mirror, topic) (trimaran_broker_mirror_partitions{state="stopped"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions of {{ $labels.topic }} that the mirror {{ $labels.mirror }} has stopped copying: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-stopped'
+
+      # A broker omits a lag that it does not know, for example while the source is unreachable.
+      - alert: TrimaranMirrorLagUnknown
+        expr: |
+          group by (cluster, mirror) (
+            trimaran_broker_mirror_partitions{state=~"mirroring|retrying|reversing"} > 0
+            unless ignoring (state) trimaran_broker_mirror_lag_records
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The lag of the mirror {{ $labels.mirror }} is unknown."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-lag-unknown'
+
+      - alert: TrimaranMirrorBehind
+        expr: max by (cluster, mirror, topic) (trimaran_broker_mirror_lag_seconds) > 300
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-behind'
+
+      - alert: TrimaranMirrorForgottenProducers
+        expr: max by (cluster, mirror, topic) (trimaran_broker_mirror_uncopied_records) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Records of {{ $labels.topic }} that are only in the source of the mirror {{ $labels.mirror }}: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-forgotten-producers'
+
+      - alert: TrimaranMirrorSyncFailing
+        expr: max by (cluster, mirror) (trimaran_broker_mirror_sync_errors) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} cannot copy all topics, settings or group offsets."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-sync-failing'
+
   - name: trimaran-load
     rules:
       - alert: TrimaranProduceErrors

@@ -42,6 +42,15 @@ DEAD_LETTERED = f"trimaran_broker_queue_dead_lettered_records_total{QUEUE_LABELS
 DISCARDED = f"trimaran_broker_queue_discarded_records_total{QUEUE_LABELS}"
 EXPIRED = f"trimaran_broker_queue_expired_records_total{QUEUE_LABELS}"
 STALLED = 'trimaran_broker_queue_stalled_partitions{group="workers"}'
+MIRROR_LABELS = 'mirror="old",topic="orders"'
+MIRRORING = f'trimaran_broker_mirror_partitions{{{MIRROR_LABELS},state="mirroring"}}'
+MIRROR_STOPPED = f'trimaran_broker_mirror_partitions{{{MIRROR_LABELS},state="stopped"}}'
+MIRROR_LAG = f"trimaran_broker_mirror_lag_records{{{MIRROR_LABELS}}}"
+MIRROR_LAG_TIME = f"trimaran_broker_mirror_lag_seconds{{{MIRROR_LABELS}}}"
+UNCOPIED = f"trimaran_broker_mirror_uncopied_records{{{MIRROR_LABELS}}}"
+# No broker reports a lag for this topic.
+MIRROR_RETRYING = 'trimaran_broker_mirror_partitions{mirror="old",topic="audit",state="retrying"}'
+SYNC_ERRORS = 'trimaran_broker_mirror_sync_errors{mirror="old"}'
 LOADING = 'trimaran_broker_coordinators_loading{topic="__consumer_offsets"}'
 COMMITTED = "trimaran_broker_transactions_committed_total"
 TIMED_OUT = "trimaran_broker_transactions_timed_out_total"
@@ -63,6 +72,8 @@ BROKER_METRICS = {
     **NODE_METRICS,
     **dict.fromkeys([DIRECTORY_FAILED, OUT_OF_SPACE, DAMAGED, SCRUBBED, REBUILT, LAG, LOADING, TIMED_OUT], (0, 0)),
     **dict.fromkeys([QUEUE_AGE, DEAD_LETTERS_PENDING, DEAD_LETTERED, DISCARDED, EXPIRED, STALLED], (0, 0)),
+    **dict.fromkeys([MIRROR_STOPPED, MIRROR_RETRYING, MIRROR_LAG, MIRROR_LAG_TIME, UNCOPIED, SYNC_ERRORS], (0, 0)),
+    MIRRORING: (2, 0),
     FREE: (16, 0),
     'trimaran_broker_log_dir_capacity_bytes{dir="/data"}': (100, 0),
     "trimaran_broker_transactions_ending": (2, 0),
@@ -149,6 +160,7 @@ class Fault:
 BROKER = ["broker-1"]
 TARGET = {"job": "nodes", "instance": "a-broker-1"}
 DIRECTORY = {**TARGET, "dir": "/data"}
+MIRRORED = {"mirror": "old", "topic": "orders"}
 CORRUPT = "a-broker-1 has found a corrupt replica."
 STUCK = "A group or transaction coordinator on a-broker-1 makes no progress."
 FAULTS = [
@@ -210,6 +222,23 @@ FAULTS = [
     Fault(
         "TransactionsTimingOut", "warning", 30, BROKER, TIMED_OUT, 1,
         "Transactions keep timing out, which delays read_committed consumers.", step=1,
+    ),
+    Fault(
+        "MirrorStopped", "critical", 1, BROKER, MIRROR_STOPPED, 2,
+        "Partitions of orders that the mirror old has stopped copying: 2.", MIRRORED,
+    ),
+    Fault(
+        "MirrorLagUnknown", "warning", 10, BROKER, MIRROR_RETRYING, 1,
+        "The lag of the mirror old is unknown.", {"mirror": "old"},
+    ),
+    Fault("MirrorBehind", "warning", 10, BROKER, MIRROR_LAG_TIME, 360, "The mirror old is 6m 0s behind on orders.", MIRRORED),
+    Fault(
+        "MirrorForgottenProducers", "critical", 1, BROKER, UNCOPIED, 4,
+        "Records of orders that are only in the source of the mirror old: 4.", MIRRORED,
+    ),
+    Fault(
+        "MirrorSyncFailing", "warning", 10, BROKER, SYNC_ERRORS, 1,
+        "The mirror old cannot copy all topics, settings or group offsets.", {"mirror": "old"},
     ),
     Fault(
         "ProduceErrors", "warning", 15, BROKER, ERRORS, 600,
@@ -299,6 +328,12 @@ def test_pending_dead_letters_fire_no_alert_while_others_are_stored(tmp_path: Pa
     cluster.set(BROKER, DEAD_LETTERS_PENDING, 7)
     cluster.set(BROKER, DEAD_LETTERED, 100, step=100)
     evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1)])
+
+
+def test_mirror_lag_is_unknown_although_other_brokers_report_theirs(tmp_path: Path) -> None:
+    cluster = Cluster("a")
+    del cluster.samples["broker-1", MIRROR_LAG]
+    evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1, "TrimaranMirrorLagUnknown")])
 
 
 def test_target_that_never_responded_is_recognised_by_its_job_name(tmp_path: Path) -> None:

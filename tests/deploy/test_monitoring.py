@@ -105,6 +105,15 @@ def create_queue(cluster: MonitoredCluster) -> None:
     cluster.call_broker("POST", f"{QUEUE}/reject", {"receipts": [second["receipt"]]})
 
 
+def create_mirror(cluster: MonitoredCluster, source: DevCluster) -> None:
+    """Mirrors two topics, and promotes one of them."""
+    for topic in ["mirrored", "promoted"]:
+        source.cli("topic", "create", topic, "--partitions=1")
+        source.cli("produce", topic, stdin="1\n")
+    cluster.trimaran(f"mirror create old --source {source.bootstrap_servers}")
+    cluster.trimaran("mirror promote old --topics promoted --quiet-period 100ms --yes")
+
+
 def send_kafka_requests(cluster: MonitoredCluster) -> None:
     """Sends Metadata requests as the administrator."""
     settings: dict[str, Any] = {
@@ -140,6 +149,10 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredClust
         cluster.trimaran("produce orders", stdin="".join(f"{number}\n" for number in range(100)))
         cluster.trimaran("consume orders --group billing --count 40")
         create_queue(cluster)
+        (directory / "source").mkdir()
+        prefix = host.command(cwd=directory / "source")
+        source = stack.enter_context(DevCluster(directory / "source", "--controllers=1", "--brokers=1", prefix=prefix))
+        create_mirror(cluster, source)
         send_kafka_requests(cluster)
         cluster.call_broker("GET", "/topics/missing", {}, status=404)
         yield cluster
