@@ -8,6 +8,8 @@ import { BrokerPage, BrokersPage } from "./pages/brokers.js";
 import { GroupPage } from "./pages/group.js";
 import { GroupsPage } from "./pages/groups.js";
 import { MetadataLogPage } from "./pages/metadata-log.js";
+import { MirrorPage } from "./pages/mirror.js";
+import { MirrorsPage } from "./pages/mirrors.js";
 import { OverviewPage } from "./pages/overview.js";
 import { QueuePage } from "./pages/queue.js";
 import { QueuesPage } from "./pages/queues.js";
@@ -46,6 +48,8 @@ const ROUTES = [
   ["brokers/*", BrokerPage],
   ["reassignments", ReassignmentsPage],
   ["rebalance", RebalancePage],
+  ["mirrors", MirrorsPage],
+  ["mirrors/*", MirrorPage],
   ["quorum", QuorumPage],
   ["metadata-log", MetadataLogPage],
   ["users", UsersPage],

@@ -87,6 +87,15 @@
  * @typedef {{plan: {data: PlannedMove[]}, has_more: boolean, brokers: BrokerLoad[], stuck: string[],
  *   out_of_service: number[]}} Rebalance
  *
+ * @typedef {{state: string, lag_records: Int | null, lag_ms: number | null}} MirrorProgress
+ * @typedef {MirrorProgress & {partition: number, leader: number | null, mirrored_end: Int | null,
+ *   source_end: Int | null, problem: string | null}} MirroredPartition
+ * @typedef {MirrorProgress & {name: string, partition_count: number, diverged_records: Int,
+ *   diverged_topic: string | null, partitions: MirroredPartition[]}} MirroredTopic
+ * @typedef {MirrorProgress & {name: string, source: string, options: {throttle_bytes_per_second: Int | null},
+ *   synced_at: Int | null, errors: string[], topics: MirroredTopic[],
+ *   skipped_topics: {name: string, reason: string}[]}} Mirror
+ *
  * @typedef {{name: string, credentials: {mechanism: string, iterations: number}[]}} User
  * @typedef {{principal: string, permission: string, operation: string, resource_type: string, resource_name: string,
  *   pattern_type: string, host: string}} Acl

@@ -36,6 +36,7 @@ const NAVIGATION = [
       ["Brokers", "brokers", "brokers"],
       ["Reassignments", "reassignments", "move"],
       ["Rebalance", "rebalance", "balance"],
+      ["Mirrors", "mirrors", "copy"],
       ["Quorum", "quorum", "quorum"],
       ["Metadata log", "metadata-log", "log"],
     ],

@@ -66,6 +66,8 @@ const SOURCES: &[(&str, &str)] = embed![
     "pages/groups.js",
     "pages/login.js",
     "pages/metadata-log.js",
+    "pages/mirror.js",
+    "pages/mirrors.js",
     "pages/overview.js",
     "pages/queue-settings.js",
     "pages/queue.js",

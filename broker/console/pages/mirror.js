@@ -1,0 +1,167 @@
+/** One mirror: its problems, topics and partitions. */
+
+import { path, request } from "../core/api.js";
+import { bytes, counted, integer, sentence, sum, timestamp } from "../core/format.js";
+import { html } from "../core/html.js";
+import { usePoll } from "../core/poll.js";
+import { href } from "../core/router.js";
+import { SearchBox, searched } from "../ui/controls.js";
+import { DialogButton, FormDialog } from "../ui/dialog.js";
+import { Card, Empty, loaded, Notice, Page, Stats } from "../ui/layout.js";
+import { figures, table } from "../ui/table.js";
+import { isWritable, lagInRecords, lagInTime, PROGRESS_COLUMNS, stateBadge } from "./mirrors.js";
+
+/** @typedef {import("../core/types.js").Mirror} Mirror */
+
+/** The most causes that are listed for partitions. The table of partitions shows the state of each. */
+const PROBLEMS_MAX = 10;
+
+/** @param {Mirror} mirror */
+function actions(mirror) {
+  const { name, state } = mirror;
+  const pause = async () => {
+    await request("POST", path`/v1/mirrors/${name}/pause`);
+    return `Paused ${name}.`;
+  };
+  const resume = async () => {
+    await request("POST", path`/v1/mirrors/${name}/resume`);
+    return `Resumed ${name}.`;
+  };
+  const pauseDialog = html`<${FormDialog} title="Pause the mirror" action="Pause" onSubmit=${pause}>
+    <p>Nothing is copied until the mirror is resumed. Its topics stay readable.</p>
+    <p class="muted">Records that the source deletes in the meantime can never be copied.</p>
+  <//>`;
+  const resumeDialog = html`<${FormDialog} title="Resume the mirror" action="Resume" onSubmit=${resume}>
+    <p>Copying continues, and stopped partitions are retried. They stop again if the cause remains.</p>
+  <//>`;
+  // A mirror with a stopped partition may also be paused, so it gets both actions.
+  return html`${state !== "paused" && !isWritable(mirror) && html`<${DialogButton} label="Pause" dialog=${pauseDialog} />`}
+    ${["paused", "stopped"].includes(state) && html`<${DialogButton} label="Resume" kind="primary" dialog=${resumeDialog} />`}`;
+}
+
+/** @param {Mirror} mirror */
+function partitionsOf({ topics }) {
+  return topics.flatMap((topic) => topic.partitions.map((row) => ({ ...row, name: `${topic.name}-${row.partition}` })));
+}
+
+/**
+ * Shows each cause once, because an unreachable source affects all partitions.
+ * @param {Mirror} mirror
+ */
+function partitionProblems(mirror) {
+  const stoppedFirst = partitionsOf(mirror).sort(
+    (a, b) => Number(b.state === "stopped") - Number(a.state === "stopped"),
+  );
+  /** @type {Map<string, {name: string, state: string, others: number}>} */
+  const causes = new Map();
+  for (const { name, state, problem } of stoppedFirst) {
+    const cause = problem && causes.get(problem);
+    if (cause) cause.others++;
+    else if (problem) causes.set(problem, { name, state, others: 0 });
+  }
+  return [...causes].slice(0, PROBLEMS_MAX).map(
+    ([problem, { name, state, others }]) => html`<${Notice} tone=${state === "stopped" ? "danger" : "warning"}>
+      <strong>${name}${others > 0 && ` and ${counted(others, "other partition")}`}:</strong> ${sentence(problem)}
+    <//>`,
+  );
+}
+
+/** @param {import("../core/types.js").MirroredTopic} topic */
+function topicNotices(topic) {
+  const { name, partitions, diverged_topic, diverged_records } = topic;
+  const uncopied = isWritable(topic) && sum(partitions.map((partition) => partition.lag_records ?? 0));
+  return [
+    Boolean(uncopied) &&
+      html`<${Notice} tone="warning">
+        <strong>${name}:</strong> The source has ${counted(uncopied || 0, "record")} that will never be copied. Look for forgotten producers there.
+      <//>`,
+    diverged_topic &&
+      html`<${Notice}>
+        <strong>${name}:</strong> The reversal moved ${counted(diverged_records, "diverged record")} to <a href=${href("topics", diverged_topic, "records")}>${diverged_topic}</a>.
+      <//>`,
+  ];
+}
+
+/** @param {Mirror} mirror */
+function figuresOf(mirror) {
+  const throttle = mirror.options.throttle_bytes_per_second;
+  return [
+    ["Lag in records", lagInRecords(mirror)],
+    ["Lag in time", lagInTime(mirror)],
+    ["Topics", integer(mirror.topics.length)],
+    ["Throttle per broker", throttle === null ? "None" : `${bytes(throttle)}/s`],
+    ["Last sync", mirror.synced_at === null ? "Unknown" : timestamp(mirror.synced_at).slice(0, 19)],
+  ];
+}
+
+/** @param {Mirror} mirror */
+function topicTable({ topics }) {
+  return table({
+    label: "Topics",
+    rows: searched(topics, (topic) => topic.name),
+    rowKey: (topic) => topic.name,
+    empty: html`<${Empty} icon="topics" title="No topic is mirrored yet" />`,
+    columns: [
+      {
+        label: "Topic",
+        kind: "wrap",
+        sort: (topic) => topic.name,
+        cell: (topic) => html`<a href=${href("topics", topic.name)}>${topic.name}</a>`,
+      },
+      ...PROGRESS_COLUMNS,
+      figures("Partitions", (topic) => topic.partition_count, integer),
+    ],
+  });
+}
+
+/** @param {Mirror} mirror */
+function partitionTable(mirror) {
+  return table({
+    label: "Partitions",
+    prefix: "partitions-",
+    rows: searched(partitionsOf(mirror), (row) => row.name),
+    rowKey: (row) => row.name,
+    columns: [
+      { label: "Partition", kind: "wrap", sort: (row) => row.name, cell: (row) => row.name },
+      ...PROGRESS_COLUMNS,
+      figures("Mirrored end", (row) => row.mirrored_end, integer),
+      figures("Source end", (row) => row.source_end, integer),
+      figures("Leader", (row) => row.leader, integer),
+    ],
+  });
+}
+
+/** @param {Mirror} mirror */
+function skippedTable({ skipped_topics }) {
+  return table({
+    label: "Topics that are not copied",
+    prefix: "skipped-",
+    rows: searched(skipped_topics, (topic) => topic.name),
+    rowKey: (topic) => topic.name,
+    columns: [
+      { label: "Topic", kind: "wrap", sort: (topic) => topic.name, cell: (topic) => topic.name },
+      { label: "Reason", kind: "wrap", cell: (topic) => sentence(topic.reason) },
+    ],
+  });
+}
+
+/** @param {Mirror} mirror */
+function details(mirror) {
+  return html`${partitionProblems(mirror)}${mirror.topics.map(topicNotices)}
+    ${mirror.errors.map((error) => html`<${Notice} tone="warning"><strong>The last sync failed:</strong> ${sentence(error)}<//>`)}
+    <${Stats} items=${figuresOf(mirror)} />
+    <${Card} title="Topics" actions=${html`<${SearchBox} label="Search topics" />`}>${topicTable(mirror)}<//>
+    ${mirror.topics.length > 0 && html`<${Card} title="Partitions">${partitionTable(mirror)}<//>`}
+    ${mirror.skipped_topics.length > 0 && html`<${Card} title="Topics that are not copied">${skippedTable(mirror)}<//>`}`;
+}
+
+/** @param {{name: string}} props */
+export function MirrorPage({ name }) {
+  /** @type {import("../core/types.js").Resource<Mirror>} */
+  const resource = usePoll(path`/v1/mirrors/${name}`);
+  const mirror = resource.data;
+  return html`<${Page} title=${name} parent=${["Mirrors", "mirrors"]} badge=${mirror && stateBadge(mirror)}
+    description=${mirror && `Source: ${mirror.source}`} actions=${mirror && actions(mirror)}>
+    ${loaded(resource, details)}
+  <//>`;
+}
