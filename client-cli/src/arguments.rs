@@ -20,6 +20,7 @@ use crate::health::HealthArguments;
 use crate::log_files::LogCommand;
 use crate::log_level::LogLevelArguments;
 use crate::metadata::MetadataCommand;
+use crate::mirror::MirrorCommand;
 use crate::output::OutputFormat;
 use crate::produce::ProduceArguments;
 use crate::profile::ProfileArguments;
@@ -108,6 +109,9 @@ pub(crate) enum Command {
     /// Receive and acknowledge the records of queues (share groups), and redrive dead letters.
     #[command(subcommand, after_help = crate::queue::EXAMPLES)]
     Queue(QueueCommand),
+    /// Copy topics from Kafka or another Trimaran cluster with their offsets, and switch over to them.
+    #[command(subcommand, after_help = crate::mirror::EXAMPLES)]
+    Mirror(MirrorCommand),
     /// Inspect cluster metadata and the metadata log.
     #[command(subcommand)]
     Metadata(MetadataCommand),
@@ -197,6 +201,10 @@ mod tests {
             vec!["trimaran", "queue", "acknowledge", "g"],
             vec!["trimaran", "queue", "receive", "g", "t", "--wait", "61s"],
             vec!["trimaran", "queue", "extend", "g", "r", "--lease", "999ms"],
+            vec!["trimaran", "mirror", "status", "a/b"],
+            vec!["trimaran", "mirror", "failover", "m", "--topics", ""],
+            vec!["trimaran", "mirror", "update", "m", "--throttle", "0"],
+            vec!["trimaran", "mirror", "reverse", "m", "--source", "b:1"],
             vec!["trimaran", "schema", "show"],
             vec!["trimaran", "schema", "show", "s", "--id", "1"],
             vec!["trimaran", "schema", "delete", "s", "0"],

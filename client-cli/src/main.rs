@@ -30,6 +30,7 @@ mod health;
 mod log_files;
 mod log_level;
 mod metadata;
+mod mirror;
 mod one_line;
 mod output;
 mod partition_reader;
@@ -114,6 +115,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Schema(schema) => Box::pin(schema.run(&options.connect()?, printer)).await,
             Command::Group(group) => group.run(&options.connect()?, printer).await,
             Command::Queue(queue) => Box::pin(queue.run(&options.connect()?, printer)).await,
+            Command::Mirror(mirror) => Box::pin(mirror.run(&options.connect()?, printer)).await,
             Command::Produce(produce) => Box::pin(produce.run(&options.connect()?, printer)).await,
             Command::Consume(consume) => consume.run(&options.connect()?, printer).await,
             Command::Metadata(metadata) => metadata.run(&options.connect()?, printer).await,

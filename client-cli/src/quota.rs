@@ -277,7 +277,7 @@ fn format_quotas(quotas: &[QuotaData]) -> String {
 }
 
 /// Formats a rate exactly, in the unit that gives the smallest whole number.
-fn format_byte_rate(rate: f64) -> String {
+pub(crate) fn format_byte_rate(rate: f64) -> String {
     let exact = UNITS
         .into_iter()
         .filter(|(_, bytes)| (rate / bytes).fract() == 0.0);
@@ -288,7 +288,7 @@ fn format_byte_rate(rate: f64) -> String {
 }
 
 /// Parses a rate such as `500`, `1.5MB` or `10MiB/s` into whole bytes per second.
-fn parse_byte_rate(text: &str) -> Result<f64, &'static str> {
+pub(crate) fn parse_byte_rate(text: &str) -> Result<f64, &'static str> {
     const EXPECTED: &str = "expected at least one byte per second, such as 500, 64KB or 10MiB";
     let text = text.strip_suffix("/s").unwrap_or(text);
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));

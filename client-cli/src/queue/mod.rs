@@ -23,6 +23,7 @@ use receipts::{Action, ReceiptArguments};
 use receive::ReceiveArguments;
 use redrive::RedriveArguments;
 use settings::SettingsArguments;
+pub(crate) use values::parse_milliseconds;
 use values::{Group, parse_delay, parse_lease};
 
 use self::seek::{SeekArguments, parse_position};

@@ -14,7 +14,7 @@ use trimaran_types::BrokerId;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
-pub(crate) use execute::{execute_plan, wait_for_reassignments};
+pub(crate) use execute::{execute_plan, wait_for_reassignments, with_retries};
 
 /// Plan or execute a rebalance.
 #[derive(Debug, Args)]

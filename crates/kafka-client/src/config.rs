@@ -5,11 +5,14 @@ use std::fmt;
 use std::time::Duration;
 
 use java_properties::PropertiesIter;
+use trimaran_config::jaas;
 use trimaran_security::SecurityProtocol;
 
 use crate::ConfigError;
 use crate::login::Login;
-use crate::tls::Tls;
+use crate::tls::{self, Tls};
+
+const OAUTH_MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 
 /// The content of a Java properties file. It has no `Debug` output, because it holds passwords.
 #[derive(Clone, Default)]
@@ -53,6 +56,36 @@ impl Properties {
         let ms = ms.map_err(|_| ConfigError::new(key, "expected a number of milliseconds"))?;
         // Kafka's clients accept Long.MAX_VALUE, which would overflow a deadline.
         Ok(Duration::from_millis(ms.min(u32::MAX.into())))
+    }
+
+    /// Replaces the truststores and keystores with PEM text and removes their passwords, so that another
+    /// machine can use the settings. This covers the stores for the brokers, for a schema registry, and
+    /// for a token endpoint. This function blocks.
+    ///
+    /// # Errors
+    /// Fails if a store cannot be read.
+    pub fn inline_stores(&mut self) -> Result<(), ConfigError> {
+        const JAAS: &str = "sasl.jaas.config";
+        tls::inline_stores(self, "")?;
+        tls::inline_stores(self, "schema.registry.")?;
+        // A malformed entry is reported when the settings are used.
+        let options = self.get(JAAS).and_then(|it| jaas::client_options(it).ok());
+        let mut options = Self(options.unwrap_or_default());
+        let is_oauth =
+            (self.get("sasl.mechanism")).is_some_and(|it| it.eq_ignore_ascii_case("OAUTHBEARER"));
+        if is_oauth && options.0.keys().any(|it| it.starts_with("ssl.")) {
+            tls::inline_stores(&mut options, "")?;
+            let mut entry = format!("{OAUTH_MODULE} required");
+            for (key, value) in options.0 {
+                let value = value
+                    .replace('\\', "\\\\")
+                    .replace('"', "\\\"")
+                    .replace('\n', "\\n");
+                entry += &format!(" {key}=\"{value}\"");
+            }
+            self.set(JAAS, &format!("{entry};"));
+        }
+        Ok(())
     }
 }
 
@@ -159,5 +192,59 @@ mod tests {
             let parsed = Endpoint::parse(text).map(|it| it.to_string());
             assert_eq!(parsed.as_deref(), expected, "{text}");
         }
+    }
+
+    const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../certificates/tests/data");
+
+    #[test]
+    fn java_stores_become_pem_without_locations_and_passwords() {
+        for (prefix, keystore, key_password, truststore) in [
+            ("", "keytool.jks", "key-secret", "trust.jks"),
+            ("schema.registry.", "keytool-java8.p12", "", "trust.p12"),
+        ] {
+            let mut properties = Properties::default();
+            for (key, value) in [
+                (
+                    "ssl.keystore.location",
+                    format!("{STORES}/{keystore}").as_str(),
+                ),
+                ("ssl.keystore.password", "store-secret"),
+                ("ssl.keystore.type", "JKS"),
+                ("ssl.key.password", key_password),
+                ("ssl.truststore.location", &format!("{STORES}/{truststore}")),
+                ("ssl.truststore.password", "store-secret"),
+                ("ssl.protocol", "TLSv1.3"),
+            ] {
+                properties.set(&format!("{prefix}{key}"), value);
+            }
+            properties.inline_stores().unwrap();
+            let unprefixed = |(key, value): (String, _)| (key[prefix.len()..].to_owned(), value);
+            let inline = Properties(properties.0.into_iter().map(unprefixed).collect());
+            let expected = [
+                "ssl.keystore.certificate.chain",
+                "ssl.keystore.key",
+                "ssl.protocol",
+                "ssl.truststore.certificates",
+            ];
+            assert_eq!(inline.0.keys().collect::<Vec<_>>(), expected);
+            assert!(Tls::new(&inline).is_ok());
+        }
+    }
+
+    #[test]
+    fn truststore_of_a_token_endpoint_becomes_pem() {
+        let mut properties = Properties::default();
+        properties.set("sasl.mechanism", "OAUTHBEARER");
+        let options =
+            format!(r#"clientSecret="a\"\\b" ssl.truststore.location="{STORES}/trust.jks""#);
+        properties.set(
+            "sasl.jaas.config",
+            &format!("{OAUTH_MODULE} required {options};"),
+        );
+        properties.inline_stores().unwrap();
+        let options = Properties(jaas::client_options(&properties.0["sasl.jaas.config"]).unwrap());
+        assert_eq!(options.get("clientSecret"), Some(r#"a"\b"#));
+        assert_eq!(options.get("ssl.truststore.location"), None);
+        assert_eq!(tls::trusted(&options).unwrap().len(), 1);
     }
 }

@@ -131,11 +131,18 @@ fn build_context(
 pub(crate) fn trusted(
     properties: &Properties,
 ) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
+    Ok(truststore(properties)?.unwrap_or_else(|| rustls_native_certs::load_native_certs().certs))
+}
+
+fn truststore(
+    properties: &Properties,
+) -> Result<Option<Vec<CertificateDer<'static>>>, ConfigError> {
     let inline = ["ssl.truststore.certificates"];
     let Some((source, content)) = store(properties, "ssl.truststore.location", &inline)? else {
-        return Ok(rustls_native_certs::load_native_certs().certs);
+        return Ok(None);
     };
     read_truststore(&content, properties.get("ssl.truststore.password"))
+        .map(Some)
         .map_err(|error| ConfigError::new(source, error))
 }
 
@@ -147,6 +154,43 @@ fn keystore(properties: &Properties) -> Result<Option<Keystore>, ConfigError> {
     let [store, key] = ["ssl.keystore.password", "ssl.key.password"].map(|it| properties.get(it));
     let keystore = Keystore::read(&content, store, key);
     (keystore.map(Some)).map_err(|error| ConfigError::new(source, error))
+}
+
+/// Replaces the stores whose settings start with `prefix` with unencrypted PEM text.
+pub(crate) fn inline_stores(properties: &mut Properties, prefix: &str) -> Result<(), ConfigError> {
+    let mut stores = Properties::default();
+    properties.0.retain(|key, value| {
+        let is_store = |key: &&str| {
+            ["ssl.truststore.", "ssl.keystore.", "ssl.key.password"]
+                .iter()
+                .any(|it| key.starts_with(it))
+        };
+        let key = key.strip_prefix(prefix).filter(is_store);
+        key.map(|key| stores.set(key, value)).is_none()
+    });
+    let mut set = |key: &str, pem: Result<Vec<u8>, ErrorStack>| {
+        let key = format!("{prefix}{key}");
+        let pem = pem.map_err(|error| ConfigError::new(&key, error))?;
+        properties.set(&key, &String::from_utf8_lossy(&pem));
+        Ok(())
+    };
+    if let Some(certificates) = truststore(&stores)? {
+        set("ssl.truststore.certificates", to_pem(&certificates))?;
+    }
+    if let Some(Keystore { chain, key }) = keystore(&stores)? {
+        let key = PKey::private_key_from_der(key.secret_der());
+        set(
+            "ssl.keystore.key",
+            key.and_then(|it| it.private_key_to_pem_pkcs8()),
+        )?;
+        set("ssl.keystore.certificate.chain", to_pem(&chain))?;
+    }
+    Ok(())
+}
+
+fn to_pem(certificates: &[CertificateDer<'_>]) -> Result<Vec<u8>, ErrorStack> {
+    let sections = certificates.iter().map(|it| X509::from_der(it)?.to_pem());
+    Ok(sections.collect::<Result<Vec<_>, _>>()?.concat())
 }
 
 /// Returns the file or the setting that holds a store, and its content.

@@ -1,0 +1,126 @@
+//! `trimaran mirror verify`: repeats the broker's bounded comparison until it reaches the end.
+
+use indicatif::ProgressBar;
+use trimaran_api::paths;
+use trimaran_api::rest::mirrors::{Difference, Verification, VerifyMirrorRequest};
+
+use super::options::TopicFilter;
+use super::status::{Report, counted};
+use super::{Mirror, SOURCE_TIMEOUT};
+use crate::connection::Connection;
+use crate::failure::{Failure, Result};
+use crate::output::{Printer, progress_bar};
+
+/// How often a step is repeated after a transient error, such as a leader change.
+const RETRIES_MAX: usize = 20;
+
+pub(super) async fn run(
+    mirror: &Mirror,
+    filter: &TopicFilter,
+    connection: &Connection,
+    printer: &mut Printer,
+) -> Result {
+    // A pattern that matches nothing must not pass as a successful verification.
+    filter.select(mirror.fetch(connection).await?)?;
+    let bar = progress_bar();
+    let total = compare(mirror, filter, connection, &bar).await;
+    bar.finish_and_clear();
+    let total = total?;
+    let printed = printer.result(&total, format_verification);
+    match total.differences.is_empty() {
+        true => printed,
+        false => Err(Failure::verdict(1)),
+    }
+}
+
+/// Returns the sum of all steps.
+async fn compare(
+    mirror: &Mirror,
+    filter: &TopicFilter,
+    connection: &Connection,
+    bar: &ProgressBar,
+) -> Result<Verification> {
+    let path = mirror.path(paths::MIRROR_VERIFY);
+    let mut request = VerifyMirrorRequest {
+        topics: filter.patterns(),
+        from: None,
+    };
+    let (mut total, mut retries) = (Verification::default(), 0);
+    loop {
+        let step: Verification = match connection
+            .post_at_most_once(&path, &request, SOURCE_TIMEOUT)
+            .await
+        {
+            Ok(step) => step,
+            // Only a verification that has made progress is worth waiting for.
+            Err(error)
+                if error.is_transient() && request.from.is_some() && retries < RETRIES_MAX =>
+            {
+                retries += 1;
+                tokio::time::sleep(4 * super::POLL_INTERVAL).await;
+                continue;
+            }
+            Err(error) => return Err(Failure::from_read_error(&error)),
+        };
+        retries = 0;
+        total.partitions_total = step.partitions_total;
+        total.partitions += step.partitions;
+        total.equal_records += step.equal_records;
+        total.compacted_records += step.compacted_records;
+        total.uncopied_offsets += step.uncopied_offsets;
+        total.differences.extend(step.differences);
+        let Some(next) = step.next else {
+            return Ok(total);
+        };
+        bar.set_length(total.partitions_total as u64);
+        bar.set_position(total.partitions as u64);
+        let equal = counted(total.equal_records, "equal record");
+        bar.set_message(format!(
+            "partitions, {equal}, at {}-{}",
+            next.topic, next.partition
+        ));
+        request.from = Some(next);
+    }
+}
+
+fn format_verification(total: &Verification) -> String {
+    let mut report = Report::default();
+    let row = |it: &Difference| {
+        vec![
+            format!("{}-{}", it.topic, it.partition),
+            it.offset.to_string(),
+            it.cause.clone(),
+        ]
+    };
+    report.table(
+        &["PARTITION", "OFFSET", "FIRST-DIFFERENCE"],
+        total.differences.iter().map(row).collect(),
+    );
+    let mut summary = format!(
+        "{} in {}; {}",
+        counted(total.equal_records, "equal record"),
+        counted(total.partitions as u64, "partition"),
+        match total.differences.len() {
+            0 => "no differences".to_owned(),
+            count => format!("differences in {}", counted(count as u64, "partition")),
+        }
+    );
+    for (count, noun, reason) in [
+        (
+            total.compacted_records,
+            "record",
+            "that compaction has removed on one side",
+        ),
+        (
+            total.uncopied_offsets,
+            "offset",
+            "of the source after the end of the copy",
+        ),
+    ] {
+        if count > 0 {
+            summary += &format!("\nnot compared: {} {reason}", counted(count, noun));
+        }
+    }
+    report.paragraph(summary);
+    report.finish()
+}
