@@ -9,7 +9,7 @@ mod inter_node;
 mod matrix;
 mod message;
 mod routes;
-mod secrets;
+pub(crate) mod secrets;
 mod streams;
 pub(crate) mod tokens;
 

@@ -38,6 +38,7 @@ mod lost_replica;
 mod many_new_partitions;
 mod members_at_random;
 mod metrics_documented;
+mod mirror_commands;
 mod missed_tombstones;
 mod nearest_replica;
 mod negative_offsets;

@@ -6,7 +6,7 @@
 
 mod clients;
 mod programs;
-mod search;
+pub(crate) mod search;
 mod views;
 
 use std::collections::{BTreeMap, BTreeSet};

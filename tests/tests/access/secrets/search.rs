@@ -11,14 +11,14 @@ const PART_BYTES: usize = 12;
 
 /// The named secrets of a run.
 #[derive(Debug, Default)]
-pub(super) struct Secrets {
+pub(crate) struct Secrets {
     /// The name of a secret, and an encoding of one of its parts.
     patterns: Vec<(String, Vec<u8>)>,
 }
 
 impl Secrets {
     /// Adds a secret, which must be random enough that no part of it occurs by chance.
-    pub(super) fn add(&mut self, name: &str, value: &[u8]) {
+    pub(crate) fn add(&mut self, name: &str, value: &[u8]) {
         assert!(value.len() >= PART_BYTES, "{name} is too short");
         let parts = value.chunks_exact(PART_BYTES);
         for part in parts.chain([&value[value.len() - PART_BYTES..]]) {
@@ -29,14 +29,14 @@ impl Secrets {
     }
 
     /// Creates and adds a password, which is also a valid topic name.
-    pub(super) fn password(&mut self, name: &str) -> String {
+    pub(crate) fn password(&mut self, name: &str) -> String {
         let password = format!("p{:032x}", rand::random::<u128>());
         self.add(name, password.as_bytes());
         password
     }
 
     /// Returns a function that returns the names of the secrets in a text.
-    pub(super) fn searcher(&self) -> impl Fn(&[u8]) -> BTreeSet<String> {
+    pub(crate) fn searcher(&self) -> impl Fn(&[u8]) -> BTreeSet<String> {
         // An index by the first two bytes keeps the search fast in an unoptimised build.
         let slot = |bytes: &[u8]| usize::from(bytes[0]) << 8 | usize::from(bytes[1]);
         let mut index = vec![Vec::new(); 1 << 16];
