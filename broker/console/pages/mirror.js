@@ -90,7 +90,6 @@ function figuresOf(mirror) {
     ["Lag in time", lagInTime(mirror)],
     ["Topics", integer(mirror.topics.length)],
     ["Throttle per broker", throttle === null ? "None" : `${bytes(throttle)}/s`],
-    ["Last sync", mirror.synced_at === null ? "Unknown" : timestamp(mirror.synced_at).slice(0, 19)],
   ];
 }
 
@@ -146,6 +145,11 @@ function skippedTable({ skipped_topics }) {
 }
 
 /** @param {Mirror} mirror */
+function description({ source, synced_at }) {
+  return `Source: ${source} · Last sync: ${synced_at === null ? "unknown" : timestamp(synced_at).slice(0, 19)}`;
+}
+
+/** @param {Mirror} mirror */
 function details(mirror) {
   return html`${partitionProblems(mirror)}${mirror.topics.map(topicNotices)}
     ${mirror.errors.map((error) => html`<${Notice} tone="warning"><strong>The last sync failed:</strong> ${sentence(error)}<//>`)}
@@ -161,7 +165,7 @@ export function MirrorPage({ name }) {
   const resource = usePoll(path`/v1/mirrors/${name}`);
   const mirror = resource.data;
   return html`<${Page} title=${name} parent=${["Mirrors", "mirrors"]} badge=${mirror && stateBadge(mirror)}
-    description=${mirror && `Source: ${mirror.source}`} actions=${mirror && actions(mirror)}>
+    description=${mirror && description(mirror)} actions=${mirror && actions(mirror)}>
     ${loaded(resource, details)}
   <//>`;
 }

@@ -45,7 +45,7 @@ pub(super) fn format_check(check: &MirrorCheck, options: &MirrorOptions) -> Stri
 
 fn format_summary(check: &MirrorCheck, options: &MirrorOptions) -> String {
     let optional = |count: Option<usize>, is_copied: bool, flag: &str| match (count, is_copied) {
-        (None, _) => "unknown: the source does not reveal them".to_owned(),
+        (None, _) => "unknown".to_owned(),
         (Some(0), _) => "none".to_owned(),
         (Some(count), true) => format!("{count}, which would be copied"),
         (Some(count), false) => format!("{count}, which are copied only with {flag}"),

@@ -84,9 +84,7 @@ impl PromoteArguments {
             .post_at_most_once(&path, &request, SOURCE_TIMEOUT + wait)
             .await;
         let promotion = promotion.map_err(|error| match Failure::from(error) {
-            failure if matches!(failure.error_code(), Some(409 | 40900..=40999)) => {
-                self.rejection(failure)
-            }
+            failure if matches!(failure.error_code(), Some(409 | 502)) => self.rejection(failure),
             failure => failure,
         })?;
         let promotion = wait_until_writable(promotion, &self.change, connection).await?;
@@ -244,7 +242,12 @@ const RESTART_CLIENTS: &str = "restart the producers and consumers with this clu
 
 fn format_failover(promotion: &Promotion, name: &str) -> String {
     let (mut report, mut rows, mut aborted) = (Report::default(), Vec::new(), Vec::new());
-    for topic in &promotion.topics {
+    // The selection may include topics that were promoted earlier.
+    for topic in promotion
+        .topics
+        .iter()
+        .filter(|it| it.state != MirrorState::Promoted)
+    {
         for it in &topic.partitions {
             let partition = format!("{}-{}", topic.name, it.partition);
             aborted.extend(it.aborted_transactions.iter().map(|it| {
@@ -275,8 +278,8 @@ fn format_failover(promotion: &Promotion, name: &str) -> String {
     ];
     report.table(&header, rows);
     report.paragraph(format!(
-        "Whatever the source accepted after SOURCE-SEEN is missing too.\nGroup offsets were last \
-         copied at: {}. Consumers repeat the records that they processed after that.",
+        "MISSING counts only what the source had at SOURCE-SEEN.\nConsumers repeat what they \
+         processed after group offsets were last copied: {}",
         or_unknown(promotion.offsets_copied_at.map(|it| timestamp(Some(it))))
     ));
     report.section("Open transactions that were aborted", &aborted);

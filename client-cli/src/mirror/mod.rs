@@ -237,7 +237,7 @@ impl Mirror {
     async fn fetch(&self, connection: &Connection) -> Result<MirrorStatus> {
         let status: Result<MirrorStatus> = connection.get(&self.path(paths::MIRROR), &[]).await;
         status.map_err(|failure| match failure.error_code() {
-            Some(404 | 40400..=40499) => failure.try_next("trimaran mirror list"),
+            Some(404) => failure.try_next("trimaran mirror list"),
             _ => failure,
         })
     }

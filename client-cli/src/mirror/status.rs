@@ -188,10 +188,12 @@ fn format_summary(status: &MirrorStatus) -> String {
         source_cluster_id,
         ..
     } = status;
-    let lag = match (status.state.is_writable(), status.lag_records) {
-        (true, _) => "-".to_owned(),
-        (false, None) if status.lag_ms.is_none() => UNKNOWN.to_owned(),
-        (false, records) => format!("{} records, {}", count(records), seconds(status.lag_ms)),
+    let lag = match (status.lag_records, status.lag_ms) {
+        _ if status.state.is_writable() => "-".to_owned(),
+        (None, None) => UNKNOWN.to_owned(),
+        (None, ms) => format!("unknown number of records, {}", seconds(ms)),
+        (Some(records), None) => format!("{}, unknown time", counted(records, "record")),
+        (Some(records), ms) => format!("{}, {}", counted(records, "record"), seconds(ms)),
     };
     let lines = [
         format!("mirror   {name}"),
