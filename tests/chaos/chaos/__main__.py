@@ -11,7 +11,7 @@ from dataclasses import replace
 from launcher import ClusterError, program
 
 from chaos import network, options
-from chaos.cluster import RECOVERY_SECONDS
+from chaos.waiting import RECOVERY_SECONDS
 
 PROGRAMS = ["trimaran", "trimaran-broker", "trimaran-controller", "check-history"]
 # Each tool, and the Debian package that provides it.

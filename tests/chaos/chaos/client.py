@@ -2,17 +2,26 @@
 
 import random
 import threading
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
-from chaos.cluster import Cluster
 from chaos.history import History
+
+
+@dataclass(frozen=True)
+class Endpoints:
+    """The addresses of a cluster, and the settings with which Kafka clients log in to it."""
+
+    bootstrap_servers: str
+    http_servers: Sequence[str] = ()
+    kafka_login: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
 class Client:
     """The context of one client thread. The client returns soon after `stop` is set."""
 
-    cluster: Cluster
+    endpoints: Endpoints
     history: History
     rng: random.Random
     stop: threading.Event

@@ -4,12 +4,12 @@ import random
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import launcher
 
-from chaos import network, rest
-from chaos.waiting import Unavailable, retry
+from chaos import network
+from chaos.admin import ClusterAdmin
+from chaos.waiting import RECOVERY_SECONDS
 
 CONTROLLERS = 3
 # One more than the replication factor, so that a reassignment always has a broker to add.
@@ -17,9 +17,6 @@ BROKERS = 4
 REPLICATION_FACTOR = 3
 INTERNAL_PARTITIONS = 3
 HTTP_PORT, INTER_NODE_PORT, KAFKA_PORT, CONTROLLER_PORT = 8082, 8083, 9092, 9093
-# The limit for a start, a clean shutdown or a recovery while no fault is active.
-RECOVERY_SECONDS = 90
-COMMAND_SECONDS = 10
 SLOW_DISK_SOURCE = Path(__file__).resolve().parents[2] / "src/cluster/slow-disk.c"
 
 
@@ -42,80 +39,19 @@ class Node(launcher.Node):
         temporary.replace(self._sync_delay)
 
 
-class Cluster:
+class Cluster(ClusterAdmin[Node]):
     """The nodes of one trial. `rng` draws their timeouts and sizes."""
 
     def __init__(self, directory: Path, rng: random.Random) -> None:
-        self._directory = directory
         subprocess.run(
             ["cc", "-O2", "-shared", "-fPIC", "-o", directory / "slow-disk.so", SLOW_DISK_SOURCE, "-ldl"], check=True
         )
-        self.controllers = [Node("controller", number + 1, directory) for number in range(CONTROLLERS)]
-        self.brokers = [Node("broker", number + 1, directory) for number in range(BROKERS)]
-        self.nodes = self.controllers + self.brokers
-        self.http_servers = [broker.http_address for broker in self.brokers]
-        self.bootstrap_servers = ",".join(f"{broker.host.address}:{KAFKA_PORT}" for broker in self.brokers)
+        controllers = [Node("controller", number + 1, directory) for number in range(CONTROLLERS)]
+        brokers = [Node("broker", number + 1, directory) for number in range(BROKERS)]
+        super().__init__(directory, controllers, brokers, ",".join(f"{it.host.address}:{KAFKA_PORT}" for it in brokers))
         shared = {"allow_insecure": "true", "broker.session.timeout.ms": rng.choice([2000, 4000, 9000])}
         self._configure_controllers(shared, rng)
         self._configure_brokers(shared, rng)
-
-    def start(self) -> None:
-        """Starts all nodes and waits until they are ready."""
-        for node in self.nodes:
-            node.start()
-        for node in self.nodes:
-            node.wait_until_ready()
-
-    def check_alive(self) -> None:
-        """Raises `ClusterError` if a process has exited by itself."""
-        for node in self.nodes:
-            node.check_alive()
-
-    def run(self, *arguments: str, through: Node | None = None) -> None:
-        """Runs the `trimaran` command. Raises `Unavailable` if it fails."""
-        servers = [through.http_address] if through else self.http_servers
-        urls = ",".join(f"http://{server}" for server in servers)
-        try:
-            launcher.cli(self._directory, *arguments, variables={"TRIMARAN_SERVER": urls}, timeout=COMMAND_SECONDS)
-        except launcher.CommandError as error:
-            raise Unavailable(str(error)) from error
-
-    def get(self, path: str) -> Any:
-        """Returns the response of the first broker that succeeds. Raises `Unavailable` if none does."""
-        errors = []
-        for server in self.http_servers:
-            try:
-                return rest.request(server, "GET", path).success()
-            except Unavailable as error:
-                errors.append(str(error))
-        raise Unavailable(f"GET {path}: {'; '.join(errors)}")
-
-    def active_controller(self) -> Node:
-        """Returns the leader of the quorum. Raises `Unavailable` if there is none."""
-        leader = self.get("/v1/quorum")["leader_id"]
-        if leader is None:
-            raise Unavailable("no controller is active")
-        return self.controllers[int(leader) - 1]
-
-    def partition(self, topic: str, partition: int) -> Any:
-        """Returns the leader, replicas and ISR of a partition. Raises `Unavailable` if no broker responds."""
-        return self.get(f"/v1/topics/{topic}")["partitions"][partition]
-
-    def stable_replicas(self, topic: str, partition: int) -> list[int]:
-        """Returns the replicas of a partition. Raises `Unavailable` unless all are in sync and none is being added."""
-        status = self.partition(topic, partition)
-        if status.get("adding_replicas") or set(status["isr"]) != set(status["replicas"]):
-            raise Unavailable(f"{topic}-{partition} is {status}")
-        return list(status["replicas"])
-
-    def wait_until_healthy(self) -> None:
-        """Waits until `trimaran health` reports no problem, which includes that every replica is in sync."""
-
-        def probe() -> None:
-            self.check_alive()
-            self.run("health")
-
-        retry("a healthy cluster", RECOVERY_SECONDS, probe)
 
     def _configure_controllers(self, shared: Mapping[str, object], rng: random.Random) -> None:
         entries = rng.choice([50, 20000])

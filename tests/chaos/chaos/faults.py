@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from functools import partial
 
 from chaos import network
-from chaos.cluster import RECOVERY_SECONDS, REPLICATION_FACTOR, Cluster, Node
+from chaos.cluster import REPLICATION_FACTOR, Cluster, Node
 from chaos.history import History
 from chaos.topics import COPIES, EVENTS, INTERNAL_TOPICS, PARTITIONS, TOPICS
-from chaos.waiting import Unavailable, retry
+from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 
 OVERLAP_PROBABILITY = 0.4
 

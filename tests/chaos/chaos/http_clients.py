@@ -21,7 +21,7 @@ def request(
     client: Client, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None
 ) -> rest.Response:
     """Sends a request to a random broker."""
-    return rest.request(client.rng.choice(client.cluster.http_servers), method, path, body, headers)
+    return rest.request(client.rng.choice(client.endpoints.http_servers), method, path, body, headers)
 
 
 def read_page(server: str, topic: str, partition: int, start: int) -> tuple[list[Json], int]:
@@ -80,7 +80,7 @@ def read(client: Client, topic: str, partition: int) -> None:
     while client.pause(0.2):
         invoked = history.now()
         with suppress(Unavailable):
-            records, next_position = read_page(client.rng.choice(client.cluster.http_servers), topic, partition, position)
+            records, next_position = read_page(client.rng.choice(client.endpoints.http_servers), topic, partition, position)
             if records:
                 history.record_read(topic, partition, position, records, consumer=consumer, read_committed=True)
                 history.sample(Operation.HTTP_READ, invoked)

@@ -13,10 +13,9 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from chaos.client import Client
-from chaos.cluster import RECOVERY_SECONDS
 from chaos.history import SECOND, History, Json, Operation, observed_record, payload
 from chaos.topics import COMPACTED, COPIES, COPY_GROUP, EVENTS, PARTITIONS
-from chaos.waiting import Unavailable, Violation
+from chaos.waiting import RECOVERY_SECONDS, Unavailable, Violation
 
 REQUEST_SECONDS = 4
 TRANSACTION_SECONDS = 10
@@ -38,7 +37,8 @@ producer_log.addFilter(lambda it: it.levelno > logging.DEBUG or re.search("ERRSE
 def common_settings(client: Client) -> dict[str, Any]:
     """Returns timeouts that are shorter than most faults, so that the clients abandon connections and retry."""
     return {
-        "bootstrap.servers": client.cluster.bootstrap_servers,
+        "bootstrap.servers": client.endpoints.bootstrap_servers,
+        **client.endpoints.kafka_login,
         "socket.timeout.ms": REQUEST_SECONDS * 1000,
         "socket.connection.setup.timeout.ms": REQUEST_SECONDS * 1000,
         "reconnect.backoff.max.ms": 1000,

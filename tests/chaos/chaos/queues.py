@@ -10,12 +10,11 @@ from dataclasses import dataclass
 from confluent_kafka import AcknowledgeType, KafkaException, Message, ShareConsumer
 
 from chaos.client import Client
-from chaos.cluster import RECOVERY_SECONDS
 from chaos.history import SECOND, Json, Operation, observed_record
 from chaos.http_clients import request
 from chaos.kafka_clients import REQUEST_SECONDS, common_settings
 from chaos.topics import DEAD_LETTERS, EVENTS, PARTITIONS, QUEUE_GROUP
-from chaos.waiting import Unavailable, Violation, retry
+from chaos.waiting import RECOVERY_SECONDS, Unavailable, Violation, retry
 
 PATH = f"/v1/queues/{QUEUE_GROUP}"
 LEASE_SECONDS = 3

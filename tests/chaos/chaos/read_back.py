@@ -1,49 +1,61 @@
 """Reads the final state of the cluster into the history, after the faults have healed and the clients have stopped."""
 
+from collections.abc import Iterable
 from contextlib import closing, suppress
 from functools import partial
 
+from launcher import Node
+
 from chaos import queues, rest
+from chaos.admin import ClusterAdmin
 from chaos.client import Client
-from chaos.cluster import RECOVERY_SECONDS, Cluster, Node
 from chaos.history import History, Json
 from chaos.http_clients import read_page, request
 from chaos.kafka_clients import RecordingConsumer
 from chaos.topics import COMPACTED, DEAD_LETTERS, EVENTS, GROUPS, PARTITIONS, QUEUE_GROUP, TOPICS
-from chaos.waiting import Unavailable, Violation, retry
+from chaos.waiting import RECOVERY_SECONDS, Unavailable, Violation, retry
 
 
-def read_back(client: Client) -> None:
+def read_back(cluster: ClusterAdmin[Node], client: Client) -> None:
     """Reads every replica of every partition, and the offsets of every group. Then drains the queue."""
-    cluster = client.cluster
-    for topic in TOPICS:
-        for partition in range(PARTITIONS):
-            replicas = retry(
-                "the end of all reassignments", RECOVERY_SECONDS, partial(cluster.stable_replicas, topic, partition)
-            )
-            end = client.history.acked_end(topic, partition)
-            for broker in replicas:
-                goal = f"broker {broker} to lead {topic}-{partition}"
-                retry(goal, RECOVERY_SECONDS, partial(make_leader, cluster, topic, partition, broker))
-                end = read_replica(client.history, cluster.brokers[broker - 1], topic, partition, end)
-    for group in GROUPS:
-        with closing(RecordingConsumer(client, EVENTS, group)) as consumer:
-            retry(f"the offsets of {group}", RECOVERY_SECONDS, partial(consumer.fetch_offsets, is_final=True))
+    read_replicas(cluster, client.history, TOPICS)
+    read_offsets(client, GROUPS)
     queues.drain(client)
     dead_letters = retry("the dead letters", RECOVERY_SECONDS, partial(read_dead_letters, client))
     client.history.record("drained_queue", group=QUEUE_GROUP, topic=EVENTS, dead_letters=dead_letters)
 
 
+def read_replicas(cluster: ClusterAdmin[Node], history: History, topics: Iterable[str]) -> None:
+    """Records the committed records of every replica of the topics."""
+    for topic in topics:
+        for partition in range(PARTITIONS):
+            replicas = retry(
+                "the end of all reassignments", RECOVERY_SECONDS, partial(cluster.stable_replicas, topic, partition)
+            )
+            end = history.acked_end(topic, partition)
+            for broker in replicas:
+                goal = f"broker {broker} to lead {topic}-{partition}"
+                retry(goal, RECOVERY_SECONDS, partial(make_leader, cluster, topic, partition, broker))
+                end = read_replica(history, cluster.brokers[broker - 1], topic, partition, end)
+
+
+def read_offsets(client: Client, groups: Iterable[str]) -> None:
+    """Records the final offsets of the groups."""
+    for group in groups:
+        with closing(RecordingConsumer(client, EVENTS, group)) as consumer:
+            retry(f"the offsets of {group}", RECOVERY_SECONDS, partial(consumer.fetch_offsets, is_final=True))
+
+
 def read_dead_letters(client: Client) -> list[Json]:
     """Returns the ids of the values in the dead-letter topic."""
-    server, records = client.rng.choice(client.cluster.http_servers), []
+    server, records = client.rng.choice(client.endpoints.http_servers), []
     for partition in range(PARTITIONS):
         end = request(client, "GET", f"/topics/{DEAD_LETTERS}/partitions/{partition}/offsets").success()["end_offset"]
         records += scan(server, DEAD_LETTERS, partition, 0, end)
     return [record["value"] for record in records if "value" in record]
 
 
-def make_leader(cluster: Cluster, topic: str, partition: int, broker: int) -> None:
+def make_leader(cluster: ClusterAdmin[Node], topic: str, partition: int, broker: int) -> None:
     """Makes a replica the preferred leader and elects it, because reads are served from the leader's log."""
     name, status = f"{topic}-{partition}", cluster.partition(topic, partition)
     if status["replicas"][0] != broker:

@@ -3,9 +3,12 @@
 import random
 from functools import partial
 
-from chaos.cluster import RECOVERY_SECONDS, REPLICATION_FACTOR, Cluster
+from launcher import Node
+
+from chaos.admin import ClusterAdmin
+from chaos.cluster import REPLICATION_FACTOR
 from chaos.history import History
-from chaos.waiting import retry
+from chaos.waiting import RECOVERY_SECONDS, retry
 
 PARTITIONS = 3
 # Kafka and HTTP producers write this topic, and every group reads it.
@@ -22,7 +25,7 @@ CLASSIC_GROUP, CONSUMER_GROUP, HTTP_GROUP, COPY_GROUP = GROUPS = ["classic-group
 QUEUE_GROUP = "workers"
 
 
-def create(cluster: Cluster, history: History, rng: random.Random) -> None:
+def create(cluster: ClusterAdmin[Node], history: History, rng: random.Random) -> None:
     """Creates the topics with segments that roll every few seconds, so that the cleaner and the scrub have work."""
     for topic in [*TOPICS, DEAD_LETTERS]:
         settings = [f"segment.ms={rng.choice([2000, 5000])}", f"segment.bytes={rng.choice([16384, 1048576])}"]

@@ -30,7 +30,7 @@ class Trial:
         network.create_bridge()
         self._cluster = Cluster(settings.directory, self._rng("cluster"))
         self._history = History(settings.directory / "history.jsonl")
-        self._workloads = Workloads(self._cluster, self._history, self._rng("workloads"))
+        self._workloads = Workloads(self._cluster.endpoints, self._history, self._rng("workloads"))
         self._injector = Injector(self._cluster, self._history, self._rng("faults"), settings.faults)
 
     def run(self) -> None:
@@ -55,7 +55,7 @@ class Trial:
     def _exercise(self) -> None:
         cluster, history, workloads = self._cluster, self._history, self._workloads
         cluster.start()
-        queues.configure(Client(cluster, history, self._rng("queue"), threading.Event()))
+        queues.configure(Client(cluster.endpoints, history, self._rng("queue"), threading.Event()))
         topics.create(cluster, history, self._rng("topics"))
         workloads.start()
         try:
@@ -70,7 +70,7 @@ class Trial:
             log.info("stopping the clients")
             workloads.stop()
         log.info("reading every replica, and draining the queue")
-        read_back(Client(cluster, history, self._rng("read-back"), threading.Event()))
+        read_back(cluster, Client(cluster.endpoints, history, self._rng("read-back"), threading.Event()))
         log.info("stopping the nodes")
         for node in reversed(cluster.nodes):
             node.kill()

@@ -7,6 +7,8 @@ from typing import TypeVar
 Result = TypeVar("Result")
 
 RETRY_SECONDS = 0.2
+# The limit for a start, a clean shutdown or a recovery while no fault is active.
+RECOVERY_SECONDS = 90
 
 
 class Unavailable(Exception):

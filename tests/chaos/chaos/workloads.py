@@ -4,15 +4,14 @@ import logging
 import random
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 
 from chaos import http_clients, kafka_clients, queues
-from chaos.client import Client
-from chaos.cluster import RECOVERY_SECONDS, Cluster
+from chaos.client import Client, Endpoints
 from chaos.history import History, Operation
 from chaos.topics import CLASSIC_GROUP, COMPACTED, CONSUMER_GROUP, COPIES, EVENTS, PARTITIONS
-from chaos.waiting import Unavailable, Violation, retry
+from chaos.waiting import RECOVERY_SECONDS, Unavailable, Violation, retry
 
 CLIENTS: dict[str, Callable[[Client], None]] = {
     **{f"kafka-producer-{n}": partial(kafka_clients.produce, topic=EVENTS) for n in range(2)},
@@ -40,29 +39,29 @@ log = logging.getLogger(__name__)
 
 
 class Workloads:
-    """The client threads. `failures` lists the clients that ended with an exception."""
+    """The threads of the named `CLIENTS`. `failures` lists the clients that ended with an exception."""
 
-    def __init__(self, cluster: Cluster, history: History, rng: random.Random) -> None:
+    def __init__(self, endpoints: Endpoints, history: History, rng: random.Random, names: Collection[str] = CLIENTS) -> None:
         self.failures: list[str] = []
         self._history = history
         self._stop = threading.Event()
         self._threads = []
-        for name, body in CLIENTS.items():
-            client = Client(cluster, history, random.Random(rng.random()), self._stop)
-            self._threads.append(threading.Thread(target=self._run, args=(body, client), name=name, daemon=True))
+        for name in names:
+            client = Client(endpoints, history, random.Random(rng.random()), self._stop)
+            self._threads.append(threading.Thread(target=self._run, args=(CLIENTS[name], client), name=name, daemon=True))
 
     def start(self) -> None:
         """Starts every client."""
         for thread in self._threads:
             thread.start()
 
-    def wait_for_progress(self) -> None:
-        """Waits until an operation of every kind has started and succeeded, or a client has failed."""
+    def wait_for_progress(self, operations: Collection[Operation] = tuple(Operation)) -> None:
+        """Waits until an operation of each of these kinds has started and succeeded, or a client has failed."""
         since = self._history.now()
 
         def probe() -> None:
             succeeded = {sample.operation for sample in self._history.samples if sample.succeeded and sample.invoked >= since}
-            if not self.failures and (missing := set(Operation) - succeeded):
+            if not self.failures and (missing := set(operations) - succeeded):
                 raise Unavailable(f"no success of {', '.join(sorted(missing))}")
 
         retry("the clients to make progress", RECOVERY_SECONDS, probe)

@@ -33,6 +33,7 @@ class Node(Process):
         self.http_address = http_address
         self.data = directory / "data" / name
         self.config = directory / "config" / f"{name}.properties"
+        self._program_index = len(prefix)
         option = [] if role == "server" else ["--config"]
         command: list[str | Path] = [*prefix, program(f"trimaran-{role}"), *option, self.config]
         super().__init__(command, directory / "logs" / f"{name}.log", isolated_environment(directory), directory)
@@ -43,6 +44,10 @@ class Node(Process):
             path.parent.mkdir(parents=True, exist_ok=True)
         data_setting = "metadata.log.dir" if self.role == "controller" else "log.dirs"
         self.config.write_text(properties({"node.id": self.id, data_setting: self.data, **settings}))
+
+    def install(self, directory: Path) -> None:
+        """Makes the next start run the program in `directory`, such as that of another release."""
+        self._command[self._program_index] = directory / f"trimaran-{self.role}"
 
     def wait_until_ready(self, tls: ssl.SSLContext | None = None) -> None:
         """Waits until the node serves requests and has caught up, as a rolling update does."""

@@ -33,7 +33,7 @@ class Process:
         self.log = log
         # The limit for each wait, in seconds.
         self.timeout: float = TIMEOUT_SECONDS
-        self._command = command
+        self._command = list(command)
         self._environment = environment
         self._cwd = cwd
         self._child: subprocess.Popen[bytes] | None = None
