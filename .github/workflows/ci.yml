@@ -32,6 +32,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # The upgrade test builds an earlier commit.
+          fetch-depth: 0
 
       # The builds and the test images need more space than a runner guarantees.
       - name: Free disk space

@@ -1,0 +1,67 @@
+"""The users and ACLs of a secured source, and their clients' settings."""
+
+from pathlib import Path
+
+from chaos.client import Endpoints
+from chaos.topics import TOPICS
+from confluent_kafka import admin
+from launcher import properties
+
+from migration.kafka import KafkaCluster, complete
+
+MECHANISM = "SCRAM-SHA-512"
+APPLICATION, MIRROR = "application", "mirror"
+ACLS = [
+    # The permissions that the guide lists.
+    (MIRROR, "TOPIC", "*", ["READ", "DESCRIBE_CONFIGS"]),
+    (MIRROR, "GROUP", "*", ["DESCRIBE"]),
+    (MIRROR, "BROKER", "kafka-cluster", ["DESCRIBE", "DESCRIBE_CONFIGS", "ALTER"]),
+    *((APPLICATION, "TOPIC", topic, ["READ", "WRITE"]) for topic in TOPICS),
+    (APPLICATION, "GROUP", "*", ["READ"]),
+    (APPLICATION, "TRANSACTIONAL_ID", "copier", ["WRITE"]),
+]
+
+
+def password(user: str) -> str:
+    """Returns a user's password, which is the same in all clusters."""
+    return f"secret-of-{user}"
+
+
+def login(user: str, protocol: str) -> dict[str, str]:
+    """Returns librdkafka's settings for a user."""
+    return {"security.protocol": protocol, "sasl.mechanism": MECHANISM, "sasl.username": user, "sasl.password": password(user)}
+
+
+def create_users(kafka: KafkaCluster) -> None:
+    """Creates the application's and the mirror's users with their ACLs."""
+    scram = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_512, 4096)
+    for user in (APPLICATION, MIRROR):
+        complete(
+            kafka.admin.alter_user_scram_credentials([admin.UserScramCredentialUpsertion(user, scram, password(user).encode())])
+        )
+    literal, allow = admin.ResourcePatternType.LITERAL, admin.AclPermissionType.ALLOW
+    bindings = [
+        admin.AclBinding(admin.ResourceType[kind], name, literal, f"User:{user}", "*", admin.AclOperation[operation], allow)
+        for user, kind, name, operations in ACLS
+        for operation in operations
+    ]
+    complete(kafka.admin.create_acls(bindings))
+
+
+def application_endpoints(kafka: KafkaCluster) -> Endpoints:
+    """Returns how the application connects to Kafka."""
+    settings = {**login(APPLICATION, "SASL_SSL"), "ssl.ca.location": str(kafka.ca_file)} if kafka.secured else {}
+    return Endpoints(kafka.bootstrap_servers, kafka_login=settings)
+
+
+def write_source_config(kafka: KafkaCluster, path: Path) -> None:
+    """Writes the Java client's settings with which a mirror connects to a secured Kafka."""
+    module = "org.apache.kafka.common.security.scram.ScramLoginModule"
+    settings = {
+        "security.protocol": "SASL_SSL",
+        "sasl.mechanism": MECHANISM,
+        "sasl.jaas.config": f'{module} required username="{MIRROR}" password="{password(MIRROR)}";',
+        "ssl.truststore.type": "PEM",
+        "ssl.truststore.location": kafka.ca_file,
+    }
+    path.write_text(properties(settings))

@@ -1,0 +1,88 @@
+"""A rolling upgrade under the chaos test's load, from the release that `build-previous` names to one with mirrors."""
+
+import logging
+import random
+import subprocess
+import threading
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from chaos import queues, topics
+from chaos.client import Client, Endpoints
+from chaos.history import History
+from chaos.kafka_clients import RecordingProducer
+from chaos.read_back import read_back, read_replicas
+from chaos.waiting import RECOVERY_SECONDS
+from chaos.workloads import Workloads
+from launcher import CommandError, bin_directory
+
+from migration.application import anomalies, running
+from migration.kafka import KafkaCluster
+from migration.trimaran import MIRROR, TrimaranCluster, run_trimaran
+
+MIRRORED = "mirrored"
+
+log = logging.getLogger(__name__)
+
+
+def test_rolling_upgrade_under_load_enables_mirrors(tmp_path: Path) -> None:
+    previous = Path(subprocess.check_output([Path(__file__).with_name("build-previous")], text=True).strip())
+    history, rng = History(tmp_path / "history.jsonl"), random.Random(1)
+
+    def client(endpoints: Endpoints) -> Client:
+        return Client(endpoints, history, rng, threading.Event())
+
+    with (
+        KafkaCluster(tmp_path / "kafka", "4.4") as kafka,
+        run_trimaran(tmp_path / "trimaran", controllers=3, brokers=3, programs=previous) as trimaran,
+    ):
+        kafka.wait_until_ready()
+        kafka.create_topic(MIRRORED, topics.PARTITIONS)
+        history.record("topic", topic=MIRRORED)
+        write_mirrored(client(kafka.endpoints))
+        queues.configure(client(trimaran.endpoints))
+        topics.create(trimaran, history, rng)
+        workloads = Workloads(trimaran.endpoints, history, rng)
+        create_mirror = ("mirror", "create", MIRROR, "--source", kafka.bootstrap_servers)
+        with running(workloads):
+            workloads.wait_for_progress()
+            upgrade_nodes(trimaran, workloads)
+            with pytest.raises(CommandError, match="trimaran features upgrade"):
+                trimaran.cli(*create_mirror)
+            trimaran.cli("features", "upgrade")
+            trimaran.cli(*create_mirror)
+            write_mirrored(client(kafka.endpoints))
+            trimaran.wait_until_copied(MIRRORED, history.acked_end(MIRRORED, 0))
+            trimaran.cli("mirror", "promote", MIRROR, "--yes")
+            trimaran.wait_for_state("promoted")
+            write_mirrored(client(trimaran.endpoints))
+            workloads.wait_for_progress()
+        read_replicas(trimaran, history, [MIRRORED])
+        read_back(trimaran, client(trimaran.endpoints))
+    assert anomalies(history) == []
+
+
+def upgrade_nodes(trimaran: TrimaranCluster, workloads: Workloads) -> None:
+    """Follows docs/operate/cluster.md. The roles alternate, so that each works with both releases of the other."""
+    for pair in zip(trimaran.brokers, trimaran.controllers, strict=True):
+        for node in pair:
+            log.info("upgrading %s", node.name)
+            with pytest.raises(CommandError, match="support"):
+                trimaran.cli("features", "upgrade", "--metadata-version", "10")
+            node.terminate()
+            node.install(bin_directory())
+            node.start()
+            node.wait_until_ready()
+            trimaran.cli("health", "--wait", f"{RECOVERY_SECONDS}s")
+            workloads.wait_for_progress()
+
+
+def write_mirrored(client: Client) -> None:
+    """Writes to every partition of the mirrored topic with a new idempotent producer."""
+    ends = [client.history.acked_end(MIRRORED, partition) for partition in range(topics.PARTITIONS)]
+    with closing(RecordingProducer(client, {})) as producer:
+        for partition in list(range(topics.PARTITIONS)) * 20:
+            producer.send(MIRRORED, partition)
+        assert producer.flush(RECOVERY_SECONDS)
+    assert all(client.history.acked_end(MIRRORED, partition) >= end + 20 for partition, end in enumerate(ends))
