@@ -38,6 +38,7 @@ def test_application_moves_while_brokers_are_killed(tmp_path: Path, version: str
         kafka.wait_until_ready()
         if secured:
             security.create_users(kafka)
+            security.create_acls(kafka)
             security.write_source_config(kafka, trimaran.directory / "source.properties")
         move = Move(kafka, trimaran, Application(kafka, tmp_path))
         move.copy_under_load()

@@ -13,7 +13,7 @@ from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.cimpl import NewPartitions
 from launcher import CommandError
 
-from migration import records
+from migration import records, security
 from migration.guide import Guide, Section
 from migration.kafka import KafkaCluster, complete
 from migration.records import numbered, read, read_values, wait_for, write
@@ -236,6 +236,32 @@ def test_fence_without_an_authoriser_is_rejected_and_the_mirror_can_be_abandoned
     assert trimaran.get("/v1/mirrors")["mirrors"] == []
     assert ORDERS not in trimaran.get("/topics")
     assert read(kafka.endpoints, ORDERS) == copied
+
+
+def test_fence_keeps_readers_and_a_rejected_promotion_removes_it(tmp_path: Path, trimaran: TrimaranCluster) -> None:
+    # With this setting, a topic's first ACL ends everyone's access to it.
+    with KafkaCluster(tmp_path / "kafka", "3.9", secured=True, settings={"allow.everyone.if.no.acl.found": "true"}) as kafka:
+        kafka.wait_until_ready()
+        security.create_users(kafka)
+        security.write_source_config(kafka, trimaran.directory / "source.properties")
+        kafka.create_topic(ORDERS)
+        application = security.application_endpoints(kafka)
+        producer = Producer(records.client_settings(application, {"transactional.id": "open"}))
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        records.send(producer, ORDERS, [{"value": b"before"}])
+        guide = Guide(trimaran, {"KAFKA": kafka.bootstrap_servers})
+        guide.run(Section.CREATE)
+        with pytest.raises(CommandError, match="transaction"):
+            trimaran.cli("mirror", "promote", MIRROR, "--fence-source", "--wait", "4s", "--yes")
+        wait_for("the removal of the fence", partial(security.list_acls, kafka), [])
+        records.send(producer, ORDERS, [{"value": b"after"}])
+        producer.commit_transaction(60)
+        guide.run(Section.CUT_OVER)
+        with pytest.raises(KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
+            write(application, ORDERS, [b"fenced"])
+        assert read_values(application, ORDERS) == read_values(trimaran.endpoints, ORDERS) == [b"before", b"after"]
+        assert json.loads(trimaran.cli("acl", "list", "--json")) == []
 
 
 @pytest.mark.parametrize(("version", "size"), [("2.8", 2), ("4.4", 3)])

@@ -65,13 +65,20 @@ class KafkaCluster:
     """
 
     def __init__(
-        self, directory: Path, version: str, size: int = 1, secured: bool = False, jvm: Sequence[str] = SMALL_JVM
+        self,
+        directory: Path,
+        version: str,
+        size: int = 1,
+        secured: bool = False,
+        settings: Mapping[str, object] | None = None,
+        jvm: Sequence[str] = SMALL_JVM,
     ) -> None:
         self.directory = directory
         self.version = version
         self.secured = secured
         self.ca_file = directory / "certs/ca.pem"
         self.brokers: dict[int, Process] = {}
+        self._settings = {**SETTINGS, **(settings or {})}
         self._ids = range(1, size + 1)
         self._java = partial(java, version, options=jvm)
 
@@ -215,5 +222,5 @@ class KafkaCluster:
         if self.secured:
             settings |= {**SECURITY_SETTINGS, "ssl.keystore.location": self.directory / "certs/broker-1.pem"}
         config = self.directory / f"kafka-{node}.properties"
-        config.write_text(properties({**SETTINGS, **settings, **own}))
+        config.write_text(properties({**self._settings, **settings, **own}))
         return config

@@ -1,13 +1,14 @@
 """The users and ACLs of a secured source, and their clients' settings."""
 
 from pathlib import Path
+from typing import Any
 
 from chaos.client import Endpoints
 from chaos.topics import TOPICS
 from confluent_kafka import admin
 from launcher import properties
 
-from migration.kafka import KafkaCluster, complete
+from migration.kafka import REQUEST_SECONDS, KafkaCluster, complete
 
 MECHANISM = "SCRAM-SHA-512"
 APPLICATION, MIRROR = "application", "mirror"
@@ -33,12 +34,16 @@ def login(user: str, protocol: str) -> dict[str, str]:
 
 
 def create_users(kafka: KafkaCluster) -> None:
-    """Creates the application's and the mirror's users with their ACLs."""
+    """Creates the application's and the mirror's users."""
     scram = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_512, 4096)
     for user in (APPLICATION, MIRROR):
         complete(
             kafka.admin.alter_user_scram_credentials([admin.UserScramCredentialUpsertion(user, scram, password(user).encode())])
         )
+
+
+def create_acls(kafka: KafkaCluster) -> None:
+    """Gives both users the least that they need."""
     literal, allow = admin.ResourcePatternType.LITERAL, admin.AclPermissionType.ALLOW
     bindings = [
         admin.AclBinding(admin.ResourceType[kind], name, literal, f"User:{user}", "*", admin.AclOperation[operation], allow)
@@ -46,6 +51,14 @@ def create_users(kafka: KafkaCluster) -> None:
         for operation in operations
     ]
     complete(kafka.admin.create_acls(bindings))
+
+
+def list_acls(kafka: KafkaCluster) -> list[object]:
+    """Returns the ACLs on all topics."""
+    any_name: Any = None
+    pattern, operation, permission = admin.ResourcePatternType.ANY, admin.AclOperation.ANY, admin.AclPermissionType.ANY
+    topics = admin.AclBindingFilter(admin.ResourceType.TOPIC, any_name, pattern, any_name, any_name, operation, permission)
+    return list(kafka.admin.describe_acls(topics).result(REQUEST_SECONDS))
 
 
 def application_endpoints(kafka: KafkaCluster) -> Endpoints:
