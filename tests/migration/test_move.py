@@ -1,11 +1,13 @@
 """An application moves from Kafka to Trimaran while brokers on both sides are killed, and its history is checked."""
 
 import logging
+from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 from pathlib import Path
 
 import pytest
+from chaos.history import History
 from chaos.read_back import read_offsets, read_replica, read_replicas
 from chaos.topics import COPIES, EVENTS, PARTITIONS, TOPICS
 from chaos.waiting import RECOVERY_SECONDS
@@ -60,9 +62,7 @@ def test_checker_detects_the_loss_in_a_failover_of_a_lagging_mirror(tmp_path: Pa
             application.wait_for_progress()
     trimaran.cli("mirror", "failover", MIRROR, "--yes")
     trimaran.wait_for_state("failed-over")
-    for topic in TOPICS:
-        for partition in range(PARTITIONS):
-            read_replica(application.history, trimaran.brokers[0], topic, partition, min_end=0)
+    read_leaders(trimaran, application.history, min_end=lambda *_: 0)
     read_offsets(application.client(trimaran.endpoints), application.groups)
     checks = {anomaly["check"] for anomaly in anomalies(application.history)}
     assert {"lost-write", "lost-commit"} <= checks
@@ -126,8 +126,12 @@ class Move:
             if kafka.secured:
                 self._check_access()
             victim.wait_until_ready()
-        log.info("reading every replica")
-        read_replicas(trimaran, application.history, TOPICS)
+        log.info("reading the topics back")
+        # The short form saves the elections that reading every replica takes.
+        if len(kafka.brokers) > 1:
+            read_replicas(trimaran, application.history, TOPICS)
+        else:
+            read_leaders(trimaran, application.history, application.history.acked_end)
         read_offsets(application.client(destination), application.groups)
         self.guide.run(Section.FINISH)
 
@@ -156,6 +160,13 @@ def wait_until_caught_up(trimaran: TrimaranCluster, application: Application) ->
     partitions = [(topic, partition) for topic in TOPICS for partition in range(PARTITIONS)]
     for (topic, partition), end in {it: application.history.acked_end(*it) for it in partitions}.items():
         trimaran.wait_until_copied(topic, end, partition)
+
+
+def read_leaders(trimaran: TrimaranCluster, history: History, min_end: Callable[[str, int], int]) -> None:
+    """Adds the records of every partition to the history, when its end has reached `min_end`."""
+    for topic in TOPICS:
+        for partition in range(PARTITIONS):
+            read_replica(history, trimaran.brokers[0], topic, partition, min_end(topic, partition))
 
 
 def wait_for_transactions(kafka: KafkaCluster) -> None:

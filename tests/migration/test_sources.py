@@ -63,7 +63,7 @@ def wait_until_stopped(trimaran: TrimaranCluster) -> str:
 
 
 def has_mirror_problem(trimaran: TrimaranCluster) -> bool:
-    return any(problem["kind"] == "mirror" for problem in trimaran.get("/v1/health")["problems"])
+    return f"mirror {MIRROR}" in json.dumps(trimaran.get("/v1/health")["problems"])
 
 
 def stored_batches(data: Path, topic: str) -> list[tuple[int, int, bytes]]:
@@ -261,7 +261,7 @@ def test_fence_keeps_readers_and_a_rejected_promotion_removes_it(tmp_path: Path,
         with pytest.raises(KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
             write(application, ORDERS, [b"fenced"])
         assert read_values(application, ORDERS) == read_values(trimaran.endpoints, ORDERS) == [b"before", b"after"]
-        assert json.loads(trimaran.cli("acl", "list", "--json")) == []
+        assert json.loads(trimaran.cli("acl", "list", "--json"))["acls"] == []
 
 
 @pytest.mark.parametrize(("version", "size"), [("2.8", 2), ("4.4", 3)])

@@ -12,7 +12,7 @@ from typing import Any, Self
 
 from chaos.client import Endpoints
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
-from confluent_kafka import KafkaException
+from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 from confluent_kafka.cimpl import NewTopic
 from launcher import ClusterError, PortBlock, Process, cli, properties
@@ -141,11 +141,21 @@ class KafkaCluster:
             topic = NewTopic(name, partitions, replica_assignment=[list(replicas)] * partitions, config=dict(settings or {}))
         else:
             topic = NewTopic(name, partitions, len(self._ids), config=dict(settings or {}))
-        complete(self.admin.create_topics([topic]))
+
+        def attempt() -> None:
+            try:
+                complete(self.admin.create_topics([topic]))
+            except KafkaException as error:
+                # With ZooKeeper, a deleted topic keeps its name for a while after it has left the metadata.
+                if error.args[0].code() == KafkaError.TOPIC_ALREADY_EXISTS:
+                    raise Unavailable(str(error)) from error
+                raise
+
+        retry(f"the creation of {name}", RECOVERY_SECONDS, attempt)
         retry(f"a leader of {name}", RECOVERY_SECONDS, partial(self.leader, name))
 
     def delete_topic(self, name: str) -> None:
-        """Deletes a topic, and waits until its name is free."""
+        """Deletes a topic, and waits until the metadata lacks it."""
         complete(self.admin.delete_topics([name], operation_timeout=REQUEST_SECONDS))
 
         def probe() -> None:

@@ -58,7 +58,7 @@ def read(endpoints: Endpoints, topic: str, partition: int = 0, isolation: str = 
         if partition not in consumer.list_topics(topic, RECOVERY_SECONDS).topics[topic].partitions:
             raise Unavailable(f"{topic}-{partition} does not exist")
         consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
-        while message := poll(consumer, deadline):
+        while (message := poll(consumer, deadline)) is not None:
             records.append(Record(message.offset(), message.key(), message.value(), message.timestamp(), message.headers()))
     return records
 
