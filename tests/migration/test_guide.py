@@ -69,6 +69,7 @@ def test_standby_fails_over_reverses_and_fails_back(tmp_path: Path) -> None:
         standby.wait_until_copied(ORDERS, 17, name=RECOVERY)
         assert read_values(main.endpoints, ORDERS) == numbered("copied", 10) + numbered("standby", 5) + numbered("main", 2)
         assert read(standby.endpoints, ORDERS) == read(main.endpoints, ORDERS)
+        assert main.get("/v1/mirrors")["mirrors"] == []
 
 
 def test_mirror_maker_moves_records_and_offsets_back_to_kafka(tmp_path: Path) -> None:

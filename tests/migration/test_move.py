@@ -96,7 +96,8 @@ class Move:
             for node, broker in zip(kafka.brokers, trimaran.brokers, strict=False):
                 self._kill(node, broker)
                 if len(kafka.brokers) > 1:
-                    application.wait_for_progress()
+                    # librdkafka can block a transaction's offsets until the group's previous coordinator is back.
+                    application.wait_for_writes()
                     wait_until_caught_up(trimaran, application)
                 self._restart(node, broker)
                 application.wait_for_progress()

@@ -173,7 +173,7 @@ def test_deleted_records_stop_until_their_loss_is_accepted(kafka: KafkaCluster, 
     write(kafka.endpoints, ORDERS, numbered("missed", 10))
     complete(kafka.admin.delete_records([TopicPartition(ORDERS, 0, 15)]))
     trimaran.brokers[0].start()
-    assert "15" in wait_until_stopped(trimaran)
+    assert "offsets 10 to 14" in wait_until_stopped(trimaran)
     assert read(trimaran.endpoints, ORDERS) == copied
     Guide(trimaran).run(Section.ACCEPT_LOSS)
     trimaran.wait_until_copied(ORDERS, 20)

@@ -40,6 +40,7 @@ def test_rolling_upgrade_under_load_enables_mirrors(tmp_path: Path) -> None:
         kafka.wait_until_ready()
         kafka.create_topic(MIRRORED, topics.PARTITIONS)
         history.record("topic", topic=MIRRORED)
+        write_transaction(client(kafka.endpoints))
         write_mirrored(client(kafka.endpoints))
         queues.configure(client(trimaran.endpoints))
         topics.create(trimaran, history, rng)
@@ -76,6 +77,21 @@ def upgrade_nodes(trimaran: TrimaranCluster, workloads: Workloads) -> None:
             node.wait_until_ready()
             trimaran.cli("health", "--wait", f"{RECOVERY_SECONDS}s")
             workloads.wait_for_progress()
+
+
+def write_transaction(client: Client) -> None:
+    """Commits a record to every partition of the mirrored topic. The promotion adds further markers in an upgraded cluster."""
+    history, transaction = client.history, client.history.new_id()
+    with closing(RecordingProducer(client, {"transactional.id": MIRRORED})) as producer:
+        producer.producer.init_transactions(RECOVERY_SECONDS)
+        producer.producer.begin_transaction()
+        for partition in range(topics.PARTITIONS):
+            producer.send(MIRRORED, partition, transaction=transaction)
+        assert producer.flush(RECOVERY_SECONDS)
+        invoked = history.now()
+        producer.producer.commit_transaction(RECOVERY_SECONDS)
+        fields = {"id": transaction, "instance": producer.id, "outcome": "committed", "shared_epoch": True}
+        history.record("transaction", **fields, invoked=invoked, completed=history.now())
 
 
 def write_mirrored(client: Client) -> None:

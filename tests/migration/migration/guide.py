@@ -54,8 +54,8 @@ class Guide:
     def command(self, section: Section) -> list[str]:
         """Returns a command line that runs a section, and stops at the first failure."""
         script = scripts()[section]
-        # TRIMARAN_SERVER would take precedence over a profile.
-        server = [] if "--profile" in script else [f"TRIMARAN_SERVER={self._urls}"]
+        # TRIMARAN_SERVER would take precedence over a profile, and a command with neither would use the default address.
+        server = [] if script.count("trimaran --profile") == script.count("\n") else [f"TRIMARAN_SERVER={self._urls}"]
         return ["env", *server, "bash", "-euxc", script]
 
     def run(self, section: Section) -> str:
