@@ -75,6 +75,9 @@ pub struct ControllerConfig {
     pub initial_healing_mode: Option<String>,
     /// Whether a cluster that this controller founds has Kafka's default of no authoriser.
     pub founds_open_cluster: bool,
+    /// The first producer id of a cluster that this controller founds, or 0 for a random one. It has
+    /// no setting: the simulator uses it to get the low ids of a cluster from an earlier release.
+    pub first_producer_id: u64,
     /// `num.partitions`, for a new topic if neither the request, its broker nor the cluster has a value.
     pub default_partitions: Option<i64>,
     /// `default.replication.factor`, under the same condition.
@@ -134,6 +137,7 @@ impl ControllerConfig {
             leader_check_interval: leader_check_interval(&settings)?,
             initial_healing_mode: initial_healing_mode(&settings)?,
             founds_open_cluster: false,
+            first_producer_id: 0,
             default_partitions: None,
             default_replication_factor: None,
             initial_users: UserSet::default(),

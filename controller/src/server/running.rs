@@ -12,9 +12,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use trimaran_api::controller::BootstrapStatus;
 use trimaran_api::rpc::Connector;
-use trimaran_metadata::record::{Config, ConfigResourceType, FeatureLevel, UserScramCredential};
+use trimaran_metadata::record::{
+    Config, ConfigResourceType, FeatureLevel, ProducerIds, UserScramCredential,
+};
 use trimaran_metadata::settings::HEALING_MODE;
 use trimaran_metadata::{MetadataRecord, MetadataVersion};
+use trimaran_types::{BrokerEpoch, BrokerId};
 
 use super::error::Fatal;
 use crate::bootstrap::{BootstrapState, DirectoryError, Storage, join_quorum};
@@ -222,6 +225,14 @@ fn initial_records(config: &ControllerConfig) -> Vec<MetadataRecord> {
             origin: None,
         };
         records.push(feature.into());
+    }
+    if config.first_producer_id > 0 {
+        let skipped = ProducerIds {
+            broker_id: BrokerId(0),
+            broker_epoch: BrokerEpoch(0),
+            next_producer_id: config.first_producer_id,
+        };
+        records.push(skipped.into());
     }
     for (name, credentials) in config.initial_users.iter() {
         for (mechanism, credential) in credentials {

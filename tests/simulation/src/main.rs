@@ -3,11 +3,12 @@
 //! and every interleaving.
 //!
 //! [`runner`] starts one process for each seed. In that process, [`seed`] drives the [`runtime`],
-//! on which the operator's machine runs either [`scenario`] or [`scale`].
+//! on which the operator's machine runs [`scenario`], [`mirrors`] or [`scale`].
 
 mod checks;
 mod cluster;
 mod faults;
+mod mirrors;
 mod options;
 mod report;
 mod runner;

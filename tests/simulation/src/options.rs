@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Parser};
 use tracing_subscriber::filter::Targets;
 
-use crate::cluster::Settings;
+use crate::cluster::{CONTROLLERS, Settings};
 use crate::faults::FaultKind;
 use crate::workloads::Workload;
 
@@ -77,6 +77,10 @@ pub(crate) struct Scenario {
     /// partitions, instead of running workloads and faults.
     #[arg(long, requires = "brokers", conflicts_with_all = ["faults", "workloads", "history"])]
     pub(crate) partitions: Option<u32>,
+    /// Runs two clusters that mirror each other in turn, with a promotion or a failover, a reversal
+    /// and the way back.
+    #[arg(long, conflicts_with_all = ["duration", "workloads", "partitions"])]
+    pub(crate) mirrors: bool,
 }
 
 impl Options {
@@ -103,9 +107,13 @@ impl Scenario {
     pub(crate) fn settings(&self) -> Settings {
         let mut settings = match self.partitions {
             Some(_) => Settings::defaults(),
+            None if self.mirrors => Settings::draw_small(),
             None => Settings::draw(),
         };
         let is_requested = |kind| self.faults.as_ref().is_some_and(|it| it.contains(&kind));
+        if is_requested(FaultKind::WipedController) || is_requested(FaultKind::QuorumChange) {
+            settings.controllers = CONTROLLERS;
+        }
         settings.has_two_dirs |= is_requested(FaultKind::DirectoryMove);
         settings.heals |= is_requested(FaultKind::DestroyedBroker);
         settings.brokers = self.brokers.unwrap_or(settings.brokers);
@@ -116,6 +124,7 @@ impl Scenario {
     /// Returns the arguments that repeat the run of `seed`.
     pub(crate) fn arguments(&self, seed: u64) -> Vec<String> {
         let mut arguments = vec![format!("--seed={seed}")];
+        arguments.extend(self.mirrors.then(|| "--mirrors".to_owned()));
         if self.duration != DURATION_DEFAULT {
             arguments.push(format!("--duration={}", self.duration));
         }

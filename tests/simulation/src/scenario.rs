@@ -19,7 +19,7 @@ use crate::runtime::{Violation, elapsed, random, violation};
 use crate::seed::Results;
 use crate::workloads::{BrokerAddress, Plan, Workload, Workloads};
 
-const START_LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const START_LIMIT: Duration = Duration::from_secs(60);
 /// The time after the last request in which sessions, transactions and long polls expire.
 const QUIET_PERIOD: Duration = Duration::from_secs(30);
 
@@ -39,7 +39,7 @@ pub(crate) async fn run(
     tracing::info!(target: "simulation", ?faults, workloads = ?enabled, ?settings, "seed {seed}");
 
     let cluster = Cluster::start(settings);
-    spawn_local(hygiene::watch(Rc::clone(&cluster)));
+    spawn_local(hygiene::watch(cluster.nodes().cloned().collect()));
     wait_for("cluster-starts", START_LIMIT, async || {
         check_in_sync(&cluster)
     })
@@ -47,7 +47,7 @@ pub(crate) async fn run(
     let probe = Probe::create(&cluster).await?;
     probe.start();
     let workloads = Workloads::new(plan(seed, &cluster, enabled), results.recorder.clone());
-    results.workloads.replace(Some(workloads.clone()));
+    results.workloads.borrow_mut().push(workloads.clone());
     let (has_topics, has_read_back) = start_clients(&cluster, workloads.clone());
     wait_for_clients(has_topics).await?;
 
@@ -90,7 +90,7 @@ fn draw_workloads(seed: u64) -> Vec<Workload> {
 
 /// Draws at least one of the values. Each seed has its own density, because a few kinds interact
 /// more often when the others are absent.
-fn draw_subset<T: Clone>(all: &[T]) -> Vec<T> {
+pub(crate) fn draw_subset<T: Clone>(all: &[T]) -> Vec<T> {
     let (percent, certain) = (
         random::pick(&[20, 50, 90]),
         random::between(1, all.len() as u64),
@@ -101,7 +101,7 @@ fn draw_subset<T: Clone>(all: &[T]) -> Vec<T> {
     drawn.map(|(_, value)| value.clone()).collect()
 }
 
-fn plan(seed: u64, cluster: &Cluster, enabled: Vec<Workload>) -> Plan {
+pub(crate) fn plan(seed: u64, cluster: &Cluster, enabled: Vec<Workload>) -> Plan {
     let brokers = cluster.brokers.iter().map(|broker| BrokerAddress {
         kafka: format!("{}:{KAFKA_PORT}", broker.name()),
         http: broker.http_address(),
@@ -112,11 +112,13 @@ fn plan(seed: u64, cluster: &Cluster, enabled: Vec<Workload>) -> Plan {
         replication_factor: 3,
         topic_settings: cluster.settings.topic.clone(),
         enabled: enabled.into_iter().collect(),
+        is_mirrored: false,
+        first_id: 0,
     }
 }
 
 /// Signals that the clients have completed a stage, or why they have not.
-type Stage = oneshot::Receiver<Result<(), Violation>>;
+pub(crate) type Stage = oneshot::Receiver<Result<(), Violation>>;
 
 /// Starts the clients' process. Its stages are the creation of the topics and the final reads.
 fn start_clients(cluster: &Cluster, workloads: Workloads) -> (Stage, Stage) {
@@ -140,7 +142,7 @@ fn start_clients(cluster: &Cluster, workloads: Workloads) -> (Stage, Stage) {
     (has_topics, has_read_back)
 }
 
-async fn wait_for_clients(stage: Stage) -> Result<(), Violation> {
+pub(crate) async fn wait_for_clients(stage: Stage) -> Result<(), Violation> {
     let panicked = |_| {
         Err(Violation::new(
             "no-panic",
@@ -151,7 +153,7 @@ async fn wait_for_clients(stage: Stage) -> Result<(), Violation> {
 }
 
 /// Waits until every workload that has ever succeeded succeeds again.
-async fn expect_progress(workloads: &Workloads) -> Result<(), Violation> {
+pub(crate) async fn expect_progress(workloads: &Workloads) -> Result<(), Violation> {
     let since = elapsed();
     wait_for("cluster-recovers", WRITE_LIMIT, async || {
         let mut last_successes = workloads.progress().last_success.into_iter();
@@ -163,7 +165,7 @@ async fn expect_progress(workloads: &Workloads) -> Result<(), Violation> {
     .await
 }
 
-fn check_history(results: &Results) -> Result<(), Violation> {
+pub(crate) fn check_history(results: &Results) -> Result<(), Violation> {
     let verdict = checker::check(&results.recorder.history());
     let Some(first) = verdict.anomalies.first() else {
         return Ok(());

@@ -18,7 +18,7 @@ use crate::options::{Options, Scenario};
 use crate::report::{Phase, SeedReport};
 use crate::runtime::{self, Machine, Scheduler, Violation, interposition};
 use crate::workloads::Workloads;
-use crate::{scale, scenario};
+use crate::{mirrors, scale, scenario};
 
 const STACK_BYTES: usize = 64 << 20;
 /// The real time that a stuck thread gets to print its backtrace.
@@ -28,7 +28,7 @@ const BACKTRACE_TIME: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(crate) struct Results {
     pub(crate) recorder: Recorder,
-    pub(crate) workloads: RefCell<Option<Workloads>>,
+    pub(crate) workloads: RefCell<Vec<Workloads>>,
     pub(crate) faults: FaultCounts,
     pub(crate) phases: RefCell<Vec<Phase>>,
     is_finished: Cell<bool>,
@@ -106,6 +106,9 @@ fn simulate(seed: u64, scenario: Scenario, log_filter: Targets) -> (SeedReport, 
     Machine::create("operator".to_owned()).start(async move {
         let outcome = match scenario.partitions {
             Some(partitions) => Box::pin(scale::run(settings, partitions, &shared)).await,
+            None if scenario.mirrors => {
+                Box::pin(mirrors::run(seed, &scenario, settings, &shared)).await
+            }
             None => Box::pin(scenario::run(seed, &scenario, settings, &shared)).await,
         };
         outcome.unwrap_or_else(Violation::report);
@@ -119,7 +122,7 @@ fn simulate(seed: u64, scenario: Scenario, log_filter: Targets) -> (SeedReport, 
     let (workloads, faults) = (results.workloads.borrow(), results.faults.borrow());
     let report = SeedReport {
         trace_hash: runtime::trace_hash(),
-        operations: workloads.as_ref().map_or(0, |it| it.progress().operations),
+        operations: workloads.iter().map(|it| it.progress().operations).sum(),
         faults: faults
             .iter()
             .map(|(kind, count)| (kind.to_string(), *count))

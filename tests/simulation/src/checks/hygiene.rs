@@ -35,7 +35,7 @@ struct Sample {
 }
 
 impl Sample {
-    fn of(cluster: &Cluster, node: &Node) -> Self {
+    fn of(nodes: &[Rc<Node>], node: &Node) -> Self {
         let to = |peer: &Rc<Node>| {
             let (from, to) = (node.machine.index, peer.machine.index);
             (
@@ -45,18 +45,18 @@ impl Sample {
         };
         Self {
             usage: node.machine.usage(),
-            traffic: cluster.nodes().map(to).collect(),
+            traffic: nodes.iter().map(to).collect(),
         }
     }
 }
 
 /// Samples every node before and after one window.
-async fn measure(cluster: &Cluster) -> Vec<(&Rc<Node>, Sample, Sample)> {
-    let before: Vec<Sample> = cluster.nodes().map(|it| Sample::of(cluster, it)).collect();
+async fn measure(nodes: &[Rc<Node>]) -> Vec<(&Rc<Node>, Sample, Sample)> {
+    let before: Vec<Sample> = nodes.iter().map(|it| Sample::of(nodes, it)).collect();
     sleep(WINDOW).await;
-    let nodes = cluster.nodes().zip(before);
-    nodes
-        .map(|(node, before)| (node, before, Sample::of(cluster, node)))
+    let samples = nodes.iter().zip(before);
+    samples
+        .map(|(node, before)| (node, before, Sample::of(nodes, node)))
         .collect()
 }
 
@@ -69,16 +69,16 @@ fn limit(check: &str, node: &Node, what: &str, count: u64, max: u64) -> Result<(
 }
 
 /// Checks the limits that hold under any load and fault, until one is exceeded.
-pub(crate) async fn watch(cluster: Rc<Cluster>) {
+pub(crate) async fn watch(nodes: Vec<Rc<Node>>) {
     loop {
-        if let Err(violation) = check_window(&cluster).await {
+        if let Err(violation) = check_window(&nodes).await {
             return violation.report();
         }
     }
 }
 
-async fn check_window(cluster: &Cluster) -> Result<(), Violation> {
-    for (node, before, after) in measure(cluster).await {
+async fn check_window(nodes: &[Rc<Node>]) -> Result<(), Violation> {
+    for (node, before, after) in measure(nodes).await {
         let lines = after.usage.log_lines - before.usage.log_lines;
         let what = format!("log lines in {WINDOW:?}");
         limit("no-log-flood", node, &what, lines, LOG_LINES_MAX)?;
@@ -95,9 +95,9 @@ async fn check_window(cluster: &Cluster) -> Result<(), Violation> {
 /// the tasks and connections of the past requests.
 pub(crate) async fn check_idle(cluster: &Cluster) -> Result<(), Violation> {
     let ticks = (WINDOW.as_millis() / cluster.settings.tick.as_millis()) as u64;
-    let nodes = cluster.nodes().count() as u64;
+    let nodes: Vec<_> = cluster.nodes().cloned().collect();
     let partitions = cluster.metadata.image().partitions().count() as u64;
-    for (node, before, after) in measure(cluster).await {
+    for (node, before, after) in measure(&nodes).await {
         let lines = after.usage.log_lines - before.usage.log_lines;
         let what = format!("log lines in {WINDOW:?} without clients");
         limit("no-log-flood", node, &what, lines, IDLE_LOG_LINES_MAX)?;
@@ -110,7 +110,8 @@ pub(crate) async fn check_idle(cluster: &Cluster) -> Result<(), Violation> {
             limit(BUSY_LOOP, node, &what, writes, IDLE_WRITES_MAX)?;
         }
         let sockets = network::with(|network| network.sockets_of(node.machine.index)).len() as u64;
-        limit("no-leak", node, "open connections", sockets, 40 * nodes)?;
+        let sockets_max = 40 * nodes.len() as u64;
+        limit("no-leak", node, "open connections", sockets, sockets_max)?;
         // A connection has up to three tasks, and a partition its owner and a coordinator.
         let (tasks, tasks_max) = (after.usage.tasks as u64, 100 + 3 * sockets + 3 * partitions);
         limit("no-leak", node, "tasks", tasks, tasks_max)?;

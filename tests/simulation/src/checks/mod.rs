@@ -9,6 +9,7 @@
 //! | `P-ISR clean-election` | A new leader was in sync or eligible. |
 //! | `P-ACKED equal-replicas` | In-sync replicas have the same bytes. |
 //! | `P-CORRUPT repair` | A corrupt segment is replaced. |
+//! | `P-MIRROR` | See [`crate::mirrors`]. |
 //! | `cluster-starts`, `cluster-recovers` | Without faults, all replicas get in sync and writes succeed. |
 //! | `writes-during-fault` | A fault of a minority stops writes only for a bounded time. |
 //! | `straggler-leaves` | A silent or very slow broker loses its leaderships and leaves the ISRs within seconds. |

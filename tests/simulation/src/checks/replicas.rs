@@ -19,13 +19,13 @@ pub(crate) enum Writes {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct Batch {
-    leader_epoch: Option<LeaderEpoch>,
-    bytes: Vec<u8>,
+pub(crate) struct Batch {
+    pub(crate) leader_epoch: Option<LeaderEpoch>,
+    pub(crate) bytes: Vec<u8>,
 }
 
 /// The batches of one replica by their base offsets.
-type Batches = BTreeMap<i64, Batch>;
+pub(crate) type Batches = BTreeMap<i64, Batch>;
 
 /// Returns the segment files of a partition in the order of their offsets.
 pub(crate) fn segments(disk: &NodeDisk, partition: &str) -> Vec<PathBuf> {
@@ -75,7 +75,7 @@ fn read_log_start(disk: &NodeDisk, partition: &str) -> Option<i64> {
 
 /// Reads the batches from the log start offset on. Earlier ones may differ between replicas, because
 /// a leader cannot compare the epochs of records that it has deleted.
-fn read_batches(disk: &NodeDisk, partition: &str) -> Batches {
+pub(crate) fn read_batches(disk: &NodeDisk, partition: &str) -> Batches {
     let log_start = read_log_start(disk, partition).unwrap_or(0);
     let mut batches = Batches::new();
     for path in segments(disk, partition) {

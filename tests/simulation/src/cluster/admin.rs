@@ -73,11 +73,38 @@ impl Admin {
         parse(path, &self.send(node, request).await?)
     }
 
-    /// Returns the body of a successful response.
+    /// Starts an operation whose response may take up to `limit`, and ignores that response's body.
+    pub(crate) async fn run_operation(
+        &self,
+        node: &Node,
+        path: &str,
+        body: &Value,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let request = Request::post(path).header(CONTENT_TYPE, "application/json");
+        let request = request.body(Body::from(body.to_string()));
+        self.send_within(node, request, limit).await.map(drop)
+    }
+
+    pub(crate) async fn delete(&self, node: &Node, path: &str) -> Result<(), String> {
+        let request = Request::delete(path).body(Body::empty());
+        self.send(node, request).await.map(drop)
+    }
+
     async fn send(
         &self,
         node: &Node,
         request: http::Result<Request<Body>>,
+    ) -> Result<Vec<u8>, String> {
+        self.send_within(node, request, REQUEST_TIMEOUT).await
+    }
+
+    /// Returns the body of a successful response.
+    async fn send_within(
+        &self,
+        node: &Node,
+        request: http::Result<Request<Body>>,
+        limit: Duration,
     ) -> Result<Vec<u8>, String> {
         let request = request.expect("the simulator's paths and headers are valid");
         let subject = format!("{} {} at {}", request.method(), request.uri(), node.name());
@@ -96,7 +123,7 @@ impl Admin {
             );
             anyhow::Ok(body)
         });
-        match tokio::time::timeout(REQUEST_TIMEOUT, exchange).await {
+        match tokio::time::timeout(limit, exchange).await {
             Ok(result) => result.map_err(|error| format!("{subject}: {error:#}")),
             Err(_) => Err(format!("{subject}: no response")),
         }
@@ -111,13 +138,13 @@ fn parse<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, String> {
 /// The operator's requests to the controllers.
 impl Cluster {
     /// Sends a change to a random controller, which forwards it to the active one. After a failure, the
-    /// next change goes to another controller.
+    /// next change goes to another controller, if there is one.
     pub(crate) async fn change(&self, path: &str, body: &Value) -> Result<Value, String> {
         let failed = &self.admin.failed_controller;
         let others = self
             .controllers
             .iter()
-            .filter(|it| Some(it.id) != failed.get());
+            .filter(|it| Some(it.id) != failed.get() || self.controllers.len() == 1);
         let controller = random::pick(&others.collect::<Vec<_>>());
         let result = self.admin.post(controller, path, body).await;
         failed.set(result.is_err().then_some(controller.id));

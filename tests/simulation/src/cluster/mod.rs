@@ -26,7 +26,8 @@ pub(crate) const KAFKA_PORT: u16 = 9092;
 const HTTP_PORT: u16 = 8082;
 const INTER_NODE_PORT: u16 = 8083;
 const CONTROLLER_PORT: u16 = 9093;
-const CONTROLLERS: u32 = 3;
+/// The usual number of controllers.
+pub(crate) const CONTROLLERS: u32 = 3;
 /// The interval at which the service manager restarts failed processes.
 const RESTART_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -48,15 +49,16 @@ impl Cluster {
             network.buffer_bytes = settings.socket_buffer_bytes;
             network.latency_max = settings.network_latency_max;
         });
-        let controllers = (1..=CONTROLLERS).map(|id| Node::controller(id, &settings));
+        let controllers = (1..=settings.controllers).map(|id| Node::controller(id, &settings));
         let controllers = controllers.collect();
         let brokers = (1..=settings.brokers).map(|id| Node::broker(id, &settings));
         let brokers = brokers.collect();
+        let clients = Machine::create(format!("{}clients", settings.host_prefix));
         let cluster = Rc::new(Self {
             settings,
             controllers,
             brokers,
-            clients: Machine::create("clients".to_owned()),
+            clients,
             admin: Admin::new(),
             metadata: MetadataModel::default(),
         });

@@ -43,6 +43,7 @@ pub(crate) struct Node {
     /// Whether a fault allows the process to exit by itself. Otherwise an exit fails the run.
     pub(crate) may_exit: Cell<bool>,
     config_file: String,
+    first_producer_id: u64,
     healthy_disk_latency: Duration,
     state: Cell<State>,
     stop: RefCell<CancellationToken>,
@@ -52,22 +53,23 @@ impl Node {
     pub(super) fn controller(id: u32, settings: &Settings) -> Rc<Self> {
         let disk = Disk::Controller(MemoryDisk::default());
         let file = settings.controller_file(id);
-        Self::create(format!("controller-{id}"), id, disk, file, settings)
+        Self::create(&format!("controller-{id}"), id, disk, file, settings)
     }
 
     pub(super) fn broker(id: u32, settings: &Settings) -> Rc<Self> {
         let disk = Disk::Broker(NodeDisk::new(random::next()));
         let file = settings.broker_file(id);
-        Self::create(format!("broker-{id}"), id, disk, file, settings)
+        Self::create(&format!("broker-{id}"), id, disk, file, settings)
     }
 
-    fn create(name: String, id: u32, disk: Disk, file: String, settings: &Settings) -> Rc<Self> {
+    fn create(name: &str, id: u32, disk: Disk, file: String, settings: &Settings) -> Rc<Self> {
         let node = Self {
             id,
-            machine: Machine::create(name),
+            machine: Machine::create(format!("{}{name}", settings.host_prefix)),
             disk,
             may_exit: Cell::new(false),
             config_file: file,
+            first_producer_id: settings.first_producer_id,
             healthy_disk_latency: settings.disk_latency_max,
             state: Cell::new(State::Stopped),
             stop: RefCell::default(),
@@ -133,7 +135,8 @@ impl Node {
         let settings = trimaran_config::Settings::parse(&self.config_file, &[])?;
         match &self.disk {
             Disk::Controller(disk) => {
-                let config = ControllerConfig::from_settings(settings)?;
+                let mut config = ControllerConfig::from_settings(settings)?;
+                config.first_producer_id = self.first_producer_id;
                 let storage = Storage::Memory(disk.clone());
                 let environment = trimaran_controller::Environment { storage, stop };
                 Box::pin(trimaran_controller::serve_embedded(config, environment)).await?;

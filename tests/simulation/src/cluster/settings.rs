@@ -92,7 +92,12 @@ type Properties = Vec<(String, String)>;
 /// Everything that distinguishes one cluster from another.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
+    /// The start of every host name, which tells several clusters apart.
+    pub(crate) host_prefix: &'static str,
+    pub(crate) controllers: u32,
     pub(crate) brokers: u32,
+    /// The first producer id, or 0 for the product's random choice.
+    pub(crate) first_producer_id: u64,
     /// The step of the simulated time, and the least latency of a packet.
     pub(crate) tick: Duration,
     /// The longest delay of a packet on a healthy link.
@@ -113,11 +118,24 @@ pub(crate) struct Settings {
 impl Settings {
     /// Draws all settings.
     pub(crate) fn draw() -> Self {
-        let timing = if random::one_in(10) {
-            CLOSE_TIMING
+        Self::draw_with(if random::one_in(10) {
+            &CLOSE_TIMING
         } else {
-            RELAXED_TIMING
-        };
+            &RELAXED_TIMING
+        })
+    }
+
+    /// Draws the settings of a cluster that costs little to simulate.
+    pub(crate) fn draw_small() -> Self {
+        Self {
+            controllers: random::pick(&[1, 1, 1, CONTROLLERS]),
+            brokers: random::pick(&[3, 3, 3, 4]),
+            tick: Duration::from_millis(random::pick(&[25, 50])),
+            ..Self::draw_with(&RELAXED_TIMING)
+        }
+    }
+
+    fn draw_with(timing: &Timing) -> Self {
         let session = draw(&[("broker.session.timeout.ms", timing.session_timeout_ms)]);
         let mut topic = draw(TOPIC_CHOICES);
         topic.push(("preallocate".to_owned(), random::one_in(2).to_string()));
@@ -132,13 +150,17 @@ impl Settings {
             topic,
             broker: [draw(BROKER_CHOICES), draw(timing.broker), session.clone()].concat(),
             controller: [draw(CONTROLLER_CHOICES), draw(timing.controller), session].concat(),
+            ..Self::defaults()
         }
     }
 
     /// Returns the product's defaults, with a fast network and fast disks.
     pub(crate) const fn defaults() -> Self {
         Self {
+            host_prefix: "",
+            controllers: CONTROLLERS,
             brokers: 3,
+            first_producer_id: 0,
             has_two_dirs: false,
             heals: false,
             tick: Duration::from_millis(5),
@@ -186,8 +208,9 @@ impl Settings {
 
     /// Returns the configuration file of a controller.
     pub(super) fn controller_file(&self, id: u32) -> String {
-        let voter = |id| format!("{id}@controller-{id}:{CONTROLLER_PORT}");
-        let voters: Vec<String> = (1..=CONTROLLERS).map(voter).collect();
+        let prefix = self.host_prefix;
+        let voter = |id| format!("{id}@{prefix}controller-{id}:{CONTROLLER_PORT}");
+        let voters: Vec<String> = (1..=self.controllers).map(voter).collect();
         format!(
             "node.id={id}\n\
              allow_insecure=true\n\
@@ -201,8 +224,9 @@ impl Settings {
     /// Returns the configuration file of a broker. The broker waits a day for the controllers,
     /// because a fault can keep them away for longer than the default.
     pub(super) fn broker_file(&self, id: u32) -> String {
-        let address = |id| format!("controller-{id}:{CONTROLLER_PORT}");
-        let controllers: Vec<String> = (1..=CONTROLLERS).map(address).collect();
+        let prefix = self.host_prefix;
+        let address = |id| format!("{prefix}controller-{id}:{CONTROLLER_PORT}");
+        let controllers: Vec<String> = (1..=self.controllers).map(address).collect();
         let dirs = LOG_DIRS[..=usize::from(self.has_two_dirs)].join(",");
         let healing = if self.heals { "auto" } else { "suggest" };
         format!(
@@ -210,12 +234,12 @@ impl Settings {
              allow_insecure=true\n\
              log.dirs={dirs}\n\
              self.healing.mode={healing}\n\
-             listeners.client=broker-{id}:{HTTP_PORT}\n\
-             listeners.kafka=broker-{id}:{KAFKA_PORT}\n\
-             listeners.inter_node=broker-{id}:{INTER_NODE_PORT}\n\
-             advertised.listeners.client=broker-{id}:{HTTP_PORT}\n\
-             advertised.listeners.kafka=broker-{id}:{KAFKA_PORT}\n\
-             advertised.listeners.inter_node=broker-{id}:{INTER_NODE_PORT}\n\
+             listeners.client={prefix}broker-{id}:{HTTP_PORT}\n\
+             listeners.kafka={prefix}broker-{id}:{KAFKA_PORT}\n\
+             listeners.inter_node={prefix}broker-{id}:{INTER_NODE_PORT}\n\
+             advertised.listeners.client={prefix}broker-{id}:{HTTP_PORT}\n\
+             advertised.listeners.kafka={prefix}broker-{id}:{KAFKA_PORT}\n\
+             advertised.listeners.inter_node={prefix}broker-{id}:{INTER_NODE_PORT}\n\
              initial.broker.registration.timeout.ms=86400000\n\
              controller.quorum.bootstrap.servers={}\n{}",
             controllers.join(","),

@@ -6,13 +6,14 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::{FaultKind, Injector, Mode, Outcome, Role};
+use crate::cluster::Cluster;
 use crate::runtime::{Machine, network, random};
 
 /// Directed links as the indexes of the sending and the receiving machine.
 type Links = Vec<(usize, usize)>;
 
 /// Links that stay blocked until this value is dropped.
-pub(super) struct BlockedLinks(Links);
+pub(crate) struct BlockedLinks(Links);
 
 impl BlockedLinks {
     pub(super) fn new(links: Links) -> Self {
@@ -46,6 +47,11 @@ pub(super) fn both_ways(left: &[&Machine], right: &[&Machine]) -> Links {
 fn names(machines: &[&Machine]) -> String {
     let names: Vec<&str> = machines.iter().map(|it| it.name.as_str()).collect();
     names.join("+")
+}
+
+/// Returns the machines of the brokers in a random order.
+fn brokers_of(cluster: &Cluster) -> Vec<&'static Machine> {
+    random::shuffled(cluster.brokers.iter().map(|broker| broker.machine))
 }
 
 impl Injector {
@@ -93,6 +99,31 @@ impl Injector {
         let _blocked = BlockedLinks::new(both_ways(&machines[..1], &peers));
         let subject = format!("{} from {}", machines[0].name, names(&peers));
         self.hold(FaultKind::PartialPartition, &subject, mode).await
+    }
+
+    /// Separates `count` random brokers from all brokers of another cluster, until the result is dropped.
+    pub(crate) fn cut_off(&self, count: usize, other: &Cluster) -> BlockedLinks {
+        let (ours, theirs) = (brokers_of(&self.cluster), brokers_of(other));
+        let subject = format!("{} from {}", names(&ours[..count]), names(&theirs));
+        self.record(FaultKind::Partition, &subject);
+        BlockedLinks::new(both_ways(&ours[..count], &theirs))
+    }
+
+    /// Blocks some links between the brokers of this cluster and those of another, for a random time.
+    pub(crate) async fn partition_from(&self, other: &Cluster) -> Outcome {
+        let [left, right] = [&*self.cluster, other].map(|cluster| {
+            let mut brokers = brokers_of(cluster);
+            brokers.truncate(random::pick(&[1, usize::MAX]));
+            brokers
+        });
+        let (kind, links) = match random::between(1, 4) {
+            1 => (FaultKind::OneWayPartition, one_way(&left, &right)),
+            2 => (FaultKind::OneWayPartition, one_way(&right, &left)),
+            _ => (FaultKind::Partition, both_ways(&left, &right)),
+        };
+        let _blocked = BlockedLinks::new(links);
+        let subject = format!("{} from {}", names(&left), names(&right));
+        self.hold(kind, &subject, Mode::Storm).await
     }
 
     pub(super) async fn delay_packets(&self, mode: Mode) -> Outcome {

@@ -47,6 +47,28 @@ enum Mode {
     Lasting,
 }
 
+/// The ranges from which a storm is drawn.
+struct StormShape {
+    /// The most faults after the first one.
+    further_faults_max: u64,
+    /// The choices for the longest time until a further fault starts, in seconds.
+    spreads: &'static [u64],
+    /// The choices for the longest duration of a fault, in seconds.
+    durations: &'static [u64],
+}
+
+const FULL_STORMS: StormShape = StormShape {
+    further_faults_max: 8,
+    spreads: &[1, 10, 30],
+    durations: &[1, 10, 10, 40],
+};
+
+const BRIEF_STORMS: StormShape = StormShape {
+    further_faults_max: 3,
+    spreads: &[1, 5, 10],
+    durations: &[1, 5, 15],
+};
+
 /// Which nodes a fault can affect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
@@ -77,6 +99,7 @@ pub(crate) struct Injector {
     reserved: RefCell<BTreeSet<&'static str>>,
     /// The id of the controller that was active when the operator last asked.
     active_controller: Cell<u32>,
+    storms: &'static StormShape,
 }
 
 impl Injector {
@@ -95,7 +118,14 @@ impl Injector {
             counts,
             reserved: RefCell::default(),
             active_controller: Cell::new(1),
+            storms: &FULL_STORMS,
         }
+    }
+
+    /// Makes every storm have fewer and shorter faults.
+    pub(crate) const fn with_brief_storms(mut self) -> Self {
+        self.storms = &BRIEF_STORMS;
+        self
     }
 
     /// Starts rounds for `duration`, and returns when the cluster has recovered from the last one.
@@ -117,7 +147,8 @@ impl Injector {
         self.expect_recovery().await
     }
 
-    async fn expect_recovery(&self) -> Outcome {
+    /// Waits until the cluster has recovered, and compares its nodes.
+    pub(crate) async fn expect_recovery(&self) -> Outcome {
         self.probe.expect_recovery().await?;
         MetadataModel::compare_images(&self.cluster).await?;
         replicas::compare(&self.cluster, Writes::Ongoing)?;
@@ -142,7 +173,8 @@ impl Injector {
         self.inject(kind, Role::Any, Mode::Lasting).await
     }
 
-    async fn storm_round(&self) -> Outcome {
+    /// Injects one storm into a recovered cluster, and returns when all its faults have ended.
+    pub(crate) async fn storm_round(&self) -> Outcome {
         let first = random::pick(&self.enabled);
         // Corruption is latent. A second fault could leave the corrupt replica as the only one in
         // sync, and only an operator can recover from that.
@@ -162,7 +194,8 @@ impl Injector {
             });
         }
         let mut faults = vec![self.inject(first, Role::Any, Mode::Storm)];
-        let (count, spread) = (random::between(1, 8), random::pick(&[1, 10, 30]));
+        let count = random::between(1, self.storms.further_faults_max);
+        let spread = random::pick(self.storms.spreads);
         for _ in (0..count).filter(|_| !others.is_empty()) {
             let (kind, delay) = (random::pick(&others), random::seconds(0, spread));
             let fault = async move {
@@ -221,7 +254,7 @@ impl Injector {
         let duration = match (kind, mode) {
             (FaultKind::LongAbsence, _) => random::seconds(90, 300),
             (_, Mode::Lasting) => random::seconds(1, 30),
-            (_, Mode::Storm) => random::seconds(0, random::pick(&[1, 10, 10, 40])),
+            (_, Mode::Storm) => random::seconds(0, random::pick(self.storms.durations)),
         };
         sleep(duration).await;
         if mode == Mode::Lasting {

@@ -30,8 +30,8 @@ use tokio::task::JoinSet;
 use trimaran_tests::history::Recorder;
 
 use client::Client;
-pub(crate) use topics::{HTTP_TOPIC, KAFKA_TOPIC, PARTITIONS};
-use trimaran_types::TopicId;
+pub(crate) use topics::{COMPACTED_TOPIC, HTTP_TOPIC, INPUT_TOPIC, KAFKA_TOPIC, PARTITIONS};
+use trimaran_types::{Offset, PartitionIndex, TopicId};
 pub(crate) use undelete::awaits_undelete;
 
 /// A kind of client, which can be switched off without affecting the others.
@@ -114,6 +114,11 @@ pub(crate) struct Plan {
     pub(crate) topic_settings: Vec<(String, String)>,
     /// The workloads that run.
     pub(crate) enabled: BTreeSet<Workload>,
+    /// Whether a mirror copies the topics. Neither records nor tombstones then expire, because a
+    /// mirror is right to stop if it misses them.
+    pub(crate) is_mirrored: bool,
+    /// The ids of clients, values and transactions start above this number.
+    pub(crate) first_id: u32,
 }
 
 /// What the clients have achieved so far. Times are on the recorder's clock.
@@ -129,6 +134,9 @@ pub(crate) struct Progress {
     pub(crate) last_write: BTreeMap<(String, u32), Duration>,
 }
 
+/// The committed offsets in [`INPUT_TOPIC`], by group and partition.
+pub(crate) type GroupOffsets = BTreeMap<(&'static str, PartitionIndex), Offset>;
+
 /// The state that all clients share.
 #[derive(Debug)]
 struct Shared {
@@ -136,6 +144,8 @@ struct Shared {
     recorder: Recorder,
     progress: RefCell<Progress>,
     is_stopping: Cell<bool>,
+    /// Whether a client may fail, because its topics may become read-only and lose records.
+    may_fail: Cell<bool>,
     last_id: Cell<u32>,
     /// The number of topics that the administrator has tried to create.
     scratch_topics: Cell<u32>,
@@ -158,11 +168,12 @@ impl Workloads {
     /// Creates the workloads without starting them.
     pub(crate) fn new(plan: Plan, recorder: Recorder) -> Self {
         let shared = Rc::new(Shared {
+            last_id: Cell::new(plan.first_id),
             plan,
             recorder,
             progress: RefCell::default(),
             is_stopping: Cell::new(false),
-            last_id: Cell::new(0),
+            may_fail: Cell::new(false),
             scratch_topics: Cell::new(0),
             registrations: Cell::new(0),
             undeleted_id: Cell::new(None),
@@ -202,7 +213,12 @@ impl Workloads {
             }
         }
         while let Some(result) = tasks.join_next().await {
-            result.context("a client panicked")??;
+            match result.context("a client panicked")? {
+                Err(error) if self.shared.may_fail.get() => {
+                    tracing::info!(target: "simulation", "a client has ended: {error:#}");
+                }
+                result => result?,
+            }
         }
         Ok(())
     }
@@ -215,7 +231,9 @@ impl Workloads {
                 for index in 0..PARTITIONS {
                     tasks.push(Box::pin(producers::write_over_kafka(client(), index)));
                 }
-                tasks.push(Box::pin(producers::write_expiring(client())));
+                if !self.shared.plan.is_mirrored {
+                    tasks.push(Box::pin(producers::write_expiring(client())));
+                }
             }
             Workload::HttpProducers => {
                 for index in 0..PARTITIONS {
@@ -272,6 +290,37 @@ impl Workloads {
     /// Makes every client stop after its current operation.
     pub(crate) fn stop(&self) {
         self.shared.is_stopping.set(true);
+    }
+
+    /// Lets each client end at its first fatal error, without failing the run.
+    pub(crate) fn allow_failures(&self) {
+        self.shared.may_fail.set(true);
+    }
+
+    /// Returns the topics of the enabled workloads.
+    pub(crate) fn topics(&self) -> Vec<&'static str> {
+        topics::enabled(&self.shared.plan)
+    }
+
+    /// Returns the offset at which each group continues in each partition of its topic.
+    ///
+    /// # Errors
+    /// Fails if a coordinator stays unavailable for five minutes.
+    pub(crate) async fn fetch_offsets(&self) -> Result<GroupOffsets> {
+        Box::pin(read_back::read_offsets(&mut Client::new(
+            &self.shared,
+            None,
+        )))
+        .await
+    }
+
+    /// Records the final state of the partitions, without any write.
+    ///
+    /// # Errors
+    /// Fails if a partition stays unavailable for five minutes.
+    pub(crate) async fn read_topics(&self) -> Result<()> {
+        let mut client = Client::new(&self.shared, None);
+        Box::pin(read_back::read_topics(&mut client, self.topics())).await
     }
 
     /// Records the final state of everything that the clients wrote. Call it after [`Self::run`]

@@ -13,7 +13,8 @@ use super::topics::{
 };
 use super::transactions::TransactionalProducer;
 use super::{
-    PARTITIONS, Workload, administration, compaction, copying, groups, queues, schemas, undelete,
+    GroupOffsets, PARTITIONS, Workload, administration, compaction, copying, groups, queues,
+    schemas, undelete,
 };
 
 /// How long anything may stay unavailable after the faults have healed.
@@ -43,27 +44,10 @@ pub(super) async fn read_all(client: &mut Client) -> Result<()> {
         .retry(LIMIT, undelete::restore)
         .await
         .context("cannot restore the deleted topic")?;
-    for topic in topics::enabled(&plan)
-        .into_iter()
-        .chain(restored.then_some(undelete::TOPIC))
-    {
-        for partition in (0..PARTITIONS).map(|index| Partition::new(topic, index)) {
-            let result = read_partition(client, &partition).await;
-            result.with_context(|| format!("cannot read {partition} back"))?;
-        }
-    }
-    for (workload, group) in [
-        (Workload::ClassicGroup, groups::classic::GROUP),
-        (Workload::ConsumerGroup, groups::consumer::GROUP),
-        (Workload::HttpConsumers, groups::http::GROUP),
-        (Workload::Transactions, copying::CURRENT.name),
-        (Workload::LegacyTransactions, copying::LEGACY.name),
-    ] {
-        if plan.enabled.contains(&workload) {
-            let result = read_offsets(client, group).await;
-            result.with_context(|| format!("cannot read the offsets of {group} back"))?;
-        }
-    }
+    let mut topics = topics::enabled(&plan);
+    topics.extend(restored.then_some(undelete::TOPIC));
+    read_topics(client, topics).await?;
+    read_offsets(client).await?;
     if plan.enabled.contains(&Workload::Schemas) {
         let attempt = async |client: &mut Client| schemas::read_back(client).await;
         let result = client.retry(LIMIT, attempt).await;
@@ -99,13 +83,40 @@ async fn drain_queue(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-async fn read_offsets(client: &mut Client, group: &'static str) -> CallResult<()> {
-    for partition in (0..PARTITIONS).map(|index| Partition::new(INPUT_TOPIC, index)) {
-        let attempt =
-            async |client: &mut Client| client.fetch_offset(group, &partition, true).await;
-        client.retry(LIMIT, attempt).await?;
+/// Reads every partition of `topics` from all in-sync replicas.
+pub(super) async fn read_topics(client: &mut Client, topics: Vec<&str>) -> Result<()> {
+    for topic in topics {
+        for partition in (0..PARTITIONS).map(|index| Partition::new(topic, index)) {
+            let result = read_partition(client, &partition).await;
+            result.with_context(|| format!("cannot read {partition} back"))?;
+        }
     }
     Ok(())
+}
+
+/// Reads the offsets of the groups of all enabled workloads.
+pub(super) async fn read_offsets(client: &mut Client) -> Result<GroupOffsets> {
+    let mut offsets = GroupOffsets::new();
+    for (workload, group) in [
+        (Workload::ClassicGroup, groups::classic::GROUP),
+        (Workload::ConsumerGroup, groups::consumer::GROUP),
+        (Workload::HttpConsumers, groups::http::GROUP),
+        (Workload::Transactions, copying::CURRENT.name),
+        (Workload::LegacyTransactions, copying::LEGACY.name),
+    ] {
+        if !client.shared.plan.enabled.contains(&workload) {
+            continue;
+        }
+        for partition in (0..PARTITIONS).map(|index| Partition::new(INPUT_TOPIC, index)) {
+            let attempt =
+                async |client: &mut Client| client.fetch_offset(group, &partition, true).await;
+            let result = client.retry(LIMIT, attempt).await;
+            let offset =
+                result.with_context(|| format!("cannot read the offsets of {group} back"))?;
+            offsets.insert((group, partition.index), offset);
+        }
+    }
+    Ok(offsets)
 }
 
 async fn read_partition(client: &mut Client, partition: &Partition) -> CallResult<()> {

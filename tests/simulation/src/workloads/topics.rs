@@ -21,13 +21,13 @@ pub(crate) const KAFKA_TOPIC: &str = "kafka-records";
 /// The topic in which each partition has an HTTP producer.
 pub(crate) const HTTP_TOPIC: &str = "http-records";
 /// The topic that groups consume and transactions copy.
-pub(super) const INPUT_TOPIC: &str = "input";
+pub(crate) const INPUT_TOPIC: &str = "input";
 /// The topic with short retention.
 pub(super) const EXPIRING_TOPIC: &str = "expiring-records";
 /// The topic whose records the administrator deletes.
 pub(super) const TRIMMED_TOPIC: &str = "trimmed-records";
 /// The compacted topic.
-pub(super) const COMPACTED_TOPIC: &str = "compacted-records";
+pub(crate) const COMPACTED_TOPIC: &str = "compacted-records";
 /// The queue's dead-letter topic. No client writes to it, so [`enabled`] does not list it.
 pub(super) const DEAD_LETTER_TOPIC: &str = "dead-letters";
 
@@ -59,6 +59,7 @@ pub(super) fn enabled(plan: &Plan) -> Vec<&'static str> {
         (Workload::Administration, TRIMMED_TOPIC),
     ];
     let topics = all.into_iter().filter(|(it, _)| plan.enabled.contains(it));
+    let topics = topics.filter(|(_, topic)| !(plan.is_mirrored && *topic == EXPIRING_TOPIC));
     let input = needs_input(plan).then_some(INPUT_TOPIC);
     topics.map(|(_, topic)| topic).chain(input).collect()
 }
@@ -116,6 +117,11 @@ pub(super) async fn ensure_exists(client: &mut Client, topic: &str) -> Result<()
 }
 
 fn draw_settings(client: &mut Client, topic: &str) -> Vec<(&'static str, String)> {
+    let (tombstone_ms_min, tombstone_ms_max) = if client.shared.plan.is_mirrored {
+        (86_400_000, 86_400_000)
+    } else {
+        (1_000, 30_000)
+    };
     let mut draw = |min: u32, max: u32| client.rng.random_range(min..=max).to_string();
     match topic {
         EXPIRING_TOPIC => vec![
@@ -125,7 +131,10 @@ fn draw_settings(client: &mut Client, topic: &str) -> Vec<(&'static str, String)
         ],
         COMPACTED_TOPIC => vec![
             ("cleanup.policy", "compact".to_owned()),
-            ("delete.retention.ms", draw(1_000, 30_000)),
+            (
+                "delete.retention.ms",
+                draw(tombstone_ms_min, tombstone_ms_max),
+            ),
             ("min.cleanable.dirty.ratio", "0.01".to_owned()),
             ("segment.ms", draw(3_000, 20_000)),
         ],
