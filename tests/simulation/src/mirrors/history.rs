@@ -4,29 +4,20 @@ use std::collections::BTreeSet;
 
 use trimaran_tests::history::{Attempt, AttemptOutcome, History, Transaction, TransactionOutcome};
 
-use super::logs::{Cutover, OpenOffsets};
+use super::logs::Cutover;
 
 /// The transaction to which the records belong that a failover aborts. No client has this id.
 const ABORTED_BY_FAILOVER: u64 = 0;
 
 /// Returns the writes of `history` that the copy of a failover contains. A failover aborts a
 /// transaction in those partitions in which its marker was not copied.
-pub(super) fn surviving_failover(
-    history: History,
-    cutover: &Cutover,
-    open: &OpenOffsets,
-) -> History {
+pub(super) fn surviving_failover(history: History, cutover: &Cutover) -> History {
     let values_at = |is_selected: &dyn Fn(&Attempt) -> bool| -> BTreeSet<_> {
         let selected = history.attempts.iter().filter(|it| is_selected(it));
         selected.map(|it| it.value).collect()
     };
     let omitted = values_at(&|attempt| cutover.omits(attempt));
-    let aborted = values_at(&|attempt| {
-        let position = |offset| (attempt.topic.clone(), attempt.partition, offset);
-        attempt
-            .acked_offset()
-            .is_some_and(|it| open.contains(&position(it)))
-    });
+    let aborted = values_at(&|attempt| cutover.aborts(attempt));
     let mut surviving = History {
         topics: history.topics,
         attempts: history.attempts,

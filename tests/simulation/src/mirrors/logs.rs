@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use trimaran_api::rest::mirrors::MirroredTopicStatus;
 use trimaran_records::{DecompressLimits, Record, RecordBatch, decompress};
-use trimaran_tests::history::{Attempt, History, ValueId};
+use trimaran_tests::history::{Attempt, History, TransactionOutcome, ValueId};
 use trimaran_types::{Offset, PartitionIndex};
 
 use super::{Outcome, Site};
@@ -20,14 +20,14 @@ const ORIGINAL_OFFSET: &[u8] = b"trimaran.original.offset";
 
 /// An offset for each topic and partition.
 pub(super) type Ends = BTreeMap<(String, PartitionIndex), Offset>;
-/// The positions of the records of open transactions.
-pub(super) type OpenOffsets = BTreeSet<(String, PartitionIndex, Offset)>;
 
 pub(super) struct Cutover {
     /// The status of the writable topics.
     pub(super) topics: Vec<MirroredTopicStatus>,
     /// The offset after the last copied record.
     ends: Ends,
+    /// The positions of the records whose transactions were open there, once the copy is checked.
+    open: BTreeSet<(String, PartitionIndex, Offset)>,
 }
 
 impl Cutover {
@@ -43,7 +43,11 @@ impl Cutover {
             }
         }
         tracing::info!(target: "simulation", ?ends, "the topics are writable");
-        Ok(Self { topics, ends })
+        Ok(Self {
+            topics,
+            ends,
+            open: BTreeSet::new(),
+        })
     }
 
     pub(super) fn end(&self, topic: &str, partition: PartitionIndex) -> Offset {
@@ -53,6 +57,14 @@ impl Cutover {
     /// Returns whether the source acknowledged `attempt` after the end of the copy.
     pub(super) fn omits(&self, attempt: &Attempt) -> bool {
         attempt.acked_offset() >= Some(self.end(&attempt.topic, attempt.partition))
+    }
+
+    /// Returns whether `attempt` was copied without the marker of its transaction.
+    pub(super) fn aborts(&self, attempt: &Attempt) -> bool {
+        let position = |offset| (attempt.topic.clone(), attempt.partition, offset);
+        attempt
+            .acked_offset()
+            .is_some_and(|it| self.open.contains(&position(it)))
     }
 
     /// Checks that the copy covers every write that the source has acknowledged.
@@ -66,9 +78,9 @@ impl Cutover {
     }
 
     /// Compares the copy with its source, and its open transactions with the reported ones.
-    pub(super) fn check_copy(&self, source: &Site, mirror: &Site) -> Outcome<OpenOffsets> {
+    pub(super) fn check_copy(&mut self, source: &Site, mirror: &Site) -> Outcome {
         compare(source, mirror, &self.ends)?;
-        let mut offsets = OpenOffsets::new();
+        let mut offsets = BTreeSet::new();
         for topic in self
             .topics
             .iter()
@@ -95,7 +107,8 @@ impl Cutover {
                 );
             }
         }
-        Ok(offsets)
+        self.open = offsets;
+        Ok(())
     }
 
     /// Returns the copied batches as `site` stores them, except those of the compacted topic.
@@ -125,7 +138,8 @@ impl Cutover {
         }
     }
 
-    /// Checks that the reversed `topics` of `site` have saved the writes that the copy omits.
+    /// Checks that the reversed `topics` of `site` have saved the committed writes that the copy omits
+    /// or aborts.
     pub(super) fn check_saved(
         &self,
         site: &Site,
@@ -147,13 +161,23 @@ impl Cutover {
                 }
             }
         }
-        for attempt in history.attempts.iter().filter(|it| self.omits(it)) {
+        let commits = history
+            .transactions
+            .iter()
+            .filter(|it| it.outcome == TransactionOutcome::Committed);
+        let commits: BTreeSet<u64> = commits.map(|it| it.id).collect();
+        let lost = history
+            .attempts
+            .iter()
+            .filter(|it| self.omits(it) || self.aborts(it));
+        for attempt in lost.filter(|it| it.transaction.is_none_or(|id| commits.contains(&id))) {
             let found = saved.get(&(
                 attempt.topic.as_str(),
                 attempt.partition,
                 attempt.acked_offset(),
             ));
             let expected = (!attempt.tombstone).then_some(attempt.value);
+            // Compaction may have removed a record before the reversal.
             let is_replaced = attempt.key.is_some()
                 && history.attempts.iter().any(|it| {
                     it.key == attempt.key

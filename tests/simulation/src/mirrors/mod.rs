@@ -9,7 +9,7 @@
 //! | `equal-records` | Every in-sync replica of a mirror has the source's batches at their offsets. |
 //! | `complete-promotion` | A promotion omits no acknowledged record. |
 //! | `aborted-transactions` | A failover lists exactly the transactions that were open in its copy. |
-//! | `diverged-records` | A reversal saves every acknowledged record that it removes. |
+//! | `diverged-records` | A reversal saves every committed record that the other cluster lacks. |
 //! | `no-second-copy` | A reversal keeps the batches that both clusters have. |
 //! | `group-offsets` | A copied offset is never ahead of the group's commits, nor behind after a promotion. |
 //! | `read-only` | A mirrored topic rejects writes. |
@@ -146,8 +146,8 @@ impl Run<'_> {
             offsets::check_not_ahead(b, || vec![first.history()], None).await?;
             Ok((cutover, Generation::start(b, second, self.results).await?))
         };
-        let (cutover, second) = self.stage("move to B", move_to_b).await?;
-        let open = cutover.check_copy(a, b)?;
+        let (mut cutover, second) = self.stage("move to B", move_to_b).await?;
+        cutover.check_copy(a, b)?;
 
         // Otherwise the clients of a failed cluster still run when its topics become read-only.
         let is_first_gone = !fails_over || random::one_in(2);
@@ -170,13 +170,13 @@ impl Run<'_> {
             offsets::check_not_ahead(a, histories, fails_over.then_some(&cutover)).await?;
             Ok((returned, Generation::start(a, third, self.results).await?))
         };
-        let (returned, third) = self.stage("move to A", move_to_a).await?;
+        let (mut returned, third) = self.stage("move to A", move_to_a).await?;
         returned.check_copy(b, a)?;
         self.reverse(b, a, &returned, &second).await?;
         self.read_back(&third).await?;
 
         if fails_over {
-            merged = history::surviving_failover(merged, &cutover, &open);
+            merged = history::surviving_failover(merged, &cutover);
         }
         let histories = [merged, second.history(), third.history()];
         let merged: History = history::merge(histories, fails_over);
