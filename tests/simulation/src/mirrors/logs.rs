@@ -231,7 +231,7 @@ pub(super) fn compare(source: &Site, mirror: &Site, ends: &Ends) -> Outcome {
 
 fn first_different_batch(original: &Batches, copy: &Batches, end: Offset) -> Option<Offset> {
     // The leader epoch precedes these bytes, and is the only part that a mirror may change.
-    let bytes = |log: &Batches, offset| log.get(offset).map(|it| it.bytes[16..].to_vec());
+    let bytes = |log: &Batches, offset: &i64| log.get(offset).map(|it| it.bytes[16..].to_vec());
     let offsets = original
         .range(..end.0)
         .chain(copy.range(..end.0))

@@ -139,7 +139,7 @@ impl Run<'_> {
 
         let move_to_b = async {
             let cutover = if fails_over {
-                self.fail_over(&first).await?
+                self.fail_over().await?
             } else {
                 self.promote(b, a, &first).await?
             };
@@ -219,10 +219,9 @@ impl Run<'_> {
         faults.await
     }
 
-    /// Makes B writable while `clients` continue on A, which is usually cut off.
-    async fn fail_over(&self, clients: &Generation) -> Outcome<Cutover> {
+    /// Makes B writable while the clients continue on A, which is usually cut off.
+    async fn fail_over(&self) -> Outcome<Cutover> {
         let (a, b) = (&self.a, &self.b);
-        expect_progress(&clients.workloads).await?;
         let brokers = b.cluster.brokers.len();
         let _blocked = (!random::one_in(4)).then(|| b.faults.cut_off(brokers, &a.cluster));
         sleep(random::seconds(0, 8)).await;

@@ -115,7 +115,7 @@ impl Site {
             source_config: SourceConfig::default(),
             options: self.options(),
         };
-        let is_done = |state| state == MirrorState::Mirroring;
+        let is_done = |state: MirrorState| state == MirrorState::Mirroring;
         self.repeat(paths::MIRRORS, &request, is_done)
             .await
             .map(drop)
@@ -160,7 +160,7 @@ impl Site {
             options: self.options(),
             topics: topics.to_vec(),
         };
-        let is_done = |state| state == MirrorState::Mirroring;
+        let is_done = |state: MirrorState| state == MirrorState::Mirroring;
         self.repeat(paths::MIRROR_REVERSE, &request, is_done)
             .await
             .map(drop)
