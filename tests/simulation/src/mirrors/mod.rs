@@ -89,10 +89,8 @@ pub(crate) async fn run(
     }
     tracing::info!(target: "simulation", fails_over, ?faults, workloads = ?enabled, ?settings, "seed {seed}");
     let [a, b] = ["a-", "b-"].map(|host_prefix| {
-        Cluster::start(Settings {
-            host_prefix,
-            ..settings.clone()
-        })
+        settings.host_prefix = host_prefix;
+        Cluster::start(settings.clone())
     });
     spawn_local(hygiene::watch(
         a.nodes().chain(b.nodes()).cloned().collect(),
