@@ -318,6 +318,7 @@ const RULES: &[Rule] = &[
             "metadata",
             "security",
             "commit-log",
+            "kafka-client",
             "mirror",
             "data-plane",
             "coordinator",

@@ -260,6 +260,7 @@ impl Ops {
             authorizer: Arc::clone(&authorizer),
             topics: Arc::clone(&topics),
             groups: Arc::clone(&groups),
+            schemas: Arc::clone(&schemas),
             router: Arc::clone(&router),
             peers: parts.peers.clone(),
             codecs: parts.codecs.clone(),

@@ -4,6 +4,7 @@
 //! - [`Connection`] talks to one broker. It negotiates versions, logs in, renews the login, and pauses
 //!   when the broker throttles it.
 //! - [`Client`] finds the broker for a [`Target`], and retries.
+//! - [`RegistryClient`] reads a schema registry, with the settings of Confluent's client.
 //!
 //! Requests and responses are the messages of `trimaran_kafka_wire`.
 
@@ -12,6 +13,7 @@ mod config;
 mod connection;
 mod error;
 mod login;
+mod registry;
 mod tls;
 mod token;
 
@@ -19,3 +21,4 @@ pub use client::{Client, Target};
 pub use config::{ClientConfig, Endpoint, Properties};
 pub use connection::Connection;
 pub use error::{ClientError, ConfigError, check};
+pub use registry::{RegistryClient, RegistryError};

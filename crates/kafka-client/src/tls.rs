@@ -146,7 +146,7 @@ fn truststore(
         .map_err(|error| ConfigError::new(source, error))
 }
 
-fn keystore(properties: &Properties) -> Result<Option<Keystore>, ConfigError> {
+pub(crate) fn keystore(properties: &Properties) -> Result<Option<Keystore>, ConfigError> {
     let inline = ["ssl.keystore.key", "ssl.keystore.certificate.chain"];
     let Some((source, content)) = store(properties, "ssl.keystore.location", &inline)? else {
         return Ok(None);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{StatusCode, Url};
-use trimaran_certificates::crypto_provider;
+use trimaran_certificates::{Keystore, crypto_provider};
 
 use crate::{ClientError, ConfigError, Properties, tls};
 
@@ -57,7 +57,7 @@ impl TokenSource {
             client_id: credential(setting("client.credentials.client.id", "clientId")?),
             secret: credential(setting("client.credentials.client.secret", "clientSecret")?),
             form: form(&fields),
-            http: http_client(options)?,
+            http: http_client(options, None)?,
             url,
         })))
     }
@@ -101,30 +101,41 @@ impl Grant {
     }
 }
 
-fn form(fields: &[(&str, &str)]) -> String {
+pub(crate) fn form(fields: &[(&str, &str)]) -> String {
     serde_urlencoded::to_string(fields).expect("pairs of strings can be encoded")
 }
 
-/// Returns a client that, like Java's, ignores the proxy variables.
-fn http_client(options: &Properties) -> Result<reqwest::Client, ConfigError> {
+/// Returns a client that, like Java's, ignores the proxy variables. It follows no redirect.
+pub(crate) fn http_client(
+    options: &Properties,
+    keystore: Option<Keystore>,
+) -> Result<reqwest::Client, ConfigError> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(tls::trusted(options)?);
     let tls = rustls::ClientConfig::builder_with_provider(crypto_provider())
         .with_safe_default_protocol_versions()
-        .map_err(|error| ConfigError::new(URL, error))?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
+        .map_err(|error| ConfigError::new("TLS", error))?
+        .with_root_certificates(roots);
+    let tls = match keystore {
+        Some(Keystore { chain, key }) => (tls.with_client_auth_cert(chain, key))
+            .map_err(|error| ConfigError::new("ssl.keystore.key", error))?,
+        None => tls.with_no_client_auth(),
+    };
     let builder = reqwest::Client::builder()
         .tls_backend_preconfigured(tls)
         .redirect(reqwest::redirect::Policy::none())
         .no_proxy()
         .timeout(TIMEOUT);
-    (builder.build()).map_err(|error| ConfigError::new(URL, error))
+    (builder.build()).map_err(|error| ConfigError::new("TLS", error))
+}
+
+fn unavailable(error: reqwest::Error) -> ClientError {
+    ClientError::TokenEndpoint(root_cause(error))
 }
 
 /// Omits the URL, which may hold a secret.
-fn unavailable(error: reqwest::Error) -> ClientError {
+pub(crate) fn root_cause(error: reqwest::Error) -> String {
     let error = error.without_url();
     let cause = std::iter::successors(error.source(), |it| (*it).source()).last();
-    ClientError::TokenEndpoint(cause.map_or_else(|| error.to_string(), ToString::to_string))
+    cause.map_or_else(|| error.to_string(), ToString::to_string)
 }

@@ -39,6 +39,7 @@ mod many_new_partitions;
 mod members_at_random;
 mod metrics_documented;
 mod mirror_commands;
+mod mirror_schemas;
 mod mirrors;
 mod missed_tombstones;
 mod nearest_replica;

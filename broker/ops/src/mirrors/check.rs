@@ -11,6 +11,7 @@ use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster};
 use trimaran_types::Offset;
 
+use super::schemas::SchemaMirror;
 use super::sync::{TopicPlan, plan_topics};
 use super::{MirrorOps, manage};
 use crate::{OpResult, RequestContext};
@@ -40,6 +41,7 @@ impl MirrorOps {
                     request.options.into(),
                 );
                 manage::validate(&credentials, &scope)?;
+                let schemas = SchemaMirror::new(&self.schemas, &scope, Some(&credentials)).await?;
                 let mut source = Source::new(&request.source, &credentials, None).await?;
                 let mut cluster = source.describe(None).await?;
                 let plan = plan_topics(&mut source, &cluster, &self.metadata.image(), None, &scope)
@@ -61,6 +63,11 @@ impl MirrorOps {
                 ))
                 .await;
                 Box::pin(self.check_access(&mut source, &scope, &mut check)).await;
+                if let Some(schemas) = schemas {
+                    let (subjects, problems) = Box::pin(schemas.check()).await;
+                    check.schema_subjects = subjects;
+                    check.warnings.extend(problems);
+                }
                 self.check_space(&mut check).await;
                 check
                     .warnings

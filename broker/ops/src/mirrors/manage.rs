@@ -13,6 +13,7 @@ use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::source::{Source, SourceCluster};
 use trimaran_types::{Backoff, TopicName};
 
+use super::schemas::{SchemaMirror, audited};
 use super::{MirrorOps, conflict, invalid, select, source_of};
 use crate::{OpResult, RequestContext};
 
@@ -31,8 +32,7 @@ impl MirrorOps {
         context: &RequestContext,
         request: CreateMirrorRequest,
     ) -> OpResult<MirrorStatus> {
-        let details =
-            json!({ "mirror": request.name, "source": request.source, "options": request.options });
+        let details = json!({ "mirror": request.name, "source": request.source, "options": audited(&request.options) });
         self.administer(context, "create_mirror", details, async {
             let (mirror, _) = self.new_mirror(request).await?;
             let name = mirror.name.clone();
@@ -72,6 +72,7 @@ impl MirrorOps {
             request.options.into(),
         );
         validate(&credentials, &scope)?;
+        SchemaMirror::new(&self.schemas, &scope, Some(&credentials)).await?;
         let mut source = Source::new(&request.source, &credentials, None).await?;
         let cluster = source.describe(None).await?;
         let mirror = Mirror {
@@ -96,8 +97,7 @@ impl MirrorOps {
         name: &str,
         request: UpdateMirrorRequest,
     ) -> OpResult<MirrorStatus> {
-        let details =
-            json!({ "mirror": name, "source": request.source, "options": request.options });
+        let details = json!({ "mirror": name, "source": request.source, "options": request.options.as_ref().map(audited) });
         self.administer(context, "update_mirror", details, async {
             let old = self.mirror(name)?;
             let mut new = Mirror::clone(&old);
@@ -114,6 +114,7 @@ impl MirrorOps {
                 None => {}
             }
             validate(new.credentials.get_or_insert_default(), &new.scope)?;
+            SchemaMirror::new(&self.schemas, &new.scope, new.credentials.as_ref()).await?;
             if (&new.source, &new.credentials) != (&old.source, &old.credentials) {
                 source_of(&new).await?.describe(Some(&[])).await?;
             }

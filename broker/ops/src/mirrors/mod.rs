@@ -2,7 +2,7 @@
 //!
 //! - `manage`, `check`, `verify`, `promote` and `reverse` are the operations. `status` reports the state.
 //! - `background` runs the fetchers of `trimaran_mirror`, and on one broker for each mirror also `sync`,
-//!   which copies topics, settings, `group_offsets` and access rules.
+//!   which copies topics, settings, `group_offsets`, `schemas` and access rules.
 //! - `leaders` completes promotions and reversals in the partitions that this broker leads.
 //!
 //! Whatever changes a mirror or connects to a source needs Alter on the cluster.
@@ -16,7 +16,9 @@ mod manage;
 mod metrics;
 mod problems;
 mod promote;
+mod registry_source;
 mod reverse;
+mod schemas;
 mod status;
 mod sync;
 mod verify;
@@ -43,6 +45,7 @@ use trimaran_types::KafkaError;
 use crate::controllers::Controllers;
 use crate::groups::GroupOps;
 use crate::metadata::BrokerMetadata;
+use crate::schemas::SchemaOps;
 use crate::security::Authorizer;
 use crate::topics::TopicOps;
 use crate::{OpError, OpResult, Reason, RequestContext};
@@ -62,6 +65,7 @@ pub struct MirrorOps {
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) topics: Arc<TopicOps>,
     pub(crate) groups: Arc<GroupOps>,
+    pub(crate) schemas: Arc<SchemaOps>,
     pub(crate) router: Arc<PartitionRouter>,
     pub(crate) peers: PeerClient,
     pub(crate) codecs: CodecWork,

@@ -18,6 +18,7 @@ use trimaran_mirror::source::{Boundary, Source, SourceCluster, SourceGroup};
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicId, TopicIdPartition};
 
 use super::fence::Fence;
+use super::schemas::SchemaMirror;
 use super::{MirrorOps, conflict, invalid, select, source_of};
 use crate::{OpError, OpResult, RequestContext};
 
@@ -46,6 +47,19 @@ struct Attempt<'a> {
     mirror: &'a Mirror,
     topics: Vec<MirrorTopic>,
     request: &'a PromoteMirrorRequest,
+}
+
+impl Attempt<'_> {
+    /// Returns how long the source must stay unchanged, and when an attempt that starts now is refused.
+    fn limits(&self) -> (Duration, Instant) {
+        let millis =
+            |value: Option<u32>, default| Duration::from_millis(value.unwrap_or(default).into());
+        let quiet = millis(self.request.quiet_ms, QUIET_MS_DEFAULT);
+        (
+            quiet,
+            Instant::now() + quiet + millis(self.request.timeout_ms, TIMEOUT_MS_DEFAULT),
+        )
+    }
 }
 
 impl MirrorOps {
@@ -194,20 +208,16 @@ impl MirrorOps {
         source: &mut Source,
         fence: &mut Fence,
     ) -> OpResult<Vec<SourceGroup>> {
-        let Attempt {
-            request, topics, ..
-        } = attempt;
+        let (request, topics) = (attempt.request, &attempt.topics);
         if topics.is_empty() {
             return Ok(Vec::new());
         }
+        let mut schemas = Box::pin(SchemaMirror::prepare(&self.schemas, attempt.mirror)).await?;
         let names: Vec<&str> = topics.iter().map(|it| it.name.as_str()).collect();
         if request.fence_source {
             fence.create(source, &names).await?;
         }
-        let millis =
-            |value: Option<u32>, default| Duration::from_millis(value.unwrap_or(default).into());
-        let quiet = millis(request.quiet_ms, QUIET_MS_DEFAULT);
-        let deadline = Instant::now() + quiet + millis(request.timeout_ms, TIMEOUT_MS_DEFAULT);
+        let (quiet, deadline) = attempt.limits();
         let (mut known_ends, mut changed_at, mut groups) = (BTreeMap::new(), Instant::now(), None);
         let (mut changes, mut changes_max, mut last_change) = (0, 0, None);
         loop {
@@ -223,11 +233,7 @@ impl MirrorOps {
                             "the source's partition {topic}-{index} is still written to; stop its producers"
                         ));
                     }
-                    if seen
-                        .ends
-                        .iter()
-                        .any(|(key, end)| known_ends.get(key) != Some(end))
-                    {
+                    if (seen.ends.iter()).any(|(key, end)| known_ends.get(key) != Some(end)) {
                         (changed_at, groups) = (Instant::now(), None);
                     }
                     known_ends.extend(seen.ends);
@@ -241,9 +247,11 @@ impl MirrorOps {
                     match (seen.obstacle, groups.take()) {
                         (None, Some(groups)) => return Ok(groups),
                         (None, None) if is_quiet => {
-                            match Box::pin(self.copy_final_offsets(attempt, source, &seen.cluster))
-                                .await
-                            {
+                            if let Some(schemas) = &mut schemas {
+                                Box::pin(schemas.complete(deadline)).await?;
+                            }
+                            let copying = self.copy_final_offsets(attempt, source, &seen.cluster);
+                            match Box::pin(copying).await {
                                 Ok(copied) => {
                                     groups = Some(copied);
                                     continue;

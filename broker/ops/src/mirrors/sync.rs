@@ -1,5 +1,5 @@
-//! Copies everything of a mirror but its records: topics, partitions, settings, group offsets, ACLs
-//! and quotas. It also watches the source of writable topics for forgotten producers.
+//! Copies everything of a mirror but its records: topics, partitions, settings, group offsets, schemas,
+//! ACLs and quotas. It also watches the source of writable topics for forgotten producers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -22,6 +22,7 @@ use trimaran_mirror::source::{Boundary, Source, SourceCluster, SourceTopic};
 use trimaran_types::{KafkaError, TopicName};
 
 use super::fence::is_fence;
+use super::schemas::SchemaMirror;
 use super::status::SyncReport;
 use super::{INTERNAL_TIMEOUT, MirrorOps, conflict, source_of};
 use crate::fan_out::join_changes;
@@ -123,15 +124,24 @@ impl MirrorOps {
     /// Syncs a mirror in rounds, and publishes the result of each.
     pub(super) async fn keep_in_sync(self, mirror: Arc<Mirror>) -> Infallible {
         let mut source = source_of(&mirror).await;
+        let mut schemas =
+            SchemaMirror::new(&self.schemas, &mirror.scope, mirror.credentials.as_ref()).await;
         loop {
             let (started, mut report) = (Instant::now(), SyncReport::default());
-            let result = match &mut source {
-                Ok(source) => self.sync(&mirror, source, &mut report).await,
-                Err(error) => Err(error.clone()),
+            let syncing = async {
+                match &mut source {
+                    Ok(source) => self.sync(&mirror, source, &mut report).await,
+                    Err(error) => Err(error.clone()),
+                }
             };
+            let (result, problems) = tokio::join!(
+                Box::pin(syncing),
+                Box::pin(self.sync_schemas(&mirror, &mut schemas))
+            );
             report
                 .errors
                 .extend(result.err().map(|error| error.message));
+            report.errors.extend(problems);
             report.errors.truncate(ERRORS_MAX);
             if let Some(local) = self.local.lock().get_mut(&mirror.name) {
                 let previous = local.sync.take().unwrap_or_default();
@@ -179,6 +189,26 @@ impl MirrorOps {
         report.errors.extend(copied.errors);
         (report.synced_at, report.groups) = (Some(started_at), copied.copied);
         Ok(())
+    }
+
+    /// Copies schemas for as long as the mirror copies records, and returns what failed.
+    async fn sync_schemas(
+        &self,
+        mirror: &Mirror,
+        schemas: &mut OpResult<Option<SchemaMirror>>,
+    ) -> Vec<String> {
+        let is_copied = |(it, _): super::LiveTopic<'_>| {
+            !it.link.phase.is_ending() && !it.link.phase.is_writable()
+        };
+        let is_active = mirror.adds_topics
+            || self
+                .metadata
+                .with_image(|it| it.mirrored_topics(&mirror.name).any(is_copied));
+        match schemas {
+            Ok(Some(schemas)) if is_active => schemas.sync().await,
+            Err(error) if is_active => vec![error.message.clone()],
+            _ => Vec::new(),
+        }
     }
 
     /// Keeps those topics of the source that the mirror has in a certain phase.

@@ -69,7 +69,7 @@ impl SchemaOps {
     ///
     /// # Errors
     /// Fails with a retriable error if no controller is active, or if the image stays behind.
-    pub(super) async fn catch_up_with_registry(&self) -> OpResult<()> {
+    pub(crate) async fn catch_up_with_registry(&self) -> OpResult<()> {
         let query = Box::pin(self.query_read_index());
         let index = self.registry.barrier.read_index(query).await?;
         self.metadata

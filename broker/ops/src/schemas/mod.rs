@@ -5,7 +5,7 @@
 //! - `register` parses a schema, checks it with `compatibility`, and proposes it on condition that
 //!   the subject has not changed. `delete` removes versions.
 //! - `controllers` sends changes, and catches up with those made through other brokers.
-//! - `parsing` resolves references and caches parsed schemas.
+//! - `messages` converts the bodies of the API, and `parsing` resolves references and caches parsed schemas.
 //! - `records` finds the schemas of keys and values, and decodes them. `encoding` and `validation`
 //!   build on it for produce requests.
 //!
@@ -19,6 +19,7 @@ mod encoding;
 mod listing;
 mod lookup;
 mod matching;
+pub mod messages;
 mod parsing;
 mod records;
 mod register;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::json;
 use trimaran_api::controller::{RegisterSchema, SchemaChange, SchemaOutcome, SchemaRejectionKind};
 use trimaran_api::rest::schemas::error_codes;
-use trimaran_metadata::{SchemasImage, StoredSchema, VersionEntry};
+use trimaran_metadata::{SchemasImage, StoredSchema, VersionEntry, schema_fingerprint};
 use trimaran_schemas::{Equivalence, Origin};
 use trimaran_security::acl::Operation;
 use trimaran_types::Backoff;
@@ -41,6 +41,8 @@ pub struct ImportedIdentity {
     pub is_latest: bool,
     /// Whether the version is soft-deleted at its source, so that the import must not restore it.
     pub is_deleted: bool,
+    /// Whether a mirror imports the version, so that the mode need not be `IMPORT`.
+    pub is_mirrored: bool,
 }
 
 /// A request to register a schema.
@@ -207,7 +209,38 @@ impl Registration {
             id: identity.id,
             version,
             guid: identity.guid,
+            is_mirrored: identity.is_mirrored,
         }))
+    }
+
+    /// Returns whether the registry has this imported version, or fails if its number or id is taken.
+    fn is_imported(&self, schemas: &SchemasImage, cache: &SchemaCache) -> OpResult<bool> {
+        let conflict = |message| registry_error(error_codes::OPERATION_NOT_PERMITTED, message);
+        let (Some(id), Some(version)) = (self.identity.id, self.identity.version) else {
+            return Err(conflict(
+                "the source gives it no valid id or number".to_owned(),
+            ));
+        };
+        let own = schemas.version(self.subject.as_str(), version);
+        if let Some(own) = own.filter(|it| it.id != id) {
+            return Err(conflict(format!(
+                "it has id {id} in the source, but id {} here; delete it permanently here",
+                own.id
+            )));
+        }
+        let context = self.subject.context();
+        let stored = schemas.schema(&context, id);
+        let stored = stored.map(|it| schema_fingerprint(&it.definition));
+        let Some(taken) = stored.or_else(|| schemas.retired_fingerprint(&context, id)) else {
+            return Ok(false);
+        };
+        match self.plan(schemas, cache)? {
+            Plan::Existing(_) => Ok(true),
+            Plan::Propose(it) if schema_fingerprint(&it.definition) == taken => Ok(false),
+            Plan::Propose(_) => Err(conflict(format!(
+                "this cluster has given its id {id} to another schema, and never reuses an id"
+            ))),
+        }
     }
 }
 
@@ -255,6 +288,25 @@ impl SchemaOps {
         self.authorizer
             .audit_change(context, "register_schema", resource, details, &result);
         result
+    }
+
+    /// Returns whether this broker's image has a version of another registry. It changes nothing.
+    ///
+    /// # Errors
+    /// Fails if the version's number or id belongs to another schema.
+    pub(crate) async fn is_imported(
+        &self,
+        subject: SubjectName,
+        submission: SchemaSubmission,
+        identity: ImportedIdentity,
+    ) -> OpResult<bool> {
+        let registration = Registration {
+            subject,
+            submission,
+            identity,
+        };
+        self.run_schema_work(move |schemas, cache| registration.is_imported(schemas, cache))
+            .await
     }
 
     async fn plan_registration(&self, registration: &Arc<Registration>) -> OpResult<Plan> {

@@ -3,23 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
-use trimaran_api::ApiError;
 use trimaran_api::controller::RegistryConfig;
-use trimaran_api::rest::schemas::{LevelData, OptionsData, SetLevelBody, error_codes};
-use trimaran_broker_ops::schemas::ConfigChange;
-use trimaran_broker_ops::schemas::contract::{ContractPart, Metadata, RuleSet};
+use trimaran_api::rest::schemas::{LevelData, OptionsData, SetLevelBody};
+use trimaran_broker_ops::schemas::messages::ConfigField;
 use trimaran_security::LiteralJson;
-use trimaran_types::schemas::{InvalidSchemaValue, RegistryOptions};
+use trimaran_types::schemas::RegistryOptions;
 
-use super::request::{self, RegistryBody, flag, unprocessable};
+use super::request::{self, RegistryBody, flag};
 use crate::cluster_changes::json_response;
 use crate::params::{PathParams, QueryArgs};
 use crate::{Caller, HttpResult};
-
-/// The maximum size of one field's JSON.
-const FIELD_BYTES_MAX: usize = 64 * 1024;
 
 /// Returns a configuration.
 pub(super) async fn describe(
@@ -53,7 +47,7 @@ pub(super) async fn update(
         body.entry("compatibility".to_owned()).or_insert(level);
     }
     let changes = body.iter().map(|(name, json)| {
-        Field {
+        ConfigField {
             name,
             json: json.get(),
         }
@@ -79,87 +73,6 @@ pub(super) async fn remove(Caller { ops, context, .. }: Caller, path: PathParams
             .alter_registry_config(&context, subject.as_ref(), None)
             .await?,
     )
-}
-
-/// A field of a request. Null removes its setting.
-#[derive(Clone, Copy)]
-struct Field<'a> {
-    name: &'a str,
-    json: &'a str,
-}
-
-impl Field<'_> {
-    fn change(self) -> Result<Box<ConfigChange>, ApiError> {
-        fn set<T: Clone + Send + Sync + 'static>(
-            value: T,
-            place: fn(&mut RegistryConfig) -> &mut T,
-        ) -> Box<ConfigChange> {
-            Box::new(move |config| *place(config) = value.clone())
-        }
-        Ok(match self.name {
-            "compatibility" => set(self.parsed(error_codes::INVALID_LEVEL)?, |it| &mut it.level),
-            "alias" if self.json == r#""""# => set(None, |it| &mut it.options.alias),
-            "alias" => set(self.parsed(error_codes::INVALID_SUBJECT)?, |it| {
-                &mut it.options.alias
-            }),
-            "normalize" => set(self.value()?, |it| &mut it.options.normalize),
-            "validateFields" => set(self.value()?, |it| &mut it.options.validate_fields),
-            "validateNewSchemas" => set(self.value()?, |it| &mut it.options.validate_new_schemas),
-            "compatibilityPolicy" => set(self.parsed(error_codes::INVALID_LEVEL)?, |it| {
-                &mut it.options.compatibility_policy
-            }),
-            "compatibilityGroup" => set(self.value()?, |it| &mut it.options.compatibility_group),
-            "defaultMetadata" => set(self.part::<Metadata>()?, |it| {
-                &mut it.options.default_metadata
-            }),
-            "overrideMetadata" => set(self.part::<Metadata>()?, |it| {
-                &mut it.options.override_metadata
-            }),
-            "defaultRuleSet" => set(self.part::<RuleSet>()?, |it| {
-                &mut it.options.default_rule_set
-            }),
-            "overrideRuleSet" => set(self.part::<RuleSet>()?, |it| {
-                &mut it.options.override_rule_set
-            }),
-            // Clients send these values for the features that they do not use.
-            _ if matches!(self.json, "null" | "false" | r#""""#) => Box::new(|_| {}),
-            name => {
-                return Err(unprocessable(format!(
-                    "the configuration field `{name:.64}` is not supported"
-                )));
-            }
-        })
-    }
-
-    fn value<T: DeserializeOwned>(self) -> Result<Option<T>, ApiError> {
-        let Self { name, json } = self;
-        if json.len() > FIELD_BYTES_MAX {
-            return Err(unprocessable(format!(
-                "`{name}` exceeds {FIELD_BYTES_MAX} bytes"
-            )));
-        }
-        // Confluent's registry accepts a boolean in a string.
-        let unquoted = |error| serde_json::from_str(json.trim_matches('"')).map_err(|_| error);
-        serde_json::from_str(json)
-            .or_else(unquoted)
-            .map_err(|error| unprocessable(format!("invalid `{name}`: {error}")))
-    }
-
-    fn parsed<T: std::str::FromStr<Err = InvalidSchemaValue>>(
-        self,
-        error_code: u32,
-    ) -> Result<Option<T>, ApiError> {
-        let parsed = self
-            .value::<String>()?
-            .map(|it| it.parse::<T>())
-            .transpose();
-        parsed.map_err(|error| ApiError::new(error_code, error.to_string()))
-    }
-
-    fn part<T: ContractPart>(self) -> Result<Option<Arc<str>>, ApiError> {
-        let value = self.value::<LiteralJson>()?.map(|it| it.0);
-        Ok(request::contract_part::<T>(self.name, value)?.map(|it| it.to_stored()))
-    }
 }
 
 fn options_data(options: RegistryOptions) -> OptionsData {

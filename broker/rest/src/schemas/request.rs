@@ -7,18 +7,13 @@ use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use axum::middleware::Next;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use trimaran_api::ApiError;
-use trimaran_api::rest::schemas::{MEDIA_TYPE, ReferenceData, SchemaBody, error_codes};
-use trimaran_broker_ops::schemas::TextFormat;
-use trimaran_broker_ops::schemas::contract::{Contract, ContractPart};
-use trimaran_broker_ops::schemas::{
-    DeletedVersions, SchemaSubmission, SubmittedReference, VersionSelector,
-};
+use trimaran_api::rest::schemas::{MEDIA_TYPE, SchemaBody, error_codes};
+use trimaran_broker_ops::schemas::{DeletedVersions, TextFormat, messages};
 use trimaran_broker_ops::{App, Ops};
 use trimaran_rest_body::json_error;
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::schemas::{SchemaVersion, SubjectName};
+use trimaran_types::schemas::SubjectName;
 
 use crate::caller::Caller;
 use crate::params::{PathParams, QueryArgs, bad_request};
@@ -125,70 +120,6 @@ fn check_content_type(headers: &HeaderMap) -> Result<(), ApiError> {
     Err(ApiError::new(415, message))
 }
 
-/// Converts a body, together with the query parameter `normalize`.
-pub(super) fn submission(
-    body: SchemaBody,
-    query: &QueryArgs,
-) -> Result<SchemaSubmission, ApiError> {
-    let mut edits = [&body.schema_tags_to_add, &body.schema_tags_to_remove]
-        .into_iter()
-        .flatten();
-    if edits.any(|it| !it.is_empty()) || body.propagate_schema_tags == Some(true) {
-        let message = "`schemaTagsToAdd`, `schemaTagsToRemove` and `propagateSchemaTags` are not \
-                       supported; put the tags into the schema or into `metadata.tags`";
-        return Err(unprocessable(message.to_owned()));
-    }
-    // A misspelt `schema` must not succeed as a copy of the latest version.
-    if body.schema.trim().is_empty() && body.metadata.is_none() && body.rule_set.is_none() {
-        let message = "invalid request body: `schema` is missing or empty";
-        return Err(ApiError::new(
-            error_codes::INVALID_SCHEMA,
-            message.to_owned(),
-        ));
-    }
-    let references = body.references.into_iter().flatten().map(reference);
-    Ok(SchemaSubmission {
-        schema_type: body.schema_type.unwrap_or_default(),
-        text: body.schema.into(),
-        references: references.collect::<Result<_, _>>()?,
-        contract: Contract {
-            metadata: contract_part("metadata", body.metadata)?,
-            rule_set: contract_part("ruleSet", body.rule_set)?,
-        },
-        normalize: flag(query, "normalize"),
-    })
-}
-
-/// Converts metadata or rules. Clients could not read a schema with a malformed part.
-pub(super) fn contract_part<T: ContractPart>(
-    field: &str,
-    value: Option<Value>,
-) -> Result<Option<T>, ApiError> {
-    let malformed = |cause: &str| {
-        ApiError::new(
-            error_codes::INVALID_SCHEMA,
-            format!("invalid request body: `{field}` {cause:.300}"),
-        )
-    };
-    let part: T = match value {
-        None => return Ok(None),
-        Some(Value::Object(members)) => serde_json::from_value(members.into())
-            .map_err(|error| malformed(&format!("is malformed: {error}")))?,
-        Some(_) => return Err(malformed("must be an object or null")),
-    };
-    part.validate().map_err(|cause| {
-        ApiError::new(
-            error_codes::INVALID_RULE_SET,
-            format!("invalid `{field}`: {cause}"),
-        )
-    })?;
-    Ok(Some(part))
-}
-
-pub(super) fn unprocessable(message: String) -> ApiError {
-    ApiError::new(error_codes::UNPROCESSABLE, message)
-}
-
 /// Middleware that rejects the parameters of Confluent's API that a handler would otherwise ignore.
 pub(super) async fn check_query(query: QueryArgs, request: Request, next: Next) -> HttpResult {
     if let Err(error) = check_parameters(&query) {
@@ -234,7 +165,7 @@ pub(super) fn text_format(query: &QueryArgs) -> Option<TextFormat> {
 
 /// Returns the subject in the path, or the one for which it is an alias.
 pub(super) async fn path_subject(ops: &Ops, path: &PathParams) -> Result<SubjectName, ApiError> {
-    Ok(Box::pin(ops.schemas.resolve_alias(subject(&path.subject)?)).await)
+    Ok(Box::pin(ops.schemas.resolve_alias(messages::subject(&path.subject)?)).await)
 }
 
 /// Parses a subject or a context. The default context is `None`.
@@ -244,38 +175,6 @@ pub(super) fn scope(text: &str) -> Result<Option<SubjectName>, ApiError> {
         _ => SubjectName::new_scope(text)
             .map(Some)
             .map_err(|error| ApiError::new(error_codes::INVALID_SUBJECT, error.to_string())),
-    }
-}
-
-fn reference(data: ReferenceData) -> Result<SubmittedReference, ApiError> {
-    let invalid = |error: ApiError| {
-        let message = format!(
-            "invalid reference '{:.200}': {}",
-            data.name, error.body.message
-        );
-        ApiError::new(error_codes::INVALID_SCHEMA, message)
-    };
-    Ok(SubmittedReference {
-        subject: subject(&data.subject).map_err(invalid)?,
-        version: version(&data.version.to_string()).map_err(invalid)?,
-        name: data.name,
-    })
-}
-
-fn subject(text: &str) -> Result<SubjectName, ApiError> {
-    SubjectName::new(text)
-        .map_err(|error| ApiError::new(error_codes::INVALID_SUBJECT, error.to_string()))
-}
-
-pub(super) fn version(text: &str) -> Result<VersionSelector, ApiError> {
-    match text.parse::<i32>() {
-        Ok(-1) => Ok(VersionSelector::Latest),
-        Ok(number @ 1..) => Ok(VersionSelector::Number(SchemaVersion(number))),
-        _ if text.eq_ignore_ascii_case("latest") => Ok(VersionSelector::Latest),
-        _ => Err(ApiError::new(
-            error_codes::INVALID_VERSION,
-            format!("invalid version '{text:.64}'; expected a positive 32-bit integer or 'latest'"),
-        )),
     }
 }
 

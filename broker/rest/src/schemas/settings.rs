@@ -5,9 +5,10 @@ use axum::response::IntoResponse as _;
 use serde_json::json;
 use trimaran_api::ApiError;
 use trimaran_api::rest::schemas::{ModeData, error_codes};
+use trimaran_broker_ops::schemas::messages::unprocessable;
 use trimaran_types::schemas::{RegistryMode, SchemaId, SubjectName};
 
-use super::request::{self, Page, RegistryBody, flag, unprocessable};
+use super::request::{self, Page, RegistryBody, flag};
 use crate::cluster_changes::json_response;
 use crate::params::{PathParams, QueryArgs};
 use crate::{Caller, HttpResult};

@@ -4,8 +4,7 @@ use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
 use trimaran_api::rest::schemas::{CompatibilityData, SchemaBody, error_codes};
 use trimaran_broker_ops::Reason;
-use trimaran_broker_ops::schemas::{DeletedVersions, ImportedIdentity};
-use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaVersion};
+use trimaran_broker_ops::schemas::{DeletedVersions, messages};
 
 use super::request::{self, Page, Submitted, deleted_versions, flag};
 use super::response::{SchemaResponse, formatted_version};
@@ -61,30 +60,13 @@ pub(super) async fn register(
     query: QueryArgs,
     Submitted(subject, body): Submitted<true>,
 ) -> HttpResult {
-    let identity = imported_identity(&body)?;
-    let submission = request::submission(body, &query)?;
+    let identity = messages::imported_identity(&body)?;
+    let submission = messages::submission(body, flag(&query, "normalize"))?;
     let version = ops
         .schemas
         .register_schema(&context, &subject, submission, identity);
     let version = version.await?;
     json_response(&formatted_version(&version, &ops, &query).await?)
-}
-
-fn imported_identity(body: &SchemaBody) -> Result<ImportedIdentity, ApiError> {
-    // Go clients send 0 for fields that they have not set, so the id 0 counts only with a version.
-    let version = body.version.filter(|it| *it > 0).map(SchemaVersion);
-    let id_min = i32::from(version.is_none());
-    let id = body.id.filter(|id| *id >= id_min).map(SchemaId);
-    let guid = body.guid.as_deref().filter(|_| id.is_some());
-    let guid = guid.map(str::parse::<SchemaGuid>).transpose();
-    Ok(ImportedIdentity {
-        is_latest: body.version == Some(-1),
-        is_deleted: body.deleted == Some(true),
-        id,
-        version,
-        guid: guid
-            .map_err(|error| ApiError::new(error_codes::INVALID_SCHEMA, error.to_string()))?,
-    })
 }
 
 /// Returns the version that has a schema.
@@ -93,7 +75,7 @@ pub(super) async fn look_up(
     query: QueryArgs,
     Submitted(subject, body): Submitted<false>,
 ) -> HttpResult {
-    let submission = request::submission(body, &query)?;
+    let submission = messages::submission(body, flag(&query, "normalize"))?;
     let version =
         ops.schemas
             .look_up_schema(&context, &subject, submission, flag(&query, "deleted"));
@@ -139,7 +121,7 @@ async fn describe_version(
 ) -> Result<SchemaResponse, HttpError> {
     let (subject, selector) = (
         request::path_subject(ops, path).await?,
-        request::version(&path.version)?,
+        messages::version(&path.version)?,
     );
     let version =
         ops.schemas
@@ -156,7 +138,7 @@ pub(super) async fn referrers(
 ) -> HttpResult {
     let (subject, selector) = (
         request::path_subject(&ops, &path).await?,
-        request::version(&path.version)?,
+        messages::version(&path.version)?,
     );
     let page = Page::from_query(&query)?;
     let ids = ops
@@ -190,7 +172,7 @@ pub(super) async fn delete_version(
 ) -> HttpResult {
     let (subject, selector) = (
         request::path_subject(&ops, &path).await?,
-        request::version(&path.version)?,
+        messages::version(&path.version)?,
     );
     let permanent = flag(&query, "permanent");
     let deleted = ops
@@ -209,9 +191,12 @@ pub(super) async fn check(
 ) -> HttpResult {
     let selector = match path.version.as_str() {
         "" => None,
-        text => Some(request::version(text)?),
+        text => Some(messages::version(text)?),
     };
-    let (submission, is_verbose) = (request::submission(body, &query)?, flag(&query, "verbose"));
+    let (submission, is_verbose) = (
+        messages::submission(body, flag(&query, "normalize"))?,
+        flag(&query, "verbose"),
+    );
     let result = ops
         .schemas
         .check_schema_compatibility(&context, &subject, selector, submission);

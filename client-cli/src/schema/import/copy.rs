@@ -7,9 +7,9 @@ use reqwest::Method;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
+use trimaran_api::rest::registry_snapshot::{Snapshot, SourceVersion, VersionKey};
 use trimaran_types::schemas::RegistryMode;
 
-use super::snapshot::{Snapshot, SourceVersion, VersionKey};
 use super::start_phase;
 use crate::failure::{Failure, Result};
 use crate::output::{grouped, printable};

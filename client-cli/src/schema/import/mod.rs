@@ -5,12 +5,12 @@
 //! step is idempotent, so an interrupted import is completed by running it again.
 
 mod copy;
-mod snapshot;
 mod source;
 
 use clap::Args;
 use indicatif::ProgressBar;
 use reqwest::Method;
+use trimaran_api::rest::registry_snapshot::Snapshot;
 use trimaran_api::rest::schemas::ModeData;
 use trimaran_types::limits::IMPORTED_SCHEMA_ID_MAX;
 use trimaran_types::schemas::{ContextName, RegistryMode};
@@ -22,7 +22,6 @@ use crate::dev::Signals;
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, notice, progress_bar};
 use copy::{ImportSummary, is_rejection};
-use snapshot::Snapshot;
 use source::SourceOptions;
 
 const UNRESERVED_IDS: &str = "The registry stays in the mode IMPORT, because it has not reserved the ids of \

@@ -11,10 +11,10 @@ use futures_util::{StreamExt as _, stream};
 use indicatif::ProgressBar;
 use reqwest::Url;
 use serde_json::Value;
+use trimaran_api::rest::registry_snapshot::{Snapshot, SourceVersion};
 use trimaran_api::rest::schemas::SchemaBody;
 use trimaran_types::schemas::ContextName;
 
-use super::snapshot::{Snapshot, SourceVersion};
 use super::start_phase;
 use crate::connection::{Connection, Credentials, Login, Material, Overrides, ServerAddress};
 use crate::failure::{Failure, Result};

@@ -162,7 +162,8 @@ fn existing_version(registry: &SchemasImage, request: &RegisterSchema) -> Option
 fn check_mode(registry: &SchemasImage, request: &RegisterSchema) -> Result<bool, SchemaRejection> {
     let subject = &request.subject;
     require_writable(registry, Some(subject))?;
-    let is_import = registry.effective_mode(Some(subject.as_str())) == RegistryMode::Import;
+    let is_import = request.is_mirrored
+        || registry.effective_mode(Some(subject.as_str())) == RegistryMode::Import;
     match (is_import, request.id) {
         (true, None) => Err(not_permitted(format!(
             "subject '{subject}' is in IMPORT mode; give the schema's id, or set the mode to \

@@ -16,6 +16,7 @@ use crate::decide::test_cluster::TestCluster;
 /// Parses a command, as a broker with `image` would propose it. `-` stands for an absent value:
 ///
 /// - `add SUBJECT TEXT [ID [VERSION]]`, where the text `x>s:1` refers to version 1 of `s`
+/// - `mirror`, which is `add` by a mirror
 /// - `delete SUBJECT [VERSION]`, and `purge` for a permanent deletion
 /// - `level SUBJECT LEVEL`, `mode SUBJECT MODE [force]`
 fn parse(image: &MetadataImage, command: &str) -> SchemaChange {
@@ -24,7 +25,7 @@ fn parse(image: &MetadataImage, command: &str) -> SchemaChange {
     let number = |index: usize| word(index).map(|word| word.parse::<i32>().unwrap());
     let subject = word(1).map(|name| SubjectName::new(name).unwrap());
     match words[0] {
-        "add" => {
+        "add" | "mirror" => {
             let reference = words[2].split_once('>').map(|(_, target)| {
                 let (subject, version) = target.split_once(':').unwrap();
                 SchemaReference {
@@ -49,6 +50,7 @@ fn parse(image: &MetadataImage, command: &str) -> SchemaChange {
                 id: number(3).map(SchemaId),
                 version: number(4).map(SchemaVersion),
                 guid: None,
+                is_mirrored: words[0] == "mirror",
             })
         }
         "delete" | "purge" => SchemaChange::Delete {
@@ -190,6 +192,22 @@ fn import_keeps_ids_and_versions() {
         ("mode - -", "done"),
         ("add b x", "old id 7 v2"),
         ("add b z", "id 10 v4"),
+    ]);
+}
+
+#[test]
+fn mirror_imports_in_every_writable_mode_and_overwrites_nothing() {
+    check(&[
+        ("add a x", "id 1 v1"),
+        ("mirror b y 9 5", "id 9 v5"),
+        ("mirror b z 1 6", "IdMismatch"),
+        ("mirror a z 8 1", "NotPermitted"),
+        ("mirror b z", "NotPermitted"),
+        ("add b z", "id 10 v6"),
+        ("mode - IMPORT force", "done"),
+        ("mirror c y 9 1", "id 9 v1"),
+        ("mode - READONLY", "done"),
+        ("mirror d y 9 1", "NotPermitted"),
     ]);
 }
 

@@ -90,12 +90,15 @@ pub struct RegisterSchema {
     pub definition: SchemaDefinition,
     /// The state against which the broker checked the schema. It must still be current.
     pub basis: RegistrationBasis,
-    /// The id to keep. Only the mode `IMPORT` accepts it, and requires it.
+    /// The id to keep. The mode `IMPORT` requires it, and otherwise only a mirror may give it.
     pub id: Option<SchemaId>,
     /// The version to keep, or `None` for the next one. Outside `IMPORT` it must be the next one.
     pub version: Option<SchemaVersion>,
     /// The GUID to keep, or `None` to derive it from the definition. It applies only with `id`.
     pub guid: Option<SchemaGuid>,
+    /// Whether a mirror imports the version, which it may also do in the mode `READWRITE`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_mirrored: bool,
 }
 
 /// The response to a [`SchemaChange`].

@@ -106,6 +106,8 @@ pub struct MirrorCheck {
     pub acls: Option<usize>,
     /// The number of the source's client quotas; null if it does not reveal them.
     pub quotas: Option<usize>,
+    /// The number of subjects in the source's schema registry; null if none is given, or it cannot be read.
+    pub schema_subjects: Option<usize>,
     /// The source's SCRAM users that this cluster lacks. Kafka does not reveal their credentials.
     pub missing_users: Vec<String>,
     /// The number of replicas that each partition would have here.

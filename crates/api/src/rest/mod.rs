@@ -10,6 +10,7 @@ pub mod nodes;
 mod produce_batch;
 pub mod queue_settings;
 pub mod queues;
+pub mod registry_snapshot;
 pub mod schemas;
 pub mod search;
 pub mod security;

@@ -1,35 +1,38 @@
-//! [`Snapshot`]: the content of the source registry.
+//! [`Snapshot`]: the content of another schema registry, which an import or a mirror copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
-use trimaran_api::rest::schemas::SchemaBody;
 use trimaran_types::schemas::ContextName;
 
+use super::schemas::SchemaBody;
+
 /// A subject and a version number.
-pub(super) type VersionKey = (String, i32);
+pub type VersionKey = (String, i32);
 
 /// The versions and the configuration of a registry.
 #[derive(Debug, Default)]
-pub(super) struct Snapshot {
-    pub(super) versions: BTreeMap<VersionKey, SourceVersion>,
+pub struct Snapshot {
+    /// The live and the soft-deleted versions.
+    pub versions: BTreeMap<VersionKey, SourceVersion>,
     /// The configurations by subject or context, with `None` for the default context.
-    pub(super) configs: BTreeMap<Option<String>, Map<String, Value>>,
+    pub configs: BTreeMap<Option<String>, Map<String, Value>>,
     /// The highest id that each context has assigned.
-    pub(super) highest_ids: BTreeMap<ContextName, i32>,
+    pub highest_ids: BTreeMap<ContextName, i32>,
 }
 
 /// A version in the source registry.
 #[derive(Debug, Default)]
-pub(super) struct SourceVersion {
+pub struct SourceVersion {
     /// The schema with its id, version and GUID.
-    pub(super) body: SchemaBody,
-    pub(super) is_deleted: bool,
+    pub body: SchemaBody,
+    /// Whether the version is soft-deleted.
+    pub is_deleted: bool,
 }
 
 impl SourceVersion {
     /// Returns the versions that the schema refers to as a version of `subject`.
-    pub(super) fn references(&self, subject: &str) -> impl Iterator<Item = VersionKey> {
+    pub fn references(&self, subject: &str) -> impl Iterator<Item = VersionKey> {
         let (context, _) = ContextName::split(subject);
         self.body
             .references
@@ -41,7 +44,7 @@ impl SourceVersion {
 
 impl Snapshot {
     /// Returns every version once, after the versions that it refers to unless they form a cycle.
-    pub(super) fn in_dependency_order(&self) -> Vec<(&VersionKey, &SourceVersion)> {
+    pub fn in_dependency_order(&self) -> Vec<(&VersionKey, &SourceVersion)> {
         let (mut ordered, mut visited) = (Vec::new(), BTreeSet::new());
         // The flag tells whether the references of the entry have been pushed.
         let mut stack: Vec<_> = self.versions.iter().rev().map(|it| (it, false)).collect();
@@ -62,13 +65,16 @@ impl Snapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::selector::parse_reference;
+    use crate::rest::schemas::ReferenceData;
 
     fn order(subjects: &[(&str, &[&str])]) -> Vec<String> {
         let mut snapshot = Snapshot::default();
         for (subject, references) in subjects {
-            let references = references.iter().map(|it| format!("name={it}:1"));
-            let references = references.map(|it| parse_reference(&it).unwrap());
+            let references = references.iter().map(|it| ReferenceData {
+                name: "name".to_owned(),
+                subject: it.to_string(),
+                version: 1,
+            });
             let body = SchemaBody {
                 references: Some(references.collect()),
                 ..SchemaBody::default()

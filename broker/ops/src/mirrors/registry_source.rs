@@ -1,0 +1,370 @@
+//! [`SourceRegistry`]: keeps a [`Snapshot`] of the source's schema registry current with few requests.
+//!
+//! The API has no feed of changes, and Redpanda cannot list versions across subjects. A poll therefore
+//! lists the subjects, asks for the next id, and rereads a few subjects in turn. It finds new schemas at
+//! once, and deletions and configurations when it reaches their subject.
+//!
+//! Every method may be cancelled. The next call continues the work.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Bound, RangeInclusive};
+
+use futures_util::future::join_all;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use trimaran_api::rest::registry_snapshot::{Snapshot, SourceVersion, VersionKey};
+use trimaran_api::rest::schemas::{SchemaBody, SubjectVersionData};
+use trimaran_kafka_client::{RegistryClient, RegistryError};
+use trimaran_types::limits::SCHEMA_REGISTRY_BYTES_MAX;
+use trimaran_types::schemas::ContextName;
+
+/// The number of subjects that a poll rereads although nothing indicates a change.
+const SCANNED_SUBJECTS: usize = 2;
+const CONCURRENT_SUBJECTS: usize = 8;
+/// The number of new ids that a poll looks up in one context.
+const PROBED_IDS_MAX: usize = 16;
+/// One read of a subject ends after this many versions or bytes, so that a cancellation loses little.
+const READ_VERSIONS_MAX: usize = 20;
+const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The maximum size of the names in a list of subjects or aliases.
+const NAMES_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+const WITH_DELETED: (&str, &str) = ("deleted", "true");
+
+type Result<T> = std::result::Result<T, RegistryError>;
+
+/// What is known of the source's registry. A name is a subject, an alias or the qualifier of a context,
+/// which is empty for the default context.
+pub(super) struct SourceRegistry {
+    client: RegistryClient,
+    pub(super) snapshot: Snapshot,
+    /// The versions that are new or changed. The caller removes those that it has copied.
+    pub(super) changed_versions: BTreeSet<VersionKey>,
+    /// The owners of new or changed configurations. The caller removes those that it has copied.
+    pub(super) changed_configs: BTreeSet<Option<String>>,
+    /// Increases with every change of a version or a configuration.
+    pub(super) revision: u64,
+    /// The names whose latest read failed.
+    pub(super) unreadable: BTreeMap<String, RegistryError>,
+    pub(super) subjects: BTreeSet<String>,
+    aliases: BTreeSet<String>,
+    /// The names that must be read.
+    stale: BTreeSet<String>,
+    /// The name that was last reread in turn.
+    scanned: String,
+    /// The size of the snapshot as JSON.
+    bytes: usize,
+}
+
+/// The result of reading one name.
+#[derive(Default)]
+struct SubjectContent {
+    config: Map<String, Value>,
+    /// The versions by number, with `None` for one whose schema the snapshot has.
+    versions: BTreeMap<i32, Option<SchemaBody>>,
+    live: BTreeSet<i32>,
+    is_partial: bool,
+}
+
+impl SourceRegistry {
+    pub(super) fn new(client: RegistryClient) -> Self {
+        Self {
+            client,
+            snapshot: Snapshot::default(),
+            changed_versions: BTreeSet::new(),
+            changed_configs: BTreeSet::new(),
+            revision: 0,
+            unreadable: BTreeMap::new(),
+            subjects: BTreeSet::new(),
+            aliases: BTreeSet::new(),
+            stale: BTreeSet::new(),
+            scanned: String::new(),
+            bytes: 0,
+        }
+    }
+
+    async fn get<T: DeserializeOwned>(&self, path: &[&str], query: &[(&str, &str)]) -> Result<T> {
+        let body = Box::pin(self.client.get(path, query)).await?;
+        serde_json::from_slice(&body).map_err(|_| RegistryError::Malformed)
+    }
+
+    /// Lists the subjects, and selects those that the next [`read`](Self::read) covers. Some registries
+    /// limit the length of the list, and others ignore `offset`, so it ends when a page adds nothing.
+    pub(super) async fn list_subjects(&mut self) -> Result<()> {
+        let mut subjects = BTreeSet::new();
+        loop {
+            let count = subjects.len();
+            let query = [WITH_DELETED, ("offset", &count.to_string())];
+            subjects.extend(self.get::<Vec<String>>(&["subjects"], &query).await?);
+            check_size(&subjects)?;
+            if subjects.len() == count {
+                break;
+            }
+        }
+        let contexts = subjects
+            .iter()
+            .map(|it| ContextName::split(it).0.qualify(""));
+        self.stale.extend(contexts.chain([String::new()]));
+        self.stale
+            .extend(subjects.symmetric_difference(&self.subjects).cloned());
+        let later = subjects.range::<String, _>((Bound::Excluded(&self.scanned), Bound::Unbounded));
+        let turn: Vec<_> = later
+            .chain(&subjects)
+            .take(SCANNED_SUBJECTS)
+            .cloned()
+            .collect();
+        self.scanned = turn.last().cloned().unwrap_or_default();
+        self.stale.extend(turn);
+        self.unreadable
+            .retain(|name, _| subjects.contains(name) || self.aliases.contains(name));
+        self.subjects = subjects;
+        Ok(())
+    }
+
+    /// Selects all subjects.
+    pub(super) fn select_all(&mut self) {
+        self.stale.extend(self.subjects.iter().cloned());
+    }
+
+    /// Selects the aliases, which are not among the subjects, and the names that were unreadable.
+    pub(super) async fn list_aliases(&mut self) -> Result<()> {
+        #[derive(Deserialize)]
+        struct Target {
+            subject: String,
+            aliases: Option<Vec<String>>,
+        }
+        let mut targets = BTreeSet::new();
+        loop {
+            let count = targets.len();
+            let query = [
+                ("aliases", "true"),
+                ("latestOnly", "true"),
+                ("subjectPrefix", ":*:"),
+                ("offset", &count.to_string()),
+                ("limit", "100"),
+            ];
+            let page: Vec<Target> = if_supported(self.get(&["schemas"], &query).await)?;
+            for target in page {
+                targets.insert(target.subject);
+                self.aliases.extend(target.aliases.into_iter().flatten());
+            }
+            check_size(&targets).and(check_size(&self.aliases))?;
+            if targets.len() == count {
+                break;
+            }
+        }
+        self.stale
+            .extend(self.aliases.iter().chain(self.unreadable.keys()).cloned());
+        Ok(())
+    }
+
+    /// Returns the highest id of each context among the versions that have been read.
+    pub(super) fn used_ids(&self) -> BTreeMap<ContextName, i32> {
+        let mut used = BTreeMap::from([(ContextName::DEFAULT, 0)]);
+        for ((subject, _), version) in &self.snapshot.versions {
+            let highest = used.entry(ContextName::split(subject).0).or_default();
+            *highest = version.body.id.unwrap_or(0).max(*highest);
+        }
+        used
+    }
+
+    /// Selects the subjects that use new ids, or a whole context if its ids have a gap.
+    pub(super) async fn find_new_ids(&mut self) -> Result<()> {
+        for (context, used) in self.used_ids() {
+            let scope = context.qualify("");
+            let (path, query) = (
+                ["schemas", "ids", &used.to_string()],
+                [("fetchMaxId", "true"), ("subject", &scope)],
+            );
+            let schema: Value = if_supported(self.get(&path, &query).await)?;
+            let reported = schema["maxId"].as_i64().and_then(|it| it.try_into().ok());
+            let highest = used.max(reported.unwrap_or(0));
+            for _ in 0..PROBED_IDS_MAX {
+                let known = self.snapshot.highest_ids.get(&context);
+                let Some(next) = known.and_then(|it| it.checked_add(1)) else {
+                    break;
+                };
+                let path = ["schemas", "ids", &next.to_string(), "versions"];
+                let uses = self.get(&path, &[WITH_DELETED, ("subject", &scope)]).await;
+                let mut uses: Vec<SubjectVersionData> = if_supported(uses)?;
+                uses.retain(|it| ContextName::split(&it.subject).0 == context);
+                if uses.is_empty() {
+                    break;
+                }
+                self.stale.extend(uses.into_iter().map(|it| it.subject));
+                self.snapshot.highest_ids.insert(context.clone(), next);
+            }
+            if self.snapshot.highest_ids.get(&context) < Some(&highest) {
+                let subjects = self
+                    .subjects
+                    .iter()
+                    .filter(|it| ContextName::split(it).0 == context);
+                self.stale.extend(subjects.cloned());
+                self.snapshot.highest_ids.insert(context, highest);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the selected names. A name that the source fails to serve does not block the others.
+    pub(super) async fn read(&mut self) -> Result<()> {
+        while !self.stale.is_empty() {
+            let names: Vec<_> = self
+                .stale
+                .iter()
+                .take(CONCURRENT_SUBJECTS)
+                .cloned()
+                .collect();
+            let contents = join_all(names.iter().map(|it| self.read_subject(it))).await;
+            for (name, content) in names.into_iter().zip(contents) {
+                let is_partial = content.as_ref().is_ok_and(|it| it.is_partial);
+                match content.and_then(|it| self.store(&name, it)) {
+                    Ok(()) => self.unreadable.remove(&name),
+                    Err(error) if is_outage(&error) => return Err(error),
+                    Err(error) => self.unreadable.insert(name.clone(), error),
+                };
+                if !is_partial || self.unreadable.contains_key(&name) {
+                    self.stale.remove(&name);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_subject(&self, name: &str) -> Result<SubjectContent> {
+        let is_context = is_context(name);
+        let (path, query) = (
+            ["config", name],
+            [("defaultToGlobal", if is_context { "true" } else { "false" })],
+        );
+        let path = &path[..2 - usize::from(name.is_empty())];
+        let mut content = SubjectContent {
+            config: if_present(self.get(path, &query).await)?,
+            ..SubjectContent::default()
+        };
+        // The source would respond with the versions of an alias's target.
+        let alias = content.config.get("alias").and_then(Value::as_str);
+        if is_context || alias.is_some_and(|it| !it.is_empty()) {
+            return Ok(content);
+        }
+        // In this order, a version that is registered between the requests does not appear deleted.
+        let path = ["subjects", name, "versions"];
+        let all: BTreeSet<i32> = if_present(self.get(&path, &[WITH_DELETED]).await)?;
+        content.live = if_present(self.get(&path, &[]).await)?;
+        // A subject can be removed and created again, so one unchanged version must confirm the older ones.
+        let (mut is_confirmed, mut count, mut bytes) = (false, 0, 0);
+        for number in all.into_iter().rev() {
+            let known = self.snapshot.versions.get(&(name.to_owned(), number));
+            if is_confirmed && known.is_some() {
+                content.versions.insert(number, None);
+            } else if count >= READ_VERSIONS_MAX || bytes >= READ_BYTES_MAX && count > 1 {
+                content.is_partial = true;
+            } else {
+                let path = ["subjects", name, "versions", &number.to_string()];
+                let mut body: SchemaBody = self.get(&path, &[WITH_DELETED]).await?;
+                (body.version, body.deleted) = (Some(number), None);
+                is_confirmed |= known.is_some_and(|it| it.body.id == body.id);
+                (count, bytes) = (count + 1, bytes + json_bytes(&body));
+                content.versions.insert(number, Some(body));
+            }
+        }
+        Ok(content)
+    }
+
+    fn store(&mut self, name: &str, content: SubjectContent) -> Result<()> {
+        let is_removed = content.versions.is_empty()
+            && content.config.is_empty()
+            && !self.aliases.contains(name)
+            && !is_context(name);
+        let versions = &mut self.snapshot.versions;
+        let mut previous: BTreeMap<_, _> = versions
+            .extract_if(version_range(name), |_, _| true)
+            .collect();
+        let mut is_full = false;
+        for (number, body) in content.versions {
+            let (key, is_deleted) = ((name.to_owned(), number), !content.live.contains(&number));
+            let old = previous.remove(&key);
+            let state = old.as_ref().map(|it| (it.body.id, it.is_deleted));
+            let body = match (old, body) {
+                (old, Some(body)) => {
+                    self.bytes -= old.map_or(0, |it| json_bytes(&it.body));
+                    is_full |= self.bytes > SCHEMA_REGISTRY_BYTES_MAX;
+                    if is_full {
+                        continue;
+                    }
+                    self.bytes += json_bytes(&body);
+                    body
+                }
+                (Some(old), None) => old.body,
+                (None, None) => continue,
+            };
+            if state != Some((body.id, is_deleted)) {
+                self.changed_versions.insert(key.clone());
+                self.revision += 1;
+            }
+            versions.insert(key, SourceVersion { body, is_deleted });
+        }
+        for (key, removed) in previous {
+            self.bytes -= json_bytes(&removed.body);
+            self.changed_versions.remove(&key);
+            self.revision += 1;
+        }
+        if is_full || self.bytes > SCHEMA_REGISTRY_BYTES_MAX {
+            return Err(RegistryError::TooLarge);
+        }
+        let owner = (!name.is_empty()).then(|| name.to_owned());
+        self.bytes += json_bytes(&content.config);
+        let old = self.snapshot.configs.insert(owner.clone(), content.config);
+        self.bytes -= old.as_ref().map_or(0, json_bytes);
+        // A subject that the source has removed or lost stays here, with its configuration.
+        if !is_removed && old.as_ref() != self.snapshot.configs.get(&owner) {
+            self.changed_configs.insert(owner);
+            self.revision += 1;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the keys that the versions of a subject can have.
+pub(super) fn version_range(subject: &str) -> RangeInclusive<VersionKey> {
+    (subject.to_owned(), i32::MIN)..=(subject.to_owned(), i32::MAX)
+}
+
+fn is_context(name: &str) -> bool {
+    ContextName::split(name).1.is_empty()
+}
+
+fn json_bytes(value: &impl Serialize) -> usize {
+    serde_json::to_vec(value).map_or(0, |it| it.len())
+}
+
+fn check_size(names: &BTreeSet<String>) -> Result<()> {
+    let bytes: usize = names.iter().map(|it| it.len() + size_of::<String>()).sum();
+    (bytes <= NAMES_BYTES_MAX)
+        .then_some(())
+        .ok_or(RegistryError::TooLarge)
+}
+
+/// Returns whether other requests would fail too.
+const fn is_outage(error: &RegistryError) -> bool {
+    matches!(
+        error,
+        RegistryError::Network(_) | RegistryError::Status(401 | 429 | 502..=504)
+    )
+}
+
+fn if_present<T: Default>(result: Result<T>) -> Result<T> {
+    match result {
+        Err(RegistryError::Status(404)) => Ok(T::default()),
+        result => result,
+    }
+}
+
+/// Tolerates the failure of a request that not every registry serves, or permits to every login.
+fn if_supported<T: Default>(result: Result<T>) -> Result<T> {
+    match result {
+        Err(error) if !is_outage(&error) => Ok(T::default()),
+        result => result,
+    }
+}
