@@ -285,9 +285,8 @@ impl MirrorOps {
                 .find_map(|(it, _)| Some((it, mirrored.partition(it).stop.as_ref()?)))
             {
                 return Err(conflict(format!(
-                    "partition {name}-{index} has stopped: {}; {}",
-                    stop.cause,
-                    super::status::remedy(stop)
+                    "partition {name}-{index} has stopped: {}",
+                    super::status::explain_stop(&mirrored.link, stop)
                 )));
             }
         }

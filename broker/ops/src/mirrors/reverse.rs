@@ -33,10 +33,14 @@ impl MirrorOps {
         let ReverseMirrorRequest {
             source,
             source_config,
-            options,
+            mut options,
             mut topics,
         } = request;
-        topics.retain(|it| it.state.is_writable());
+        // The other cluster still copies these from here. They can be reversed later.
+        let originals = topics.extract_if(.., |it| !it.state.is_writable());
+        options
+            .exclude_topics
+            .extend(originals.map(|it| it.name.as_str().replace('.', r"\.")));
         let names: Vec<_> = topics.iter().map(|it| &it.name).collect();
         let details = json!({ "mirror": name, "source": source, "topics": names });
         self.administer(context, "reverse_mirror", details, async {

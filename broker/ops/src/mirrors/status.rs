@@ -10,7 +10,7 @@ use trimaran_api::rest::mirrors::{
     OpenTransaction, SkippedTopic,
 };
 use trimaran_broker_cluster::wall_clock;
-use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop};
+use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop, MirrorTopic};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
 use trimaran_mirror::fetcher::PartitionProgress;
 use trimaran_mirror::rules::ending::diverged_topic;
@@ -317,7 +317,8 @@ impl StatusFacts {
             topic_id: topic.link.topic_id,
             partition,
         });
-        let (state, problem) = state_of(phase, stored.stop.as_ref(), mirror.is_paused, report);
+        let (state, problem) =
+            state_of(&topic.link, stored.stop.as_ref(), mirror.is_paused, report);
         let mut source_end = report.and_then(|it| it.source_end);
         let mut current_end = report
             .and_then(|it| it.current_source_end)
@@ -363,7 +364,7 @@ impl StatusFacts {
 
 /// Returns a partition's state, and what keeps it from making progress.
 fn state_of(
-    phase: MirrorPhase,
+    link: &MirrorTopic,
     stop: Option<&MirrorStop>,
     is_paused: bool,
     report: Option<&PartitionReport>,
@@ -375,31 +376,35 @@ fn state_of(
             (report.idle_ms > FRESH_MS).then(|| format!("nothing has been fetched for {seconds} s"))
         }),
     };
-    match (phase, stop) {
+    match (link.phase, stop) {
         (MirrorPhase::Promoted, _) => (MirrorState::Promoted, None),
         (MirrorPhase::FailedOver, _) => (MirrorState::FailedOver, None),
         (MirrorPhase::Promoting | MirrorPhase::FailingOver, _) => (MirrorState::Promoting, problem),
         (MirrorPhase::Reversing, _) => (MirrorState::Reversing, problem),
-        (MirrorPhase::Mirroring, Some(stop)) => (
-            MirrorState::Stopped,
-            Some(format!("{}; {}", stop.cause, remedy(stop))),
-        ),
+        (MirrorPhase::Mirroring, Some(stop)) => {
+            (MirrorState::Stopped, Some(explain_stop(link, stop)))
+        }
         _ if is_paused => (MirrorState::Paused, None),
         _ if problem.is_some() => (MirrorState::Retrying, problem),
         _ => (MirrorState::Mirroring, None),
     }
 }
 
-/// Returns what an operator can do about a stopped partition.
-pub(super) const fn remedy(stop: &MirrorStop) -> &'static str {
-    match stop.is_skippable {
-        true => {
-            "to continue without those records, run `trimaran mirror resume --accept-loss`; to copy the topic again, delete it here"
-        }
-        false => {
-            "this cluster may have the only copy of some records: keep them with `trimaran mirror failover --topics`, or delete the topic here to copy it again"
-        }
-    }
+/// Returns why a partition has stopped, and what an operator can do.
+pub(super) fn explain_stop(link: &MirrorTopic, stop: &MirrorStop) -> String {
+    let (cause, selection) = (
+        &stop.cause,
+        format!("{} --topics {}", link.mirror, link.name),
+    );
+    let remedy = match stop.is_skippable {
+        true => format!(
+            "to continue without those records, run `trimaran mirror resume {selection} --accept-loss`"
+        ),
+        false => format!(
+            "to keep the records that only this cluster may have, run `trimaran mirror failover {selection}`"
+        ),
+    };
+    format!("{cause}; {remedy}; to copy the topic again, delete it here")
 }
 
 /// Returns the largest value, or `None` if one is unknown.
