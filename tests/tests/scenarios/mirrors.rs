@@ -368,7 +368,11 @@ async fn read_offsets(cluster: &Cluster) -> Result<Vec<i64>> {
 #[test]
 fn a_reversal_saves_what_the_failover_missed_and_the_topic_returns() {
     with_two_clusters((2, 1), async |first, standby| {
-        first.clients()?.1.create_topic("orders", 1, 2, &[]).await?;
+        first
+            .clients()?
+            .1
+            .create_topic("orders", 1, 2, &[("min.insync.replicas", "1")])
+            .await?;
         write(first, "orders", 0..5).await?;
         create_mirror(first, standby).await?;
         expect_records(standby, "orders", identical(0..5)).await?;
