@@ -70,7 +70,8 @@ def stored_batches(data: Path, topic: str) -> list[tuple[int, int, bytes]]:
     """Returns the offset, the codec and all checksummed bytes of the batches with records in the files of a partition."""
     batches = []
     for segment in sorted(data.glob(f"**/{topic}-0*/*.log")):
-        content = segment.read_bytes()
+        # Kafka keeps the files of a deleted topic for a minute.
+        content = b"" if segment.parent.name.endswith("-delete") else segment.read_bytes()
         while any(content):
             offset, length, attributes, count = struct.unpack_from(">qi9xh34xi", content)
             if count:
