@@ -119,7 +119,11 @@ fn change_existing(
             phase,
             is_final,
         } => {
-            let mut records = edit(mirror, |it| it.adds_topics &= !is_final);
+            let mut records = edit(mirror, |it| {
+                it.adds_topics &= !is_final;
+                // Nothing is left to pause, and the mirror must watch its source.
+                it.is_paused &= !is_final;
+            });
             records.extend(topics::end(view, mirror, topics, *phase)?);
             Ok(records)
         }
