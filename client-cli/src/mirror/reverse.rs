@@ -11,7 +11,7 @@ use trimaran_api::rest::mirrors::{
 };
 use trimaran_config::jaas;
 
-use super::options::SourceOptions;
+use super::options::{SourceOptions, TopicFilter};
 use super::status::{Report, counted};
 use super::{Change, SOURCE_TIMEOUT, require_confirmation};
 use crate::connection::{
@@ -64,16 +64,7 @@ impl ReverseArguments {
             .fetch(&standby)
             .await
             .map_err(|it| standby_failure("read", &it))?;
-        let mut topics = filter.select(old.clone())?;
-        topics.retain(|it| it.state.is_writable());
-        if topics.is_empty() {
-            let failure = Failure::failed(format!(
-                "no selected topic of mirror '{name}' is writable on the standby"
-            ));
-            return Err(failure.try_next(format!(
-                "against the standby: trimaran mirror promote {name}"
-            )));
-        }
+        let topics = writable_topics(&old, filter)?;
         let action = format!(
             "reverse {} of mirror '{name}'",
             counted(topics.len() as u64, "topic")
@@ -145,6 +136,22 @@ impl ReverseArguments {
         }
         Connection::to_target(&target)
     }
+}
+
+/// Returns the selected topics that the standby has promoted or failed over. Fails if there are none.
+fn writable_topics(old: &MirrorStatus, filter: &TopicFilter) -> Result<Vec<MirroredTopicStatus>> {
+    let name = &old.name;
+    let mut topics = filter.select(old.clone())?;
+    topics.retain(|it| it.state.is_writable());
+    if topics.is_empty() {
+        let failure = Failure::failed(format!(
+            "no selected topic of mirror '{name}' is writable on the standby"
+        ));
+        return Err(failure.try_next(format!(
+            "against the standby: trimaran mirror promote {name}"
+        )));
+    }
+    Ok(topics)
 }
 
 /// Applies the settings of a Kafka client, whose stores are inline, to the same cluster's HTTP listener.

@@ -64,7 +64,9 @@ pub(crate) async fn wait_for_reassignments(
 }
 
 /// Retries `request` until it succeeds or `POLL_RETRY_TIMEOUT` elapses.
-pub(crate) async fn with_retries<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
+pub(crate) async fn with_retries<T, F: Future<Output = Result<T>>>(
+    request: impl Fn() -> F,
+) -> Result<T> {
     let deadline = Instant::now() + POLL_RETRY_TIMEOUT;
     loop {
         match request().await {

@@ -211,7 +211,10 @@ mod tests {
                 ("ssl.keystore.password", "store-secret"),
                 ("ssl.keystore.type", "JKS"),
                 ("ssl.key.password", key_password),
-                ("ssl.truststore.location", &format!("{STORES}/{truststore}")),
+                (
+                    "ssl.truststore.location",
+                    format!("{STORES}/{truststore}").as_str(),
+                ),
                 ("ssl.truststore.password", "store-secret"),
                 ("ssl.protocol", "TLSv1.3"),
             ] {

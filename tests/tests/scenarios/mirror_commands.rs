@@ -57,6 +57,7 @@ async fn run(source: &mut Cluster, standby: &mut Cluster) -> Result<()> {
         &[],
     )
     .await?;
+    Box::pin(reject_invalid_options(&cli, source, standby)).await?;
     Box::pin(create(&cli, source, standby)).await?;
     Box::pin(promote(&cli, source, standby)).await?;
     Box::pin(fail_over_and_reverse(&cli, source, standby)).await?;
@@ -78,7 +79,7 @@ async fn run(source: &mut Cluster, standby: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-async fn create(cli: &Cli, source: &Cluster, standby: &Cluster) -> Result<()> {
+async fn reject_invalid_options(cli: &Cli, source: &Cluster, standby: &Cluster) -> Result<()> {
     cli.run(standby, "mirror list", 0, &["no mirrors"]).await?;
     cli.run(standby, "mirror check", 2, &["--source HOST:PORT"])
         .await?;
@@ -90,7 +91,10 @@ async fn create(cli: &Cli, source: &Cluster, standby: &Cluster) -> Result<()> {
     let line = format!("mirror check --source-config {}", wrong.display());
     cli.run(standby, &line, 1, &["check ssl.key.password"])
         .await?;
+    Ok(())
+}
 
+async fn create(cli: &Cli, source: &Cluster, standby: &Cluster) -> Result<()> {
     let options = format!(
         "--source-config {} --exclude-topics scr.{{1,9}}",
         cli.config
