@@ -1,5 +1,6 @@
 """An application moves from Kafka to Trimaran while brokers on both sides are killed, and its history is checked."""
 
+import json
 import logging
 from collections.abc import Callable
 from contextlib import closing
@@ -7,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from chaos.history import History
+from chaos.history import History, Json
 from chaos.read_back import read_offsets, read_replica, read_replicas
 from chaos.topics import COPIES, EVENTS, PARTITIONS, TOPICS
 from chaos.waiting import RECOVERY_SECONDS
@@ -45,7 +46,7 @@ def test_application_moves_while_brokers_are_killed(tmp_path: Path, version: str
         move = Move(kafka, trimaran, Application(kafka, tmp_path))
         move.copy_under_load()
         move.cut_over()
-        assert anomalies(move.application.history) == []
+        assert [it for it in anomalies(move.application.history) if not is_duplicate_in_source(kafka, it)] == []
 
 
 def test_checker_detects_the_loss_in_a_failover_of_a_lagging_mirror(tmp_path: Path, trimaran: TrimaranCluster) -> None:
@@ -61,7 +62,7 @@ def test_checker_detects_the_loss_in_a_failover_of_a_lagging_mirror(tmp_path: Pa
             application.wait_for_progress()
             application.wait_for_progress()
     trimaran.cli("mirror", "failover", MIRROR, "--yes")
-    trimaran.wait_for_state("failed-over")
+    trimaran.wait_for_mirror("writable topics", lambda status: all(it["state"] == "failed-over" for it in status["topics"]))
     read_leaders(trimaran, application.history, min_end=lambda *_: 0)
     read_offsets(application.client(trimaran.endpoints), application.groups)
     checks = {anomaly["check"] for anomaly in anomalies(application.history)}
@@ -161,6 +162,19 @@ def wait_until_caught_up(trimaran: TrimaranCluster, application: Application) ->
     partitions = [(topic, partition) for topic in TOPICS for partition in range(PARTITIONS)]
     for (topic, partition), end in {it: application.history.acked_end(*it) for it in partitions}.items():
         trimaran.wait_until_copied(topic, end, partition)
+
+
+def is_duplicate_in_source(kafka: KafkaCluster, anomaly: Json) -> bool:
+    """Returns whether Kafka itself has a duplicated value at the same offsets, which a mirror must then have too.
+
+    During a change of Kafka's leader, librdkafka can send a stored record again with a new epoch.
+    """
+    if anomaly["check"] != "duplicate":
+        return False
+    topic, _, partition = anomaly["subject"].rpartition("-")
+    offsets = json.loads(anomaly["evidence"].partition(" is at offsets ")[2])
+    stored = {record.offset: record.value for record in records.read(kafka.endpoints, topic, int(partition))}
+    return all(offset in stored and stored[offset] == stored[offsets[0]] for offset in offsets)
 
 
 def read_leaders(trimaran: TrimaranCluster, history: History, min_end: Callable[[str, int], int]) -> None:

@@ -57,6 +57,7 @@ def mirror_maker(kafka: KafkaCluster, trimaran: TrimaranCluster, pattern: str) -
     main_class = "org.apache.kafka.connect.mirror.MirrorMaker"
     command = java("mirror-maker", main_class, config, "--clusters", "trimaran", options=JVM)
     with Process(command, config.with_suffix(".log")) as process:
+        process.wait_until("copying", lambda: any(re.fullmatch(pattern, topic) for topic in trimaran.get("/topics")))
         yield [process]
 
 
