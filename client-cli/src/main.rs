@@ -27,9 +27,11 @@ mod files;
 mod group;
 mod group_member;
 mod health;
+mod import;
 mod log_files;
 mod log_level;
 mod metadata;
+mod mirror;
 mod one_line;
 mod output;
 mod partition_reader;
@@ -90,6 +92,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Dev(dev) => Box::pin(dev.run(printer)).await,
             Command::Demo(demo) => Box::pin(demo.run(printer)).await,
             Command::Log(log) => log.run(printer),
+            Command::Import(import) => import.run(printer),
             Command::Certs(certs) => certs.run(printer),
             Command::Profile(profile) => profile.run(options, printer),
             Command::Completion(completion) => completion.run(printer),
@@ -114,6 +117,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Schema(schema) => Box::pin(schema.run(&options.connect()?, printer)).await,
             Command::Group(group) => group.run(&options.connect()?, printer).await,
             Command::Queue(queue) => Box::pin(queue.run(&options.connect()?, printer)).await,
+            Command::Mirror(mirror) => Box::pin(mirror.run(&options.connect()?, printer)).await,
             Command::Produce(produce) => Box::pin(produce.run(&options.connect()?, printer)).await,
             Command::Consume(consume) => consume.run(&options.connect()?, printer).await,
             Command::Metadata(metadata) => metadata.run(&options.connect()?, printer).await,

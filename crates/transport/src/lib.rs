@@ -43,10 +43,10 @@ pub use connector::{Connector, ResponseBody, TransportError, Upgraded, upgrade};
 pub use document::{DocumentAccess, DocumentError, get_document};
 pub use limits::Limits;
 pub use listener::Listener;
-pub use login::Login;
+pub use login::{Login, LoginStep};
 pub use node_security::{Caller, NodeSecurity};
 pub use resolver::lookup_ips;
-pub use serve::{Routes, serve};
+pub use serve::{FrameHandler, Routes, serve, serve_with_frames};
 pub use simulated::{
     SimulatedListener, SimulatedNetwork, SimulatedStream, connect_simulated, install_network,
 };

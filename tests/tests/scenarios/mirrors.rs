@@ -44,7 +44,10 @@ async fn post(cluster: &Cluster, path: &str, body: Value) -> Result<JsonResponse
 }
 
 async fn try_write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result<JsonResponse> {
-    let records: Vec<Value> = values.map(|it| json!({ "key": it, "value": it })).collect();
+    // Four digits are valid base64.
+    let records: Vec<Value> = values
+        .map(|it| json!({ "value": format!("{it:04}") }))
+        .collect();
     post(
         cluster,
         &format!("/topics/{topic}/partitions/0"),
@@ -76,7 +79,11 @@ async fn expect_records(
             ))
             .await?;
         let records = response.body.as_array().into_iter().flatten();
-        let records = records.filter_map(|it| it["offset"].as_i64().zip(it["value"].as_i64()));
+        let records = records.filter_map(|it| {
+            it["offset"]
+                .as_i64()
+                .zip(it["value"].as_str()?.parse().ok())
+        });
         ensure!(
             response.is_success() && records.eq(expected.iter().copied()),
             "{response}"
@@ -361,7 +368,11 @@ async fn read_offsets(cluster: &Cluster) -> Result<Vec<i64>> {
 #[test]
 fn a_reversal_saves_what_the_failover_missed_and_the_topic_returns() {
     with_two_clusters((2, 1), async |first, standby| {
-        first.clients()?.1.create_topic("orders", 1, 2, &[]).await?;
+        first
+            .clients()?
+            .1
+            .create_topic("orders", 1, 2, &[("min.insync.replicas", "1")])
+            .await?;
         write(first, "orders", 0..5).await?;
         create_mirror(first, standby).await?;
         expect_records(standby, "orders", identical(0..5)).await?;
