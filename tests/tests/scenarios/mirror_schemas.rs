@@ -232,13 +232,7 @@ fn registry_login_works_over_tls_and_is_never_revealed() {
             register(source, "orders-value", record("Order", "a")).await?;
             let (url, ca) = (registry_url(source), source.authority().certificate_pem());
             let mut body = check_body(source, &url);
-            body["source_config"] = json!({
-                "security.protocol": "SASL_SSL",
-                "sasl.mechanism": "PLAIN",
-                "sasl.jaas.config": format!("org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{ADMIN}\" password=\"{ADMIN_PASSWORD}\";"),
-                "ssl.truststore.certificates": ca,
-                "schema.registry.ssl.truststore.certificates": ca,
-            });
+            body["source_config"] = secure_source_config(&ca);
             let with = |key: &str, value: &str| {
                 let mut body = body.clone();
                 body["source_config"][key] = json!(value);
@@ -399,4 +393,14 @@ fn redirects_and_oversized_responses_of_a_registry_are_reported() {
         ensure!(redirected.lock().is_empty());
         Ok(())
     });
+}
+
+fn secure_source_config(ca: &str) -> Value {
+    json!({
+        "security.protocol": "SASL_SSL",
+        "sasl.mechanism": "PLAIN",
+        "sasl.jaas.config": format!("org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{ADMIN}\" password=\"{ADMIN_PASSWORD}\";"),
+        "ssl.truststore.certificates": ca,
+        "schema.registry.ssl.truststore.certificates": ca,
+    })
 }

@@ -160,6 +160,20 @@ async fn promote(cluster: &Cluster) -> Result<Promotion> {
     Ok(promotion)
 }
 
+async fn check_before_creation(source: &Cluster, destination: &Cluster) -> Result<()> {
+    let request = json!({ "source": source.bootstrap_servers() });
+    let check: MirrorCheck = post(destination, "/v1/mirror-check", request)
+        .await?
+        .success()?;
+    ensure!(
+        check.topics[0].offsets == 7
+            && check.groups == ["billing"]
+            && check.required_bytes > Some(0),
+        "{check:?}"
+    );
+    Ok(())
+}
+
 #[test]
 fn everything_follows_through_restarts_until_the_promotion() {
     with_two_clusters((1, 3), async |source, destination| {
@@ -170,16 +184,7 @@ fn everything_follows_through_restarts_until_the_promotion() {
         write(source, "orders", 0..10).await?;
         run(source, "topic delete-records orders -p 0 --before 3").await?;
         run(source, "group seek billing --topic orders --to 5").await?;
-        let request = json!({ "source": source.bootstrap_servers() });
-        let check: MirrorCheck = post(destination, "/v1/mirror-check", request)
-            .await?
-            .success()?;
-        ensure!(
-            check.topics[0].offsets == 7
-                && check.groups == ["billing"]
-                && check.required_bytes > Some(0),
-            "{check:?}"
-        );
+        check_before_creation(source, destination).await?;
 
         create_mirror(source, destination).await?;
         expect_records(destination, "orders", identical(3..10)).await?;

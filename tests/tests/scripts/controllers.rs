@@ -111,15 +111,7 @@ async fn assert_denied(server: &Server, settings: &str, denial: KafkaError) -> R
         })
         .await?;
     assert!(cluster.cluster_id.is_empty() && cluster.brokers.is_empty());
-    let creations = vec![AclCreation {
-        resource_type: 2,
-        resource_name: "denied".to_owned(),
-        resource_pattern_type: 3,
-        principal: "User:alice".to_owned(),
-        host: "*".to_owned(),
-        operation: 2,
-        permission_type: 3,
-    }];
+    let creations = vec![denied_acl()];
     let filters = vec![AclFilter {
         resource_type_filter: 1,
         pattern_type_filter: 1,
@@ -375,4 +367,16 @@ async fn controller_with_tls_serves_only_the_certificates_of_super_users() -> Re
     let event = server.log_lines("audited").concat();
     assert!(event.contains("User:CN=admin"), "{event}");
     Ok(())
+}
+
+fn denied_acl() -> AclCreation {
+    AclCreation {
+        resource_type: 2,
+        resource_name: "denied".to_owned(),
+        resource_pattern_type: 3,
+        principal: "User:alice".to_owned(),
+        host: "*".to_owned(),
+        operation: 2,
+        permission_type: 3,
+    }
 }

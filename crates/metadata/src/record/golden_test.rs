@@ -360,6 +360,29 @@ fn context_samples() -> Vec<(&'static str, MetadataRecord)> {
     ]
 }
 
+fn mirror_partition_state() -> MirrorPartitionState {
+    let end = CopyEnd {
+        offset: Offset(8),
+        open_transactions: vec![(ProducerId(3), Offset(6))],
+    };
+    MirrorPartitionState {
+        stop: Some(MirrorStop {
+            at: Offset(8),
+            is_skippable: true,
+            cause: "deleted".to_owned(),
+        }),
+        accepts_loss_at: Some(Offset(2)),
+        end: Some(end.clone()),
+        is_sealed: true,
+        reversed_from: Some(end),
+        cut: Some(MirrorCut {
+            offset: Offset(8),
+            leader_epoch: LeaderEpoch(4),
+            saved_records: 5,
+        }),
+    }
+}
+
 fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
     let name = || "old".to_owned();
     let mirror = Mirror {
@@ -383,26 +406,7 @@ fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
         joined_at: Timestamp(7),
         phase: MirrorPhase::FailingOver,
     };
-    let end = CopyEnd {
-        offset: Offset(8),
-        open_transactions: vec![(ProducerId(3), Offset(6))],
-    };
-    let state = MirrorPartitionState {
-        stop: Some(MirrorStop {
-            at: Offset(8),
-            is_skippable: true,
-            cause: "deleted".to_owned(),
-        }),
-        accepts_loss_at: Some(Offset(2)),
-        end: Some(end.clone()),
-        is_sealed: true,
-        reversed_from: Some(end),
-        cut: Some(MirrorCut {
-            offset: Offset(8),
-            leader_epoch: LeaderEpoch(4),
-            saved_records: 5,
-        }),
-    };
+    let state = mirror_partition_state();
     let partition = TopicIdPartition {
         topic_id: topic_id(),
         partition: PartitionIndex(5),
