@@ -22,7 +22,7 @@ pub(super) struct Settings {
     pub(super) retention: Option<Duration>,
     pub(super) lossy: bool,
     pub(super) deleted: bool,
-    /// Whether any transaction used the topic.
+    /// Whether any transaction used the topic, or it has other markers.
     pub(super) transactional: bool,
 }
 
@@ -80,6 +80,7 @@ fn settings_by_topic(history: &History) -> BTreeMap<&str, Settings> {
         settings.retention = settings.retention.into_iter().chain(entry.retention).min();
         settings.lossy |= entry.lossy;
         settings.deleted |= entry.deleted;
+        settings.transactional |= entry.has_markers;
     }
     for attempt in &history.attempts {
         if attempt.transaction.is_some() {

@@ -27,6 +27,9 @@ pub struct TopicSettings {
     /// Whether a client tried to delete the topic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleted: bool,
+    /// Whether the topic has markers without transactions, as after the promotion of some mirrors.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_markers: bool,
 }
 
 /// One attempt to advance a partition's log start offset.

@@ -69,6 +69,8 @@ struct Run<'a> {
     a: Site,
     b: Site,
     has_faults: bool,
+    /// Whether promotions write markers that reset the source's producers.
+    has_low_ids: bool,
     results: &'a Results,
 }
 
@@ -101,6 +103,7 @@ pub(crate) async fn run(
         a,
         b,
         has_faults: !faults.is_empty(),
+        has_low_ids: settings.first_producer_id == LOW_PRODUCER_ID,
         results,
     };
     Box::pin(run.move_and_return(recorders, fails_over)).await?;
@@ -177,7 +180,8 @@ impl Run<'_> {
             merged = history::surviving_failover(merged, &cutover);
         }
         let histories = [merged, second.history(), third.history()];
-        let merged: History = history::merge(histories, fails_over);
+        let mut merged: History = history::merge(histories, fails_over);
+        (merged.topics.iter_mut()).for_each(|it| it.has_markers = self.has_low_ids);
         merged
             .events()
             .for_each(|it| self.results.recorder.record(it));
