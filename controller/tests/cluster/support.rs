@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use trimaran_config::Settings;
 use trimaran_controller::{Controller, ControllerConfig};
+use trimaran_metadata::MetadataVersion;
 
 /// The time after which a waiting test fails.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
@@ -319,7 +320,7 @@ pub(crate) fn registration(broker: u32, inter_node: SocketAddr) -> Value {
     json!({
         "cluster_id": null, "broker_id": broker, "incarnation_id": id_string(1),
         "client_address": "127.0.0.1:1", "inter_node_address": inter_node.to_string(),
-        "directories": [id_string(2)], "metadata_version_max": 9,
+        "directories": [id_string(2)], "metadata_version_max": MetadataVersion::LATEST,
     })
 }
 

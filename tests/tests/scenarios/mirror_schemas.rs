@@ -232,7 +232,7 @@ fn registry_login_works_over_tls_and_is_never_revealed() {
             register(source, "orders-value", record("Order", "a")).await?;
             let (url, ca) = (registry_url(source), source.authority().certificate_pem());
             let mut body = check_body(source, &url);
-            body["source_config"] = secure_source_config(&ca);
+            body["source_config"] = secure_source_config(ca);
             let with = |key: &str, value: &str| {
                 let mut body = body.clone();
                 body["source_config"][key] = json!(value);

@@ -8,10 +8,14 @@ use axum::body::Body;
 use axum::http::{HeaderValue, Method, Request, StatusCode, header};
 use serde_json::Value;
 use trimaran_broker_ops::security::{AuthorizerMode, Security};
-use trimaran_metadata::record::{Config, ConfigResourceType};
+use trimaran_metadata::MetadataVersion;
+use trimaran_metadata::record::{
+    Config, ConfigResourceType, Mirror, MirrorPhase, MirrorScope, MirrorTopic,
+};
 use trimaran_security::users::ScramCredential;
 use trimaran_security::users::ScramMechanism::Sha256;
 use trimaran_test_broker::{TestBroker, cluster_id};
+use trimaran_types::Timestamp;
 
 use super::describe::operations;
 use super::document::{document, error_statuses};
@@ -31,6 +35,7 @@ fn fill_path(path: &str) -> String {
         ("partition", "0"),
         ("broker", "1"),
         ("group", "g"),
+        ("mirror", "m"),
         ("instance", "i"),
         ("consumer", "i"),
         ("name", SETTING),
@@ -49,6 +54,55 @@ fn fill_path(path: &str) -> String {
         "{path} has a parameter without a test value"
     );
     path
+}
+
+/// Returns a broker that mirrors the topic `t`, and points the examples at its source. Nothing can
+/// listen on that port.
+async fn broker_with_mirror(operations: &mut [Operation]) -> TestBroker {
+    const SOURCE: &str = "127.0.0.1:0";
+    let mirrors = operations
+        .iter_mut()
+        .filter(|it| it.route.contains("/mirror"));
+    for body in mirrors.flat_map(|it| &mut it.bodies) {
+        if let Some(source) = body.example.get_mut("source") {
+            *source = SOURCE.into();
+        } else if let Some(topics) = body.example.get_mut("topics") {
+            topics[0] = "t".into();
+        }
+    }
+    let broker = TestBroker::serving().await;
+    let image = Arc::clone(&broker.images.borrow());
+    let topic = image
+        .topics
+        .iter()
+        .find(|it| it.name.as_str() == "t")
+        .unwrap();
+    let mirror = Mirror {
+        name: "m".to_owned(),
+        source: SOURCE.to_owned(),
+        source_cluster_id: String::new(),
+        credentials: None,
+        scope: MirrorScope::default(),
+        is_paused: false,
+        adds_topics: true,
+    };
+    let link = MirrorTopic {
+        mirror: mirror.name.clone(),
+        topic_id: topic.topic_id,
+        name: topic.name.clone(),
+        source_topic_id: None,
+        joined_at: Timestamp(0),
+        phase: MirrorPhase::Mirroring,
+    };
+    let records = [
+        MetadataVersion::LATEST.record().into(),
+        mirror.into(),
+        link.into(),
+    ];
+    broker
+        .images
+        .send_replace(Arc::new(image.replay_pending(&records).unwrap()));
+    broker
 }
 
 /// Returns the methods that the listener lists in its `Allow` header for a path.
@@ -202,6 +256,7 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
     .await;
     let with_queues = &TestBroker::serving().await.with_queue_topic("jobs").await;
     let mut operations = operations();
+    let with_mirror = &broker_with_mirror(&mut operations).await;
     // The example of a move must name a replica and a directory of this broker.
     let dirs = broker
         .app
@@ -220,6 +275,7 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
         let broker = match &operation.route {
             route if route.contains("/acls") => reporting,
             route if route.contains("/queues") => with_queues,
+            route if route.contains("/mirror") => with_mirror,
             _ => broker,
         };
         let examples = example_requests(operation, &fill_path(&operation.path())).into_iter();

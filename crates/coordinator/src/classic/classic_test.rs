@@ -257,10 +257,11 @@ fn empty_group_can_be_reused_by_either_protocol() {
     clients.world.join_with(&consumer).unwrap();
     assert_eq!(clients.world.committed(&partition("x", 0)), Some(5));
     clients.add_client("a", false);
+    // The first request only obtains a member id.
     clients.step("a");
-    assert_eq!(
-        clients.classic["a"].state,
-        ClientState::Unjoined(None),
+    clients.step("a");
+    assert!(
+        matches!(clients.classic["a"].state, ClientState::Unjoined(_)),
         "the group has members of the other protocol"
     );
     clients.advance_time(45_000);

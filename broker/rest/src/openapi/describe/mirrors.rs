@@ -1,7 +1,7 @@
 //! Describes the routes for mirrors.
 
 use axum::http::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{
     CheckMirrorRequest, CreateMirrorRequest, FailOverMirrorRequest, MirrorCheck, MirrorList,
@@ -79,7 +79,21 @@ pub(super) fn operations() -> Vec<Operation> {
             paths::MIRROR_REVERSE,
             "Make a former source follow the cluster that replaced it",
         )
-        .body::<ReverseMirrorRequest>(json!({ "source": source, "topics": [] }))
+        .body::<ReverseMirrorRequest>(json!({ "source": source, "topics": [promoted_topic()] }))
         .response::<MirrorStatus>(200),
     ]
+}
+
+/// Returns an example of a topic in the status of the other cluster.
+fn promoted_topic() -> Value {
+    let partition = json!({ "partition": 0, "state": "promoted", "mirrored_end": 42, "aborted_transactions": [] });
+    json!({
+        "name": "orders",
+        "topic_id": "LHn3QLrlSVWCoADl8KldYQ",
+        "source_topic_id": "C9j8GdnNTl60NeWeVgBzVQ",
+        "state": "promoted",
+        "partition_count": 1,
+        "diverged_records": 0,
+        "partitions": [partition],
+    })
 }
