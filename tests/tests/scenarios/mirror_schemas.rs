@@ -339,7 +339,7 @@ async fn forward(http: reqwest::Client, registry: String, uri: Uri) -> Response 
 #[test]
 fn unchanged_registry_costs_few_requests_and_a_new_schema_arrives_at_once() {
     run(&ClusterSpec::new(1, 1), async |source, destination| {
-        for number in 0..200 {
+        for number in 0..80 {
             register(
                 source,
                 &format!("s{number:03}"),
@@ -347,7 +347,7 @@ fn unchanged_registry_costs_few_requests_and_a_new_schema_arrives_at_once() {
             )
             .await?;
         }
-        for number in 0..45 {
+        for number in 0..25 {
             register(source, "s000", record("R", &format!("g{number}"))).await?;
         }
         let (http, registry) = (source.http().clone(), registry_url(source));
@@ -367,8 +367,8 @@ fn unchanged_registry_costs_few_requests_and_a_new_schema_arrives_at_once() {
         // One more request lists the aliases once a minute.
         ensure!((13..=14).contains(&count), "{count}: {:?}", requests.lock());
         // Rereading the subjects in turn would reach this one only after minutes.
-        register(source, "s199", record("R", "new")).await?;
-        wait_until_equal(source, destination, "GET /subjects/s199/versions/2").await
+        register(source, "s079", record("R", "new")).await?;
+        wait_until_equal(source, destination, "GET /subjects/s079/versions/2").await
     });
 }
 

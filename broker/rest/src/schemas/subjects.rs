@@ -1,8 +1,7 @@
 //! `/subjects` and `/compatibility`: subjects, their versions, and checks against them.
 
 use axum::response::IntoResponse as _;
-use trimaran_api::ApiError;
-use trimaran_api::rest::schemas::{CompatibilityData, SchemaBody, error_codes};
+use trimaran_api::rest::schemas::{CompatibilityData, error_codes};
 use trimaran_broker_ops::Reason;
 use trimaran_broker_ops::schemas::{DeletedVersions, messages};
 
