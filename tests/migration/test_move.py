@@ -46,7 +46,7 @@ def test_application_moves_while_brokers_are_killed(tmp_path: Path, version: str
         move = Move(kafka, trimaran, Application(kafka, tmp_path))
         move.copy_under_load()
         move.cut_over()
-        assert [it for it in anomalies(move.application.history) if not is_duplicate_in_source(kafka, it)] == []
+        assert [it for it in anomalies(move.application.history) if not is_in_source(kafka, it)] == []
 
 
 def test_checker_detects_the_loss_in_a_failover_of_a_lagging_mirror(tmp_path: Path, trimaran: TrimaranCluster) -> None:
@@ -164,16 +164,19 @@ def wait_until_caught_up(trimaran: TrimaranCluster, application: Application) ->
         trimaran.wait_until_copied(topic, end, partition)
 
 
-def is_duplicate_in_source(kafka: KafkaCluster, anomaly: Json) -> bool:
-    """Returns whether Kafka itself has a duplicated value at the same offsets, which a mirror must then have too.
+def is_in_source(kafka: KafkaCluster, anomaly: Json) -> bool:
+    """Returns whether Kafka itself serves the same anomaly at the same offsets, which a mirror must then have too.
 
-    During a change of Kafka's leader, librdkafka can send a stored record again with a new epoch.
+    During a change of Kafka's leader, librdkafka can send a stored record again with a new epoch. After a restart, a
+    late write of an aborted transaction can join the next one, because librdkafka keeps its epoch (KIP-890).
     """
-    if anomaly["check"] != "duplicate":
+    if anomaly["check"] not in {"duplicate", "aborted-read"}:
         return False
     topic, _, partition = anomaly["subject"].rpartition("-")
-    offsets = json.loads(anomaly["evidence"].partition(" is at offsets ")[2])
     stored = {record.offset: record.value for record in records.read(kafka.endpoints, topic, int(partition))}
+    if anomaly["check"] == "aborted-read":
+        return int(anomaly["evidence"].split()[1]) in stored
+    offsets = json.loads(anomaly["evidence"].partition(" is at offsets ")[2])
     return all(offset in stored and stored[offset] == stored[offsets[0]] for offset in offsets)
 
 

@@ -3,10 +3,23 @@
 use regex::RegexSet;
 use trimaran_metadata::record::MirrorScope;
 
-/// A pattern is not a regular expression.
+/// The most patterns in one list, and their total size. Compiling more would block a thread for seconds.
+const PATTERNS_MAX: usize = 1_000;
+const PATTERNS_BYTES_MAX: usize = 100_000;
+
+/// Why a list of patterns is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{0:.200}' is not a valid pattern; expected a regular expression, such as 'orders.*'")]
-pub struct InvalidPattern(String);
+pub enum InvalidPattern {
+    /// A pattern is not a regular expression.
+    #[error("'{0:.200}' is not a valid pattern; expected a regular expression, such as 'orders.*'")]
+    Malformed(String),
+    /// The list is too long.
+    #[error(
+        "a list has at most {PATTERNS_MAX} patterns and {PATTERNS_BYTES_MAX} bytes; one pattern \
+         can select many names, as 'orders.*|payments' does"
+    )]
+    TooLarge,
+}
 
 /// Regular expressions that must match a whole name, as in MirrorMaker.
 #[derive(Debug, Clone)]
@@ -18,12 +31,16 @@ impl Patterns {
     /// # Errors
     /// Fails if one is invalid or too large.
     pub fn new(patterns: &[String]) -> Result<Self, InvalidPattern> {
+        let bytes: usize = patterns.iter().map(String::len).sum();
+        if patterns.len() > PATTERNS_MAX || bytes > PATTERNS_BYTES_MAX {
+            return Err(InvalidPattern::TooLarge);
+        }
         // Anchoring would make some invalid patterns valid, such as `a)(b`.
         if let Some(invalid) = patterns.iter().find(|it| regex::Regex::new(it).is_err()) {
-            return Err(InvalidPattern(invalid.clone()));
+            return Err(InvalidPattern::Malformed(invalid.clone()));
         }
         let anchored = RegexSet::new(patterns.iter().map(|it| format!("^(?:{it})$")));
-        (anchored.map(Self)).map_err(|_| InvalidPattern(patterns.join(",")))
+        (anchored.map(Self)).map_err(|_| InvalidPattern::TooLarge)
     }
 
     /// Returns whether a pattern matches `name`, or there are no patterns.
