@@ -93,7 +93,7 @@ pub struct UnknownIsolation;
 
 /// An aborted transaction. Consumers of committed records skip its producer's records from `first`
 /// up to the marker at `last`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbortedRange {
     /// The producer of the transaction.
     pub producer: ProducerId,

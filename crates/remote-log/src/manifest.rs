@@ -1,0 +1,280 @@
+//! [`Manifest`]: the list of a partition's segments, and the rules by which it changes. Performs no I/O.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use trimaran_types::replica::AbortedRange;
+use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
+
+use crate::ClusterIdentity;
+use crate::segment::SegmentUpload;
+
+const SEGMENT_SUFFIX: &str = ".segment";
+
+/// A last segment below this size is uploaded again with the next records, so that a slow partition's
+/// manifest stays short.
+const SMALL_SEGMENT_BYTES: u64 = 1 << 20;
+
+/// What a partition's objects are for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ManifestKind {
+    /// They are the older part of the log, and brokers delete their own copies.
+    Tiered,
+    /// They are a backup of a compacted log, which stays on the brokers.
+    Copy,
+}
+
+/// One object with consecutive batches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoteSegment {
+    /// The first offset that the segment covers.
+    pub base: Offset,
+    /// The first offset after the segment. The object has more if an unclean election cut it.
+    pub end: Offset,
+    /// The epoch of the leader that uploaded it.
+    pub leader_epoch: LeaderEpoch,
+    /// Makes the name unique, so that a delayed request for an earlier attempt cannot affect the object.
+    pub nonce: u32,
+    /// The size of the batches.
+    pub bytes: u64,
+    /// The size of the index, which follows the batches.
+    pub index_bytes: u64,
+    /// The checksum of the index.
+    pub index_crc: u32,
+    /// The largest timestamp of a record.
+    pub max_timestamp: Timestamp,
+    /// When it was uploaded.
+    pub uploaded_at: Timestamp,
+}
+
+impl RemoteSegment {
+    /// Returns the last part of the object's key.
+    pub fn name(&self) -> String {
+        let (base, epoch, nonce) = (self.base.0, self.leader_epoch.0, self.nonce);
+        format!("{base:020}-{epoch}-{nonce:08x}{SEGMENT_SUFFIX}")
+    }
+
+    /// Returns the uploader's epoch if `key` is that of a segment.
+    pub(crate) fn epoch_in_key(key: &str) -> Option<LeaderEpoch> {
+        let epoch = key.strip_suffix(SEGMENT_SUFFIX)?.rsplit('-').nth(1)?;
+        epoch.parse().ok().map(LeaderEpoch)
+    }
+
+    pub(crate) const fn index_range(&self) -> Range<u64> {
+        self.bytes..self.bytes.saturating_add(self.index_bytes)
+    }
+
+    /// As in a local log, a missing or future timestamp does not keep a segment for ever.
+    fn is_older_than(&self, age_ms: u64, now: Timestamp) -> bool {
+        let is_plausible = (0..=now.0).contains(&self.max_timestamp.0);
+        let newest = match is_plausible {
+            true => self.max_timestamp,
+            false => self.uploaded_at,
+        };
+        u64::try_from(now.0.saturating_sub(newest.0)).is_ok_and(|age| age > age_ms)
+    }
+}
+
+/// The first offset of a leader epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EpochStart {
+    /// The epoch.
+    pub epoch: LeaderEpoch,
+    /// The offset.
+    pub start: Offset,
+}
+
+/// A transaction whose marker is not uploaded yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenTransaction {
+    /// Its producer.
+    pub producer: ProducerId,
+    /// The producer's epoch.
+    pub epoch: ProducerEpoch,
+    /// The offset of its first record.
+    pub first: Offset,
+}
+
+/// The limits on a whole log, wherever its records are.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Retention {
+    /// `retention.ms`.
+    pub age_ms: Option<u64>,
+    /// `retention.bytes`.
+    pub bytes: Option<u64>,
+}
+
+/// What a leader knows about its local log.
+#[derive(Debug, Clone)]
+pub struct LocalLog {
+    /// The offsets that it has.
+    pub offsets: Range<Offset>,
+    /// The epochs of its records, oldest first.
+    pub epochs: Vec<EpochStart>,
+}
+
+/// The part of a partition that is in the bucket.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    /// The cluster that may change it.
+    pub cluster: ClusterIdentity,
+    /// The epoch of the latest leader that claimed it.
+    pub leader_epoch: LeaderEpoch,
+    /// Counts the writes, so that no two have the same content and hence the same entity tag.
+    pub revision: u64,
+    /// What the segments are for.
+    pub kind: ManifestKind,
+    /// The log start offset.
+    pub start: Offset,
+    /// The first offset that is not uploaded.
+    pub end: Offset,
+    /// The latest time at which every record below the last stable offset was uploaded.
+    pub complete_at: Option<Timestamp>,
+    /// The segments, oldest first.
+    pub segments: Vec<RemoteSegment>,
+    /// The leader epochs of the records, oldest first.
+    pub epochs: Vec<EpochStart>,
+    /// The transactions that are open at `end`.
+    pub open_transactions: Vec<OpenTransaction>,
+    /// The transactions that a restore aborted, which the indexes of their segments do not list.
+    pub aborted: Vec<AbortedRange>,
+    /// For a copy, the local log's purged end offset at the last upload.
+    pub purged_end: Offset,
+}
+
+impl Manifest {
+    /// Creates a manifest without records, at the offset `start`. A writer fills in the epoch and revision.
+    pub const fn empty(cluster: ClusterIdentity, kind: ManifestKind, start: Offset) -> Self {
+        Self {
+            cluster,
+            leader_epoch: LeaderEpoch(0),
+            revision: 0,
+            kind,
+            start,
+            end: start,
+            complete_at: None,
+            segments: Vec::new(),
+            epochs: Vec::new(),
+            open_transactions: Vec::new(),
+            aborted: Vec::new(),
+            purged_end: Offset::ZERO,
+        }
+    }
+
+    /// Returns the size of all batches.
+    pub fn bytes(&self) -> u64 {
+        self.segments.iter().map(|segment| segment.bytes).sum()
+    }
+
+    /// Returns the segments that end after `offset`.
+    pub fn segments_from(&self, offset: Offset) -> &[RemoteSegment] {
+        &self.segments[self.segments.partition_point(|it| it.end <= offset)..]
+    }
+
+    /// Returns the first range below `local_start` that neither the bucket nor the local log has.
+    pub(crate) fn gap(&self, local_start: Offset) -> Option<Range<Offset>> {
+        let bases = self.segments.iter().skip(1).map(|it| it.base);
+        let between = self.segments.iter().zip(bases.chain([local_start]));
+        let mut gaps = between.map(|(segment, next)| segment.end..next);
+        gaps.find(|gap| gap.start < gap.end)
+    }
+
+    /// Returns the offset at which the next upload begins. It is below `end` if the upload should
+    /// replace a small last segment, which must lie within the local segment that begins at `local_base`.
+    pub fn next_base(&self, local_start: Offset, local_base: Offset) -> Offset {
+        let is_replaceable = |last: &&RemoteSegment| {
+            last.bytes < SMALL_SEGMENT_BYTES && last.base >= local_base.max(local_start)
+        };
+        let last = self.segments.last().filter(is_replaceable);
+        last.map_or(self.end.max(local_start), |last| last.base)
+    }
+
+    /// Adds an uploaded segment, in place of those that it covers.
+    pub fn append(&mut self, upload: &SegmentUpload) {
+        let segment = upload.segment;
+        let is_first = self.segments.is_empty();
+        self.segments.retain(|it| it.base < segment.base);
+        if is_first {
+            self.start = self.start.max(segment.base);
+        }
+        for entry in &upload.epochs {
+            if self.epochs.last().is_none_or(|it| it.epoch < entry.epoch) {
+                self.epochs.push(*entry);
+            }
+        }
+        let unseen = upload.transactions.iter();
+        for (batch, is_marker) in unseen.filter(|(batch, _)| batch.first >= self.end) {
+            let open = &mut self.open_transactions;
+            if *is_marker {
+                open.retain(|it| it.producer != batch.producer);
+            } else if open.iter().all(|it| it.producer != batch.producer) {
+                open.push(*batch);
+            }
+        }
+        self.end = segment.end;
+        self.segments.push(segment);
+    }
+
+    /// Raises the log start offset, and drops the segments below it.
+    pub fn advance_start(&mut self, start: Offset) {
+        self.start = self.start.max(start);
+        self.end = self.end.max(start);
+        self.segments.retain(|it| it.end > start);
+        self.aborted.retain(|it| it.last >= start);
+        let covered = self.epochs.partition_point(|it| it.start <= start);
+        self.epochs.drain(..covered.saturating_sub(1));
+        if self.segments.is_empty() {
+            self.epochs.clear();
+            self.open_transactions.clear();
+        }
+    }
+
+    /// Returns the log start offset that retention allows. `local_bytes` are not uploaded yet.
+    pub fn retained_start(&self, limits: Retention, local_bytes: u64, now: Timestamp) -> Offset {
+        let total = self.bytes() + local_bytes;
+        let mut excess = limits.bytes.map_or(0, |max| total.saturating_sub(max));
+        let mut start = self.start;
+        for segment in &self.segments {
+            let is_old = (limits.age_ms).is_some_and(|age| segment.is_older_than(age, now));
+            if !is_old && excess < segment.bytes {
+                break;
+            }
+            excess = excess.saturating_sub(segment.bytes);
+            start = segment.end;
+        }
+        start
+    }
+
+    /// Returns the offset up to which the bucket has the same records as a leader with the log `local`.
+    /// Only after an unclean election can that be below `end`.
+    pub fn agreed_end(&self, local: &LocalLog) -> Offset {
+        let epoch_at = |epochs: &[EpochStart], offset: Offset| {
+            let entry = epochs.iter().rfind(|it| it.start <= offset);
+            entry.map(|it| it.epoch)
+        };
+        let end = self.end.min(local.offsets.end);
+        let common = self.start.max(local.offsets.start)..end;
+        let changes = self.epochs.iter().chain(&local.epochs).map(|it| it.start);
+        let differs = |offset: &Offset| {
+            let remote = epoch_at(&self.epochs, *offset);
+            let both = remote.zip(epoch_at(&local.epochs, *offset));
+            common.contains(offset) && both.is_some_and(|(remote, local)| remote != local)
+        };
+        let first_difference = changes.chain([common.start]).filter(differs).min();
+        first_difference.unwrap_or(end)
+    }
+
+    /// Drops the records from `end` on.
+    pub fn truncate(&mut self, end: Offset) {
+        self.start = self.start.min(end);
+        self.end = self.end.min(end);
+        let is_empty = self.start == self.end;
+        self.segments.retain(|it| it.base < end && !is_empty);
+        if let Some(last) = self.segments.last_mut() {
+            last.end = last.end.min(end);
+        }
+        self.epochs.retain(|it| it.start < end);
+        self.open_transactions.retain(|it| it.first < end);
+    }
+}

@@ -1,0 +1,348 @@
+//! Tests of the bucket's format, its fencing and its reads, on a store in memory or in a directory.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use trimaran_records::{
+    Attributes, BatchBuilder, BatchHeader, BatchProducer, Record, RecordBatch, TimestampType,
+};
+use trimaran_types::replica::TimestampQuery;
+use trimaran_types::{
+    BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicId,
+    TopicIdPartition,
+};
+
+use crate::bucket::{manifest_key, partition_folder, segment_key};
+use crate::segment::{SegmentBuilder, SegmentUpload, batches};
+use crate::store::{Condition, Store, StoreClient};
+use crate::{
+    Bucket, ClusterIdentity, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter,
+    RemoteError, RemoteReader, Retention,
+};
+
+const ID: TopicIdPartition = TopicIdPartition {
+    topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(77)),
+    partition: PartitionIndex(0),
+};
+const NOW: Timestamp = Timestamp(1_000_000);
+
+fn bucket_of(store: &StoreClient, cluster: &str) -> Bucket {
+    let cluster = ClusterIdentity(cluster.to_owned());
+    Bucket::new(Arc::new(store.clone()), "s3://b/p", cluster)
+}
+
+/// Returns a batch with one record, whose timestamp is ten times its offset.
+fn batch(offset: i64, epoch: i32) -> RecordBatch {
+    let mut builder = BatchBuilder::new(TimestampType::CreateTime);
+    let record = Record {
+        offset: Offset::ZERO,
+        timestamp: Timestamp(offset * 10),
+        key: None,
+        value: Some(Bytes::from(vec![7; 100])),
+        headers: Vec::new(),
+    };
+    builder.push(&record).unwrap();
+    builder
+        .finish()
+        .unwrap()
+        .stamped(Offset(offset), LeaderEpoch(epoch))
+}
+
+fn in_transaction(batch: &RecordBatch, producer: i64) -> RecordBatch {
+    let header = BatchHeader {
+        attributes: Attributes::plain(TimestampType::CreateTime).transactional(),
+        producer: Some(BatchProducer {
+            id: ProducerId(producer),
+            epoch: ProducerEpoch(0),
+            base_sequence: 0,
+        }),
+        ..*batch.header()
+    };
+    RecordBatch::assemble(&header, &batch.record_bytes()).unwrap()
+}
+
+/// Returns a segment with two batches in each chunk.
+fn segment_of(all: &[RecordBatch], epoch: i32) -> SegmentUpload {
+    let mut builder = SegmentBuilder::new(all[0].header().base_offset);
+    for pair in all.chunks(2) {
+        builder.push(pair.iter().flat_map(|it| it.bytes().to_vec()).collect());
+    }
+    builder.finish(Vec::new(), LeaderEpoch(epoch), NOW)
+}
+
+fn segment(offsets: std::ops::Range<i64>, epoch: i32) -> SegmentUpload {
+    let all: Vec<_> = offsets.map(|offset| batch(offset, epoch)).collect();
+    segment_of(&all, epoch)
+}
+
+async fn claim(bucket: &Bucket, epoch: i32) -> Result<ManifestWriter, RemoteError> {
+    let stored = bucket.manifest(ID).await?;
+    let empty = || Manifest::empty(bucket.cluster().clone(), ManifestKind::Tiered, Offset::ZERO);
+    let manifest = stored.as_ref().map_or_else(empty, |it| it.value.clone());
+    ManifestWriter::claim(bucket, (ID, LeaderEpoch(epoch)), stored.as_ref(), manifest).await
+}
+
+async fn append(
+    bucket: &Bucket,
+    writer: &mut ManifestWriter,
+    mut upload: SegmentUpload,
+) -> Result<(), RemoteError> {
+    bucket.upload(ID, &mut upload).await?;
+    let mut next = Manifest::clone(writer.manifest());
+    next.append(&upload);
+    writer.commit(next).await
+}
+
+/// Returns a bucket with three segments of ten offsets each, and their writer.
+async fn filled(store: &StoreClient) -> (Bucket, ManifestWriter) {
+    let bucket = bucket_of(store, "a");
+    let mut writer = claim(&bucket, 1).await.unwrap();
+    for base in [0, 10, 20] {
+        let upload = segment(base..base + 10, 1);
+        append(&bucket, &mut writer, upload).await.unwrap();
+    }
+    (bucket, writer)
+}
+
+async fn read(
+    reader: &RemoteReader,
+    manifest: &Manifest,
+    from: i64,
+) -> Result<Vec<i64>, RemoteError> {
+    let offsets = Offset(from)..manifest.end;
+    let records = reader.read(ID, manifest, offsets, 1 << 20).await?;
+    Ok(batches(&records.bytes)
+        .map(|(it, _)| it.base_offset.0)
+        .collect())
+}
+
+#[tokio::test]
+async fn every_offset_is_read_through_a_cache_that_holds_two_parts() {
+    let (bucket, writer) = filled(&StoreClient::in_memory()).await;
+    let reader = RemoteReader::new(bucket, 128 << 10);
+    let mut seen = Vec::new();
+    while seen.len() < 30 {
+        let from = i64::try_from(seen.len()).unwrap();
+        seen.extend(read(&reader, writer.manifest(), from).await.unwrap());
+        assert!(reader.cached_bytes() <= 128 << 10);
+    }
+    assert_eq!(seen, (0..30).collect::<Vec<_>>());
+    assert_eq!(read(&reader, writer.manifest(), 13).await.unwrap(), [13]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_sequential_reader_is_prefetched_for() {
+    let (bucket, writer) = filled(&StoreClient::in_memory()).await;
+    let (reader, manifest) = (RemoteReader::new(bucket, 64 << 20), writer.manifest());
+    let settle = || tokio::time::sleep(std::time::Duration::from_secs(1));
+    read(&reader, manifest, 0).await.unwrap();
+    settle().await;
+    assert!(reader.downloaded_bytes() < manifest.segments[0].bytes);
+    for from in [2, 4] {
+        read(&reader, manifest, from).await.unwrap();
+        settle().await;
+    }
+    let cached = read(&reader, manifest, 28).now_or_never();
+    assert_eq!(cached, Some(Ok(vec![28, 29])));
+}
+
+#[tokio::test]
+async fn searches_find_records_by_time() {
+    let (bucket, writer) = filled(&StoreClient::in_memory()).await;
+    let reader = RemoteReader::new(bucket, 1 << 20);
+    let mut manifest = Manifest::clone(writer.manifest());
+    manifest.advance_start(Offset(3));
+    for (query, end, expected) in [
+        (TimestampQuery::AtLeast(Timestamp(0)), 30, Some(3)),
+        (TimestampQuery::AtLeast(Timestamp(141)), 30, Some(15)),
+        (TimestampQuery::AtLeast(Timestamp(141)), 15, None),
+        (TimestampQuery::Max, 30, Some(29)),
+        (TimestampQuery::Max, 15, Some(14)),
+    ] {
+        let found = reader.search(ID, &manifest, Offset(end), query).await;
+        assert_eq!(found.unwrap().map(|it| it.1.0), expected, "{query:?}");
+    }
+}
+
+#[tokio::test]
+async fn any_damage_is_an_error_that_names_the_object() {
+    let store = StoreClient::in_memory();
+    let (bucket, writer) = filled(&store).await;
+    let (manifest, segment) = (writer.manifest(), writer.manifest().segments[1]);
+    let key = segment_key(ID, &segment);
+    let intact = store.get(&key).await.unwrap().0;
+    let flipped = |position: usize| {
+        let mut bytes = intact.to_vec();
+        bytes[position] ^= 1;
+        Some(Bytes::from(bytes))
+    };
+    // The first byte is part of an offset, which no batch's own checksum covers.
+    for content in [
+        flipped(0),
+        flipped(intact.len() - 9),
+        Some(intact.slice(..50)),
+        None,
+    ] {
+        match content {
+            Some(bytes) => drop(store.put(&key, vec![bytes], Condition::Always).await),
+            None => store.delete(vec![key.clone()]).await.unwrap(),
+        }
+        let reader = RemoteReader::new(bucket.clone(), 1 << 20);
+        let error = read(&reader, manifest, 10).await.unwrap_err();
+        assert!(
+            error.is_damage() && error.to_string().contains(&key),
+            "{error}"
+        );
+        assert_eq!(reader.damage(ID, manifest), [error]);
+        assert!(bucket.verify(ID, &segment).await.unwrap_err().is_damage());
+    }
+    let mut with_gap = Manifest::clone(manifest);
+    with_gap.segments.remove(1);
+    let reader = RemoteReader::new(bucket.clone(), 1 << 20);
+    let error = read(&reader, &with_gap, 12).await.unwrap_err();
+    assert!(error.to_string().contains("offsets 12 to 20"), "{error}");
+    let mut text = store.get(&manifest_key(ID)).await.unwrap().0.to_vec();
+    *text.last_mut().unwrap() = b' ';
+    let key = manifest_key(ID);
+    store
+        .put(&key, vec![text.into()], Condition::Always)
+        .await
+        .unwrap();
+    assert!(bucket.manifest(ID).await.unwrap_err().is_damage());
+}
+
+#[tokio::test]
+async fn deposed_leader_can_neither_overwrite_nor_delete() {
+    let directory = tempfile::tempdir().unwrap();
+    let url = format!("file://{}/new", directory.path().display());
+    let on_disk = StoreClient::open(&url.parse().unwrap()).unwrap();
+    for store in [StoreClient::in_memory(), on_disk] {
+        let (bucket, mut old) = filled(&store).await;
+        bucket.check_conditions(BrokerId(1)).await.unwrap();
+        let mut new = claim(&bucket, 2).await.unwrap();
+        append(&bucket, &mut new, segment(30..40, 2)).await.unwrap();
+        let error = append(&bucket, &mut old, segment(30..35, 1)).await;
+        assert!(matches!(error, Err(RemoteError::Conflict { .. })));
+        assert!(matches!(
+            claim(&bucket, 1).await,
+            Err(RemoteError::Fenced { .. })
+        ));
+        // It finds only its own orphan.
+        assert_eq!(old.sweep(&[]).await.unwrap(), 1);
+        for segment in &new.manifest().segments {
+            bucket.verify(ID, segment).await.unwrap();
+        }
+        let mut next = Manifest::clone(new.manifest());
+        next.advance_start(Offset(25));
+        new.commit(next).await.unwrap();
+        new.delete_dropped().await.unwrap();
+        assert_eq!(store.list(&partition_folder(ID)).await.unwrap().len(), 3);
+    }
+}
+
+#[tokio::test]
+async fn adoption_fences_the_old_cluster_and_aborts_its_open_transactions() {
+    let store = StoreClient::in_memory();
+    let (old_bucket, mut old) = filled(&store).await;
+    old_bucket.check_owner().await.unwrap();
+    let open = [
+        in_transaction(&batch(30, 1), 5),
+        in_transaction(&batch(31, 1), 5),
+    ];
+    append(&old_bucket, &mut old, segment_of(&open, 1))
+        .await
+        .unwrap();
+    let bucket = bucket_of(&store, "b");
+    assert!(matches!(
+        bucket.check_owner().await,
+        Err(RemoteError::Foreign { .. })
+    ));
+    assert!(matches!(
+        claim(&bucket, 9).await,
+        Err(RemoteError::Foreign { .. })
+    ));
+    let stored = bucket.manifest(ID).await.unwrap().unwrap();
+    let new = ManifestWriter::adopt(&bucket, ID, &stored, NOW)
+        .await
+        .unwrap();
+    let manifest = new.manifest();
+    assert_eq!(
+        (manifest.end, &manifest.open_transactions[..]),
+        (Offset(33), &[][..])
+    );
+    let reader = RemoteReader::new(bucket, 1 << 20);
+    let records = reader
+        .read(ID, manifest, Offset(31)..Offset(33), 1)
+        .await
+        .unwrap();
+    let aborted: Vec<_> = records
+        .aborted
+        .iter()
+        .map(|it| (it.first.0, it.last.0))
+        .collect();
+    assert_eq!(aborted, [(30, 32)]);
+    assert!(matches!(
+        claim(&old_bucket, 9).await,
+        Err(RemoteError::Foreign { .. })
+    ));
+}
+
+fn manifest_of(uploads: &[SegmentUpload]) -> Manifest {
+    let cluster = ClusterIdentity("a".to_owned());
+    let mut manifest = Manifest::empty(cluster, ManifestKind::Tiered, Offset::ZERO);
+    uploads.iter().for_each(|upload| manifest.append(upload));
+    manifest
+}
+
+#[test]
+fn retention_covers_both_tiers() {
+    let manifest = manifest_of(&[segment(0..10, 1), segment(10..20, 1)]);
+    let size = manifest.segments[0].bytes;
+    for (age_ms, bytes, local_bytes, start) in [
+        (None, None, u64::from(u32::MAX), 0),
+        (Some(u64::MAX), Some(u64::MAX), 0, 0),
+        (None, Some(size + 1), 0, 0),
+        (None, Some(size + 1), 1, 10),
+        (Some(999_909), None, 0, 10),
+        (Some(999_910), None, 0, 0),
+        (Some(0), None, 0, 20),
+    ] {
+        let retained = manifest.retained_start(Retention { age_ms, bytes }, local_bytes, NOW);
+        assert_eq!(retained, Offset(start), "{age_ms:?}, {bytes:?}");
+    }
+}
+
+#[test]
+fn small_last_segment_is_replaced_only_while_it_is_local() {
+    let mut manifest = manifest_of(&[segment(0..10, 1), segment(10..20, 1)]);
+    assert_eq!(manifest.next_base(Offset(0), Offset(10)), Offset(10));
+    assert_eq!(manifest.next_base(Offset(11), Offset(0)), Offset(20));
+    assert_eq!(manifest.next_base(Offset(0), Offset(20)), Offset(20));
+    manifest.append(&segment(10..25, 1));
+    let ends: Vec<_> = manifest.segments.iter().map(|it| it.end.0).collect();
+    assert_eq!(ends, [10, 25]);
+}
+
+#[test]
+fn manifest_agrees_with_a_log_up_to_its_first_other_epoch() {
+    let manifest = manifest_of(&[segment(0..10, 1), segment(10..20, 3)]);
+    for (offsets, epochs, agreed) in [
+        (5..30, &[(1, 0), (3, 10), (4, 20)][..], 20),
+        (20..20, &[], 20),
+        (5..15, &[(1, 0), (3, 10)], 15),
+        (5..30, &[(1, 0), (3, 10), (4, 17)], 17),
+        (5..30, &[(1, 0), (4, 12)], 10),
+        (12..30, &[(2, 12)], 12),
+    ] {
+        let epochs = epochs.iter().map(|(epoch, start)| EpochStart {
+            epoch: LeaderEpoch(*epoch),
+            start: Offset(*start),
+        });
+        let local = LocalLog {
+            offsets: Offset(offsets.start)..Offset(offsets.end),
+            epochs: epochs.collect(),
+        };
+        assert_eq!(manifest.agreed_end(&local), Offset(agreed), "{local:?}");
+    }
+}
