@@ -4,7 +4,8 @@ use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{
     BrokerRegistrationChange, Config, ConfigResourceType, DeferredMarker, DeleteSubjectVersions,
     LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorPhase, MirrorTopic, Partition,
-    PartitionChange, ProducerIds, RegisterBroker, Schema, SoftDeleteTopic, SubjectVersion,
+    PartitionChange, ProducerIds, RegisterBroker, RemotePartition, RemoteState, Schema,
+    SoftDeleteTopic, SubjectVersion,
 };
 use trimaran_types::BrokerId;
 use trimaran_types::heartbeat::SpaceLevel;
@@ -71,6 +72,7 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
             it.highest, it.context
         ),
         MetadataRecord::SchemaMode(set) => registry_setting(set.subject.as_ref(), "mode", set.mode),
+        MetadataRecord::RemotePartition(it) => remote_partition(it, state),
         MetadataRecord::Mirror(it) => mirror(it),
         MetadataRecord::RemoveMirror(it) => format!("mirror {} deleted", it.name),
         MetadataRecord::MirrorTopic(it) => mirror_topic(it),
@@ -104,6 +106,17 @@ fn mirror_topic(link: &MirrorTopic) -> String {
         MirrorPhase::FailedOver => "failed over",
     };
     format!("{} in mirror {}: {phase}", link.name, link.mirror)
+}
+
+fn remote_partition(record: &RemotePartition, replay: &ReplayState) -> String {
+    let event = match record.state {
+        Some(RemoteState::Uploaded) => "has a manifest in the bucket".to_owned(),
+        Some(RemoteState::RestoredAt(end)) => format!("restored, and continues at offset {end}"),
+        Some(RemoteState::LoadingUntil(end)) => format!("loads its copy up to offset {end}"),
+        None => "has no more records in the bucket".to_owned(),
+    };
+    let topic = replay.topic_name(record.partition.topic_id);
+    format!("{topic}-{}: {event}", record.partition.partition)
 }
 
 fn mirror_partition(record: &MirrorPartition, replay: &ReplayState) -> String {

@@ -110,6 +110,7 @@ impl ReplayState {
             | MetadataRecord::SchemaOptions(_)
             | MetadataRecord::ReservedSchemaIds(_)
             | MetadataRecord::SubjectVersion(_)
+            | MetadataRecord::RemotePartition(_)
             | MetadataRecord::Mirror(_)
             | MetadataRecord::RemoveMirror(_)
             | MetadataRecord::MirrorTopic(_)

@@ -8,9 +8,12 @@ use std::collections::BTreeMap;
 
 use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use trimaran_metadata::record::{RegisterBroker, RemoveTopic};
+use trimaran_metadata::settings::RemoteMode;
 use trimaran_metadata::settings::is_consumer_setting;
 use trimaran_metadata::settings::{CORDONED, DELETION_PROTECTION, SchemaValidation};
-use trimaran_metadata::{BrokerRegistration, MetadataImage, MetadataRecord, MetadataVersion};
+use trimaran_metadata::{
+    BrokerRegistration, MetadataImage, MetadataRecord, MetadataVersion, TopicImage,
+};
 use trimaran_security::acl::ResourceType;
 use trimaran_security::quota::QuotaKind;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId, KafkaError};
@@ -162,6 +165,21 @@ fn downgrade_records(
         return Err(update_failed(format!(
             "metadata.version {to} cannot store mirror '{}'; delete all mirrors before the downgrade",
             mirror.name
+        )));
+    }
+    let deleted = view.deleted_topics.iter().map(|it| &it.topic);
+    let mut topics = view.topics.iter().chain(deleted);
+    let uses_bucket = |topic: &&TopicImage| {
+        topic.has_remote_partitions() || RemoteMode::of(view, &topic.name) == RemoteMode::Tiered
+    };
+    if let Some(topic) = topics
+        .find(uses_bucket)
+        .filter(|_| to < MetadataVersion::V10)
+    {
+        return Err(update_failed(format!(
+            "metadata.version {to} cannot store that topic '{}' has records in a bucket; turn tiered \
+             storage off for it, or purge it, before the downgrade",
+            topic.name
         )));
     }
     if to < MetadataVersion::V9 && view.schemas.uses_contexts_or_options() {

@@ -17,6 +17,7 @@ pub(crate) mod partitions;
 mod producer_ids;
 pub(crate) mod rebalance;
 mod recovery_snapshot;
+pub(crate) mod remote;
 mod schemas;
 mod security;
 pub(crate) mod settings;

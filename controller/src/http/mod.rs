@@ -19,6 +19,7 @@ mod page_cache;
 mod partitions;
 mod quorum;
 mod raft;
+mod remote;
 mod rollout;
 mod router;
 mod schemas;

@@ -19,8 +19,8 @@ use super::access::{self, Rule};
 use super::app::App;
 use super::codec::{HttpError, decode_body};
 use super::{
-    brokers, features, groups, identity, metadata, mirrors, partitions, quorum, raft, schemas,
-    security, status, topics,
+    brokers, features, groups, identity, metadata, mirrors, partitions, quorum, raft, remote,
+    schemas, security, status, topics,
 };
 use crate::config::{broker_name, controller_name};
 
@@ -78,6 +78,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
         (paths::PRODUCER_IDS, post(brokers::producer_ids), BrokerInBody(producer_ids_sender)),
         (paths::BROKER_SESSION, get(brokers::open_session), BrokerInPath),
         (paths::SCHEMAS, post(schemas::change), AnyBroker),
+        (paths::REMOTE_CHANGES, post(remote::change), AnyBroker),
         (paths::MIRROR_CHANGES, post(mirrors::change), AnyBroker),
         (paths::DEFERRED_MARKERS, post(topics::store_marker), AnyBroker),
 

@@ -71,6 +71,7 @@ const ROUTES: &[(&str, &str, &[&str])] = &[
     ("DELETE", "/v1/deleted-topics/a", NODES_AND_OPERATOR),
     ("POST", "/v1/deferred-markers", &["broker-1", "broker-2"]),
     ("POST", "/v1/schemas", &["broker-1", "broker-2"]),
+    ("POST", "/v1/remote-changes", &["broker-1", "broker-2"]),
     ("POST", "/v1/mirror-changes", &["broker-1", "broker-2"]),
     ("POST", "/v1/brokers", &["broker-1"]),
     ("POST", "/v1/brokers/heartbeat", &["broker-1"]),

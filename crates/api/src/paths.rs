@@ -132,6 +132,15 @@ pub const MIRROR_FAILOVER: &str = "/v1/mirrors/{mirror}/failover";
 pub const MIRROR_REVERSE: &str = "/v1/mirrors/{mirror}/reverse";
 /// `POST` changes the metadata of a mirror. Only controllers serve it, and only to brokers.
 pub const MIRROR_CHANGES: &str = "/v1/mirror-changes";
+/// `GET` describes the backup in the cluster's bucket.
+pub const BACKUP: &str = "/v1/backup";
+/// `POST` reads some segments of the backup, and checks their checksums.
+pub const BACKUP_VERIFY: &str = "/v1/backup/verify";
+/// `POST` performs the next step of a restore from the bucket.
+pub const RESTORE: &str = "/v1/restore";
+/// `POST` records a tiered partition, or restores a part of a backup. Only controllers serve it, and only
+/// to brokers.
+pub const REMOTE_CHANGES: &str = "/v1/remote-changes";
 /// `GET` returns a broker's progress with all mirrors to another broker.
 pub const MIRROR_REPORT: &str = "/v1/reports/mirrors";
 

@@ -47,7 +47,7 @@ pub use record::{
 };
 pub use replay::{ApplyOutcome, EntryRejection, InvalidRecord};
 pub use settings::{ShareGroupSettings, ShareOffsetReset};
-pub use snapshot::{Snapshot, SnapshotError, image_to_records};
+pub use snapshot::{Snapshot, SnapshotError, image_to_records, is_portable, portable_records};
 pub use snapshot_replay::SnapshotReplay;
 
 #[cfg(test)]

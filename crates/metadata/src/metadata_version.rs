@@ -40,7 +40,7 @@ impl MetadataVersion {
     /// Adds the schema registry's contexts, options and reserved ids, incremental checkpoints, the
     /// settings of consumer groups, and the quota on partition changes.
     pub const V9: Self = Self(9);
-    /// Adds mirrors.
+    /// Adds mirrors and tiered storage.
     pub const V10: Self = Self(10);
     /// The newest level that this release supports.
     pub const LATEST: Self = Self::V10;

@@ -5,13 +5,14 @@
 //! with named fields. The code that stores it adds the checksum.
 
 use serde::{Deserialize, Serialize};
+use trimaran_types::TopicIdPartition;
 
 use crate::MetadataVersion;
 use crate::entry::{EntryError, decode_formatted, require_supported_records};
 use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRef, TopicImage};
 use crate::record::{
     AccessControlEntry, ClientQuota, Config, ConfigResourceType, DecodedRecord, FeatureLevel,
-    LogDirectories, MetadataRecord, Partition, ProducerIds, RegisterBroker, Topic,
+    LogDirectories, MetadataRecord, Partition, ProducerIds, RegisterBroker, RemotePartition, Topic,
     UserScramCredential,
 };
 use crate::replay::InvalidRecord;
@@ -166,6 +167,31 @@ pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     records
 }
 
+/// Returns the records that a backup carries to another cluster, whatever its nodes and topics: the
+/// settings of the cluster and of groups, ACLs, credentials, quotas and the schema registry.
+pub fn portable_records(image: &MetadataImage) -> Vec<MetadataRecord> {
+    let mut records = Vec::new();
+    append_config_records(image, &mut records);
+    append_security_records(image, &mut records);
+    image.schemas.append_records(&mut records);
+    records.retain(is_portable);
+    records
+}
+
+/// Returns whether [`portable_records`] can return this record.
+pub fn is_portable(record: &MetadataRecord) -> bool {
+    use MetadataRecord as R;
+    match record {
+        R::Config(config) => match config.resource_type {
+            ConfigResourceType::Topic => false,
+            ConfigResourceType::Broker => config.resource_name.is_empty(),
+            ConfigResourceType::Group => true,
+        },
+        R::AccessControlEntry(_) | R::UserScramCredential(_) | R::ClientQuota(_) => true,
+        _ => record.is_of_schema_registry(),
+    }
+}
+
 impl From<&BrokerRegistration> for RegisterBroker {
     /// Returns the record that recreates this registration, including the reason for its last
     /// change.
@@ -211,6 +237,16 @@ fn append_topic_records(topic: &TopicImage, records: &mut Vec<MetadataRecord>) {
                 .copied()
                 .map(MetadataRecord::from),
         );
+        records.extend(topic.remote_state(partition).map(|state| {
+            let topic_id = topic.topic_id;
+            MetadataRecord::from(RemotePartition {
+                partition: TopicIdPartition {
+                    topic_id,
+                    partition,
+                },
+                state: Some(state),
+            })
+        }));
     }
 }
 

@@ -1,5 +1,6 @@
 //! Computes the partition changes and elections that follow from a setting change.
 
+use trimaran_metadata::settings::{RemoteMode, is_compacted};
 use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::{KafkaError, TopicName};
 
@@ -35,6 +36,16 @@ pub(in crate::decide) fn consequences(
         after.map_err(|cause| DecisionError::new(KafkaError::UnknownServerError, cause.to_string()))
     };
     let mut after = replayed(&records)?;
+    if topic.is_none() {
+        let is_tiered = |name: &TopicName| RemoteMode::of(&after, name) == RemoteMode::Tiered;
+        let mut names = after.topics.iter().map(|topic| &topic.name);
+        if let Some(name) = names.find(|name| is_tiered(name) && is_compacted(&after, name)) {
+            return Err(invalid(format!(
+                "topic '{name}' uses tiered storage, and cannot become compacted; give it \
+                 cleanup.policy=delete first"
+            )));
+        }
+    }
     // This must be in the same entry: once the high watermark can advance with a smaller ISR,
     // replicas outside the ISR are no longer eligible (KIP-966).
     let changes = min_isr_changes(&after, topic);

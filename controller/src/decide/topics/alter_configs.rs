@@ -7,6 +7,7 @@ use trimaran_types::{KafkaError, TopicName};
 
 use super::lifecycle::check_size;
 use super::topic_status;
+use crate::decide::remote::check_tiering;
 use crate::decide::settings::{
     Change, Consequences, check_lags, check_metadata_version, consequences, touches_lags,
     validate_topic_configs,
@@ -67,6 +68,7 @@ pub(crate) fn alter_topic_configs(
     if changes_lag_settings {
         check_lags(&after, name)?;
     }
+    check_tiering(view, &after, name)?;
     check_size(name, &records)?;
     let topic = after.topics.by_name(name).ok_or_else(|| {
         let message =

@@ -8,6 +8,7 @@ use trimaran_types::{BrokerId, DirectoryId, KafkaError, PartitionIndex, TopicId,
 use super::assignment::{self, DirectoryLoad};
 use super::status::topic_status;
 use crate::decide::budget::RecordBudget;
+use crate::decide::remote::check_tiering;
 use crate::decide::settings::{
     check_lags, check_metadata_version, touches_lags, validate_topic_configs,
 };
@@ -55,6 +56,7 @@ pub(crate) fn create_topic(
     if changes_lag_settings {
         check_lags(&after, &name)?;
     }
+    check_tiering(view, &after, &name)?;
     let topic = after.topics.get(topic_id).ok_or_else(|| {
         internal_error(format!(
             "internal error: topic {name} is missing after its creation"

@@ -13,6 +13,7 @@ mod producer_ids;
 mod quorum;
 mod reassignments;
 mod rebalance;
+mod remote;
 mod schemas;
 mod security;
 mod snapshot_stream;
@@ -50,6 +51,7 @@ pub use quorum::{
 };
 pub use reassignments::{ReassignRequest, ReassignResponse, ReassignedPartition, Reassignment};
 pub use rebalance::{BrokerLoad, LoadReport, PartitionSize, RebalancePlan, RebalanceRequest};
+pub use remote::{RemoteChange, RemoteChanged};
 pub use schemas::{
     RegisterSchema, RegistryConfig, SchemaChange, SchemaChanged, SchemaOutcome, SchemaRejection,
     SchemaRejectionKind,

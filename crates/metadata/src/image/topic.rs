@@ -7,7 +7,7 @@ use serde::Serialize;
 use trimaran_types::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName};
 
 use super::PartitionState;
-use crate::record::DeferredMarker;
+use crate::record::{DeferredMarker, RemotePartition, RemoteState};
 
 /// One topic and its partitions, numbered from 0 without a gap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -19,6 +19,8 @@ pub struct TopicImage {
     partitions: OrdMap<PartitionIndex, Arc<PartitionState>>,
     #[serde(skip)]
     deferred_markers: OrdMap<MarkerKey, DeferredMarker>,
+    #[serde(skip_serializing_if = "OrdMap::is_empty")]
+    remote_partitions: OrdMap<PartitionIndex, RemoteState>,
 }
 
 /// A partition, the leader epoch of its deletion, a coordinator epoch and a producer.
@@ -40,7 +42,26 @@ impl TopicImage {
             name,
             partitions: OrdMap::new(),
             deferred_markers: OrdMap::new(),
+            remote_partitions: OrdMap::new(),
         }
+    }
+
+    /// Returns the origin of the partition's manifest in the bucket, if it has one.
+    pub fn remote_state(&self, partition: PartitionIndex) -> Option<RemoteState> {
+        self.remote_partitions.get(&partition).copied()
+    }
+
+    /// Returns whether any partition has a manifest in the bucket.
+    pub fn has_remote_partitions(&self) -> bool {
+        !self.remote_partitions.is_empty()
+    }
+
+    pub(crate) fn set_remote_state(&mut self, record: &RemotePartition) {
+        let partition = record.partition.partition;
+        match record.state {
+            Some(state) => self.remote_partitions.insert(partition, state),
+            None => self.remote_partitions.remove(&partition),
+        };
     }
 
     /// Returns the state of `partition`, if it exists.

@@ -15,9 +15,10 @@ use super::{
     AccessControlEntry, Annotation, BrokerRegistrationChange, ClientQuota, Config,
     ConfigResourceType, DeferredMarker, DeleteSubjectVersions, FeatureLevel, LogDirectories,
     Mirror, MirrorAcl, MirrorPartition, MirrorTopic, NoOp, Partition, PartitionChange, ProducerIds,
-    RegisterBroker, RemoveAccessControlEntry, RemoveMirror, RemoveTopic, RemoveUserScramCredential,
-    ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode,
-    SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic, UnregisterBroker, UserScramCredential,
+    RegisterBroker, RemotePartition, RemoveAccessControlEntry, RemoveMirror, RemoveTopic,
+    RemoveUserScramCredential, ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema,
+    SchemaCompatibility, SchemaMode, SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic,
+    UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 use crate::settings::is_consumer_setting;
@@ -160,9 +161,26 @@ metadata_records! {
     MirrorPartition = 0;
     /// A mirror copied an ACL, or no longer follows it.
     MirrorAcl = 0;
+    /// A partition got a manifest in the bucket, or no longer has one.
+    RemotePartition = 0;
 }
 
 impl MetadataRecord {
+    /// Returns whether the record changes the schema registry.
+    pub const fn is_of_schema_registry(&self) -> bool {
+        matches!(
+            self,
+            Self::Schema(_)
+                | Self::RetiredSchemaId(_)
+                | Self::ReservedSchemaIds(_)
+                | Self::SchemaOptions(_)
+                | Self::SubjectVersion(_)
+                | Self::DeleteSubjectVersions(_)
+                | Self::SchemaCompatibility(_)
+                | Self::SchemaMode(_)
+        )
+    }
+
     /// For the registry's records that predate contexts, returns whether the record names one.
     fn has_schema_context(&self) -> Option<bool> {
         let is_qualified = |subject: &SubjectName| !subject.context().is_default();
@@ -256,7 +274,8 @@ impl MetadataRecord {
                 | RecordType::RemoveMirror
                 | RecordType::MirrorTopic
                 | RecordType::MirrorPartition
-                | RecordType::MirrorAcl,
+                | RecordType::MirrorAcl
+                | RecordType::RemotePartition,
                 _,
             ) => MetadataVersion::V10,
             _ => MetadataVersion::V1,

@@ -440,6 +440,28 @@ fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
     ]
 }
 
+fn remote_samples() -> Vec<(&'static str, MetadataRecord)> {
+    use crate::record::{RemotePartition, RemoteState};
+    let partition = TopicIdPartition {
+        topic_id: topic_id(),
+        partition: PartitionIndex(5),
+    };
+    let record = |state| MetadataRecord::from(RemotePartition { partition, state });
+    let end = trimaran_types::Offset(9);
+    vec![
+        ("remote-uploaded", record(Some(RemoteState::Uploaded))),
+        (
+            "remote-restored",
+            record(Some(RemoteState::RestoredAt(end))),
+        ),
+        (
+            "remote-loading",
+            record(Some(RemoteState::LoadingUntil(end))),
+        ),
+        ("remote-removed", record(None)),
+    ]
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
     let groups = vec![("config-group", group_config())];
     [
@@ -450,6 +472,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         maintenance_samples(),
         context_samples(),
         mirror_samples(),
+        remote_samples(),
     ]
     .concat()
 }

@@ -21,6 +21,7 @@ mod partition_change;
 mod producer_ids;
 mod reason;
 mod register_broker;
+mod remote_partition;
 mod remove_topic;
 mod schemas;
 mod soft_deletion;
@@ -49,6 +50,7 @@ pub use partition_change::PartitionChange;
 pub use producer_ids::ProducerIds;
 pub use reason::{ChangeReason, FenceReason};
 pub use register_broker::{ListenerEndpoint, RegisterBroker};
+pub use remote_partition::{RemotePartition, RemoteState};
 pub use remove_topic::RemoveTopic;
 pub use schemas::{
     DeleteSubjectVersions, ReservedSchemaIds, RetiredSchemaId, Schema, SchemaCompatibility,

@@ -250,6 +250,7 @@ impl MetadataImage {
                 self.schemas.reserve_ids(record);
                 Ok(())
             }
+            MetadataRecord::RemotePartition(record) => topics::set_remote_state(self, record),
             MetadataRecord::Mirror(record) => self.mirrors.set_mirror(record),
             MetadataRecord::RemoveMirror(record) => self.mirrors.remove_mirror(record),
             MetadataRecord::MirrorTopic(record) => self.mirrors.set_topic(record),

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use trimaran_types::{LeaderEpoch, PartitionEpoch};
+use trimaran_types::{LeaderEpoch, PartitionEpoch, TopicId};
 
 use super::InvalidRecord;
 use crate::DeletedTopic;
 use crate::image::{ConfigResource, MetadataImage, PartitionState, TopicImage};
-use crate::record::{DeferredMarker, RemoveTopic, RestoreTopic, SoftDeleteTopic, Topic};
+use crate::record::{
+    DeferredMarker, RemotePartition, RemoveTopic, RestoreTopic, SoftDeleteTopic, Topic,
+};
 
 pub(super) fn create(image: &mut MetadataImage, record: &Topic) -> Result<(), InvalidRecord> {
     let topic_id = record.topic_id;
@@ -111,16 +113,29 @@ pub(super) fn defer_marker(
     image: &mut MetadataImage,
     record: &DeferredMarker,
 ) -> Result<(), InvalidRecord> {
-    let topic_id = record.partition.topic_id;
-    let topic = match image.deleted_topics.by_id.get_mut(&topic_id) {
-        Some(deleted) => &mut Arc::make_mut(deleted).topic,
+    live_or_deleted(image, record.partition.topic_id)?.defer_marker(*record);
+    Ok(())
+}
+
+pub(super) fn set_remote_state(
+    image: &mut MetadataImage,
+    record: &RemotePartition,
+) -> Result<(), InvalidRecord> {
+    live_or_deleted(image, record.partition.topic_id)?.set_remote_state(record);
+    Ok(())
+}
+
+fn live_or_deleted(
+    image: &mut MetadataImage,
+    topic_id: TopicId,
+) -> Result<&mut TopicImage, InvalidRecord> {
+    match image.deleted_topics.by_id.get_mut(&topic_id) {
+        Some(deleted) => Ok(&mut Arc::make_mut(deleted).topic),
         None => image
             .topics
             .get_mut(topic_id)
-            .ok_or(InvalidRecord::UnknownTopic { topic_id })?,
-    };
-    topic.defer_marker(*record);
-    Ok(())
+            .ok_or(InvalidRecord::UnknownTopic { topic_id }),
+    }
 }
 
 /// Removes the deferred markers, which a snapshot below `metadata.version` 8 cannot hold.

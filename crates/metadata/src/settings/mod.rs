@@ -10,6 +10,7 @@ pub mod descriptions;
 mod group;
 mod maintenance;
 mod offset_reset;
+mod remote;
 mod removed;
 mod replication_factor;
 mod schema_validation;
@@ -30,6 +31,10 @@ pub use maintenance::{
     DELETION_PROTECTION, HEALING_MODE, HealingMode, MAINTENANCE_SETTINGS, MaintenanceSettings,
 };
 pub use offset_reset::ShareOffsetReset;
+pub use remote::{
+    COORDINATOR_TOPICS, REMOTE_COPY_DISABLE, REMOTE_DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE,
+    RemoteMode, is_compacted,
+};
 pub use removed::{RemovedSetting, removed_setting};
 pub use replication_factor::{
     can_take_replicas, default_replication_factor, limited_replication_factor,

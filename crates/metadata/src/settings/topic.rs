@@ -84,7 +84,6 @@ const fn topic_only(
 const CODECS: AllowedValues =
     AllowedValues::OneOf(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]);
 const GZIP_LEVELS: AllowedValues = AllowedValues::Level { low: 1, high: 9 };
-const NO_TIERED_STORAGE: AllowedValues = AllowedValues::Disabled("there is no tiered storage");
 const POLICIES: AllowedValues = AllowedValues::ListOf(&["delete", "compact"]);
 const STRATEGIES: AllowedValues = AllowedValues::OneOf(STRATEGY_NAMES);
 const TIMES: AllowedValues = AllowedValues::OneOf(&["CreateTime", "LogAppendTime"]);
@@ -92,9 +91,9 @@ const TIMES: AllowedValues = AllowedValues::OneOf(&["CreateTime", "LogAppendTime
 /// Every topic setting of Kafka 4.4 (`LogConfig`) and those for schema validation, sorted by name.
 ///
 /// A value that Kafka accepts and a log cannot use is accepted too: the log uses the nearest usable
-/// value. The `local.*` and `remote.*` settings take effect only with tiered storage; they are stored
-/// and reported, as in a Kafka cluster without it. `errors.deadletterqueue.group.enable` has no effect
-/// either, because the permission to write to a topic decides whether a group may use it.
+/// value. `remote.copy.lag.*` are stored and reported, but uploads are never postponed.
+/// `errors.deadletterqueue.group.enable` has no effect either, because the permission to write to a
+/// topic decides whether a group may use it.
 #[rustfmt::skip]
 pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     cluster_wide("cleanup.policy", "log.cleanup.policy", POLICIES, Some("delete")),
@@ -133,7 +132,7 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     per_broker("remote.copy.lag.ms", "log.remote.copy.lag.ms", from(-1), Some("0")),
     topic_only("remote.log.copy.disable", AllowedValues::Boolean, Some("false")),
     topic_only("remote.log.delete.on.disable", AllowedValues::Boolean, Some("false")),
-    topic_only("remote.storage.enable", NO_TIERED_STORAGE, Some("false")),
+    topic_only("remote.storage.enable", AllowedValues::Boolean, Some("false")),
     per_broker("retention.bytes", "log.retention.bytes", from(i64::MIN), Some("-1")),
     per_broker("retention.ms", "log.retention.ms", from(-1), Some("604800000")),
     cluster_wide("segment.bytes", "log.segment.bytes", int(14, INT_MAX), Some("1073741824")),

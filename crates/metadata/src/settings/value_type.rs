@@ -26,7 +26,7 @@ pub enum ValueType {
 const READ_ONLY: &[(ValueType, &[&str])] = &[
     (ValueType::Boolean, &[
         "allow.everyone.if.no.acl.found", "allow_insecure", "auto.create.topics.enable", "delete.topic.enable",
-        "fetch.zero.copy.enable", "log.cleaner.enable", "replica.straggler.detection.enable", "ssl.allow.plaintext",
+        "fetch.zero.copy.enable", "log.cleaner.enable", "remote.log.storage.system.enable", "replica.straggler.detection.enable", "ssl.allow.plaintext",
     ]),
     (ValueType::Short, &["offsets.topic.replication.factor", "transaction.state.log.replication.factor"]),
     (ValueType::Int, &[
@@ -50,6 +50,8 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "log.retention.check.interval.ms", "log.scrub.interval.ms", "log.scrub.io.max.bytes.per.second",
         "queued.append.max.bytes", "queued.max.request.bytes", "queued.max.response.bytes",
         "offsets.retention.check.interval.ms", "replica.lag.bytes.max", "replica.lag.time.max.ms",
+        "remote.log.backup.interval.ms", "remote.log.cache.bytes", "remote.log.manager.task.interval.ms",
+        "remote.log.upload.interval.ms",
         "connections.max.reauth.ms", "sasl.oauthbearer.jwks.endpoint.refresh.ms",
     ]),
     (ValueType::List, &[
@@ -63,7 +65,7 @@ pub fn value_type(name: &str) -> ValueType {
     let values = topic_setting(name).map(|setting| setting.values);
     let values = values.or_else(|| group_setting(name)?.allowed_values());
     match values.or_else(|| broker_setting(name).map(|setting| setting.values)) {
-        Some(AllowedValues::Boolean | AllowedValues::Disabled(_)) => ValueType::Boolean,
+        Some(AllowedValues::Boolean) => ValueType::Boolean,
         Some(AllowedValues::OneOf(_)) => ValueType::String,
         Some(AllowedValues::Integer { high, .. }) if high > i32::MAX.into() => ValueType::Long,
         Some(AllowedValues::Integer { .. } | AllowedValues::Level { .. }) => ValueType::Int,

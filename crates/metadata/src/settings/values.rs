@@ -29,8 +29,6 @@ pub enum AllowedValues {
     },
     /// `true` or `false`, in any case.
     Boolean,
-    /// A boolean that must be `false`, for the given reason.
-    Disabled(&'static str),
     /// Exactly one of the listed values.
     OneOf(&'static [&'static str]),
     /// A comma-separated list of the listed values, which may be empty.
@@ -91,9 +89,6 @@ impl AllowedValues {
                 let rate = parse_rate(text).filter(|rate| rate >= low);
                 rate.map(|rate| rate.to_string())
             }
-            Self::Disabled(_) => text
-                .eq_ignore_ascii_case("false")
-                .then(|| "false".to_owned()),
             Self::Replicas => normalise_replica_list(text),
             Self::LogDirs => normalise_paths(text),
             Self::Boolean => {
@@ -113,7 +108,6 @@ impl AllowedValues {
             Self::Ratio => "0 to 1".to_owned(),
             Self::LogDirs => "'*', or a comma-separated list of absolute paths".to_owned(),
             Self::Rate { low } => format!("a number of at least {low}"),
-            Self::Disabled(reason) => format!("'false': {reason}"),
             Self::Replicas => "'*', or partition:broker pairs such as 0:1,0:2".to_owned(),
             Self::Boolean => "'true' or 'false'".to_owned(),
             Self::OneOf(values) => format!("'{}'", values.join("' or '")),
@@ -229,7 +223,6 @@ mod tests {
             (AllowedValues::Ratio, "0.00025", "2.5E-4"),
             (RATE, "1.0E7", "10000000"),
             (RATE, "1.7976931348623157E308", "9223372036854775807"),
-            (AllowedValues::Disabled("no"), "False", "false"),
             (AllowedValues::Replicas, "0:1, 12:3,", "0:1,12:3,"),
             (AllowedValues::Replicas, " * ", "*"),
             (AllowedValues::Replicas, "", ""),
@@ -253,11 +246,6 @@ mod tests {
             (AllowedValues::Ratio, "NaN", "'NaN', expected 0 to 1"),
             (LEVELS, "0", "'0', expected 1 to 9, or -1"),
             (RATE, "1e3", "'1e3', expected a number of at least 1024"),
-            (
-                AllowedValues::Disabled("no"),
-                "true",
-                "'true', expected 'false': no",
-            ),
             (
                 AllowedValues::Replicas,
                 "*,0:1",

@@ -103,8 +103,8 @@ fn invalid_values_are_rejected_with_a_reason() {
         ),
         (
             "remote.storage.enable",
-            "true",
-            "remote.storage.enable is 'true', expected 'false': there is no tiered storage",
+            "yes",
+            "remote.storage.enable is 'yes', expected 'true' or 'false'",
         ),
     ] {
         assert_eq!(message(validate_for_topic(name, value)), expected);
