@@ -113,6 +113,11 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::Only(&["parking_lot", "rustix"]),
     },
     Rule {
+        name: "remote-log",
+        internal: &["types", "records"],
+        external: ExternalCrates::AnyExcept(&["openraft", "rocksdb", "axum"]),
+    },
+    Rule {
         name: "data-plane",
         internal: &[
             "types",
@@ -121,6 +126,7 @@ const RULES: &[Rule] = &[
             "metadata",
             "replication",
             "commit-log",
+            "remote-log",
         ],
         external: ExternalCrates::AnyExcept(&[
             "openraft", "rocksdb", "axum", "reqwest", "hyper", "http",
@@ -320,6 +326,7 @@ const RULES: &[Rule] = &[
             "commit-log",
             "kafka-client",
             "mirror",
+            "remote-log",
             "data-plane",
             "coordinator",
             "kafka-admin",
@@ -377,6 +384,7 @@ const RULES: &[Rule] = &[
             "metadata",
             "security",
             "commit-log",
+            "remote-log",
             "data-plane",
             "coordinator",
             "api",

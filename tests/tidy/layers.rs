@@ -41,6 +41,7 @@ const OPERATIONS: Layering = Layering {
         &["transactions"],
         &["records"],
         &["consumers", "mirrors", "queues"],
+        &["backup"],
         &["cluster", "status"],
         &["diagnosis", "summary"],
         &["subjects"],

@@ -85,6 +85,7 @@ impl App {
                 security: Arc::clone(&ops.security),
                 groups: Arc::clone(&ops.groups),
                 queues: Arc::clone(&ops.queues),
+                backup: Arc::clone(&ops.backup),
                 mirrors: Arc::clone(&ops.mirrors),
                 transactions: Arc::clone(&ops.transactions),
                 memory: Arc::clone(&self.memory),

@@ -60,6 +60,8 @@ pub enum Reason {
     ConsumerConflict,
     /// The state of a mirror or of its source does not allow the request.
     MirrorConflict,
+    /// The broker has no bucket, or the backup does not allow the request.
+    BackupConflict,
     /// A request to a mirror's source failed.
     SourceFailed,
     /// The schema registry rejected the request.
@@ -190,7 +192,7 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
         Reason::NoController => (50302, true),
         Reason::ConsumerExists => (40902, true),
         Reason::ConsumerConflict => (40903, true),
-        Reason::MirrorConflict => (409, false),
+        Reason::MirrorConflict | Reason::BackupConflict => (409, false),
         Reason::SourceFailed => (502, false),
         Reason::Registry { error_code } => (error_code, false),
         Reason::Relayed {

@@ -5,7 +5,7 @@
 //! protocol versions. Every rule that must hold for all clients is applied here, once.
 //!
 //! Each subject has a folder: `security`, `topics`, `schemas`, `settings`, `groups`, `transactions`,
-//! `records`, `consumers` (the consumer instances of the REST API), `queues`, `mirrors`, `cluster`, `status`,
+//! `records`, `consumers` (the consumer instances of the REST API), `queues`, `mirrors`, `backup`, `cluster`, `status`,
 //! `summary` and `diagnosis`. It may call only those before it in this list.
 //!
 //! - `subjects` connects them, and defines [`Ops`], through which the front ends reach them.
@@ -21,6 +21,7 @@
 
 mod aborted_batches;
 mod app;
+pub mod backup;
 pub mod cluster;
 mod config;
 pub mod consumers;

@@ -12,10 +12,12 @@ use trimaran_broker_cluster::producer_ids::ProducerIdAllocator;
 use trimaran_broker_coordinators::groups::GroupCoordinators;
 use trimaran_broker_coordinators::transactions::TransactionCoordinators;
 use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_data_plane::log_tiering::LogTiering;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::ShareGroupSettings;
 use trimaran_types::{BrokerId, ClusterId};
 
+use crate::backup::BackupOps;
 use crate::cluster::ClusterOps;
 use crate::consumers::ConsumerOps;
 use crate::controllers::Controllers;
@@ -56,6 +58,8 @@ pub struct OpsParts {
     pub image: watch::Receiver<Arc<MetadataImage>>,
     /// Routes appends, reads and offset queries to the partition's leader, local or remote.
     pub router: PartitionRouter,
+    /// The broker's tiered storage, if it has a bucket.
+    pub tiering: Option<Arc<LogTiering>>,
     /// The client for requests to other brokers.
     pub peers: PeerClient,
     /// The consumer group coordinators, local and remote.
@@ -96,6 +100,7 @@ pub struct Ops {
     pub consumers: Arc<ConsumerOps>,
     pub queues: Arc<QueueOps>,
     pub mirrors: Arc<MirrorOps>,
+    pub backup: Arc<BackupOps>,
     pub cluster: Arc<ClusterOps>,
     pub summary: Arc<SummaryOps>,
     pub diagnosis: Arc<DiagnosisOps>,
@@ -159,6 +164,7 @@ impl Ops {
             authorizer: Arc::clone(&authorizer),
             throttles: Arc::clone(&security.throttles),
             topic_defaults: parts.topic_defaults,
+            has_bucket: parts.tiering.is_some(),
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
         });
         let settings = Arc::new(SettingsOps {
@@ -254,6 +260,16 @@ impl Ops {
             unrelated_counts: Arc::default(),
             share_sessions: Arc::new(ShareSessions::new(requests.share_sessions_max).into()),
         });
+        let backup = Arc::new(BackupOps {
+            metadata: Arc::clone(&metadata),
+            controllers: Arc::clone(&controllers),
+            authorizer: Arc::clone(&authorizer),
+            groups: Arc::clone(&groups),
+            queues: Arc::clone(&queues),
+            router: Arc::clone(&router),
+            tiering: parts.tiering,
+            writer: Arc::default(),
+        });
         let mirrors = Arc::new(MirrorOps {
             metadata: Arc::clone(&metadata),
             controllers: Arc::clone(&controllers),
@@ -311,6 +327,7 @@ impl Ops {
             consumers,
             queues,
             mirrors,
+            backup,
             cluster,
             summary,
             diagnosis,

@@ -74,6 +74,7 @@ fn routes(
         .merge(summary::routes())
         .merge(crate::maintenance::routes())
         .merge(crate::mirrors::routes())
+        .merge(crate::backup::routes())
         .merge(search::routes())
         .merge(queues::routes())
         .merge(security::routes())

@@ -24,6 +24,7 @@
 //! - `compat` holds the differences between the REST proxies that the v2 API can emulate.
 
 mod authentication;
+mod backup;
 mod caller;
 mod client_router;
 mod cluster_changes;

@@ -19,16 +19,18 @@ use trimaran_data_plane::isr_changes::IsrWorker;
 use trimaran_data_plane::log_cleaner::LogCleaner;
 use trimaran_data_plane::log_retention::LogRetention;
 use trimaran_data_plane::log_scrub::LogScrub;
+use trimaran_data_plane::log_tiering::{LogTiering, TieringConfig};
 use trimaran_data_plane::partition::LogDefaults;
 use trimaran_data_plane::replicas::{DataDirs, OpenProgress, Replicas};
 use trimaran_metadata::MetadataImage;
+use trimaran_remote_log::store::{Store, StoreClient};
 use trimaran_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId};
 
 use super::directory::LogDirs;
 use super::membership::RegisteredBroker;
 use super::tasks::Tasks;
 use super::{Fatal, advertised, rollout};
-use crate::server::config::BrokerConfig;
+use crate::server::config::{BrokerConfig, RemoteConfig};
 
 /// The running data plane, whose parts must be stopped in order.
 #[derive(Debug)]
@@ -37,6 +39,7 @@ pub(super) struct DataPlane {
     pub(super) fetchers: Arc<Fetchers>,
     pub(super) log_cleaner: Arc<LogCleaner>,
     pub(super) log_scrub: Arc<LogScrub>,
+    pub(super) tiering: Option<Arc<LogTiering>>,
     pub(super) controllers: Arc<ControllerClient>,
     pub(super) peers: PeerClient,
     /// Stops the tasks that change replicas.
@@ -47,21 +50,22 @@ pub(super) struct DataPlane {
 pub(super) async fn open(
     config: &BrokerConfig,
     member: RegisteredBroker,
-    image: Arc<MetadataImage>,
+    (image, store): (Arc<MetadataImage>, Option<Arc<dyn Store>>),
     readiness: &Arc<Readiness>,
     tasks: &Tasks,
 ) -> Result<DataPlane, Fatal> {
     let stop = CancellationToken::new();
     let controllers = member.controllers;
     controllers.bind_to_cluster(member.cluster_id);
+    let network = Arc::new(NodeNetwork {
+        broker_id: config.broker_id,
+        peers: member.peers.clone(),
+        controllers: Arc::clone(&controllers),
+    });
     let context = BrokerContext {
         broker_id: config.broker_id,
         broker_epoch: watch_broker_epoch(&member.state, tasks, &stop),
-        network: Arc::new(NodeNetwork {
-            broker_id: config.broker_id,
-            peers: member.peers.clone(),
-            controllers: Arc::clone(&controllers),
-        }),
+        network: Arc::clone(&network) as _,
         image: member.image.clone(),
         lease: member.lease.clone(),
         replication: config.replication.clone(),
@@ -78,6 +82,19 @@ pub(super) async fn open(
         cause,
     })?;
     let replicas = Replicas::new(context.clone(), dirs);
+    let tiering = config.remote.as_ref().zip(store).map(|(remote, store)| {
+        let tiering = LogTiering::new(
+            Arc::clone(&replicas),
+            tiering_config(remote, store),
+            network,
+        );
+        tasks.run_forever(
+            "tiered storage",
+            &stop,
+            Arc::clone(&tiering).run(member.cluster_id),
+        );
+        tiering
+    });
     let (removed, recovery_threads) = (member.removed.topic_ids(), config.logs.recovery_threads);
     recover(&replicas, &image, &removed, recovery_threads, readiness).await?;
     member.removed.finish();
@@ -108,10 +125,30 @@ pub(super) async fn open(
         fetchers,
         log_cleaner,
         log_scrub,
+        tiering,
         controllers,
         peers: member.peers,
         stop,
     })
+}
+
+/// Creates the client of the store, without contacting it. A broker must start during an outage.
+pub(super) fn open_store(remote: &RemoteConfig) -> Result<Arc<dyn Store>, Fatal> {
+    let client = StoreClient::open(&remote.url).map_err(|cause| Fatal::Store {
+        url: remote.url.to_string(),
+        cause,
+    })?;
+    Ok(Arc::new(client))
+}
+
+fn tiering_config(remote: &RemoteConfig, store: Arc<dyn Store>) -> TieringConfig {
+    TieringConfig {
+        store,
+        location: remote.url.to_string(),
+        task_interval: remote.task_interval,
+        upload_interval: remote.upload_interval,
+        cache_bytes: remote.cache_bytes,
+    }
 }
 
 /// Starts the tasks that report unreachable, slow and silent brokers.

@@ -98,6 +98,14 @@ pub enum Fatal {
     /// The logs cannot be opened.
     #[error(transparent)]
     Logs(#[from] OpenAllError),
+    /// The client for the object store cannot be created.
+    #[error("cannot use {url} (remote.log.storage.url): {cause}")]
+    Store {
+        /// The prefix.
+        url: String,
+        /// The library's error.
+        cause: String,
+    },
     /// The operating system did not provide a thread, socket or signal handler.
     #[error("cannot obtain {what} from the operating system")]
     System {
@@ -153,6 +161,7 @@ impl Fatal {
             | Self::NoAddress { .. }
             | Self::DirectoriesFailed
             | Self::UnknownHost { .. }
+            | Self::Store { .. }
             | Self::System { .. }
             | Self::TaskEnded { .. } => false,
         }

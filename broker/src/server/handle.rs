@@ -8,6 +8,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio_util::sync::CancellationToken;
 use trimaran_broker_ops::readiness::Readiness;
 use trimaran_commit_log::Disk;
+use trimaran_remote_log::store::Store;
 
 use super::config::BrokerConfig;
 use super::run::{serve_in, serve_on};
@@ -57,6 +58,8 @@ pub fn run(config: BrokerConfig, probe: &ReadinessProbe) -> Result<(), Fatal> {
 pub struct Environment {
     /// The file system of the log directories.
     pub disk: Arc<dyn Disk>,
+    /// Replaces the store that `remote.log.storage.url` names.
+    pub store: Option<Arc<dyn Store>>,
     /// Cancelling this token starts a clean shutdown, as SIGTERM does.
     pub stop: CancellationToken,
     /// The broker reports the recurring warnings and errors that the caller passes to this tracker.

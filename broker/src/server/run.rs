@@ -14,6 +14,7 @@ use trimaran_broker_coordinators::runtime::ReplicaGrowth;
 use trimaran_broker_coordinators::transactions::{
     MarkerSender, TransactionCoordinators, TransactionsContext,
 };
+use trimaran_broker_ops::backup::BackupOps;
 use trimaran_broker_ops::mirrors::MirrorOps;
 use trimaran_broker_ops::queues::QueueOps;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
@@ -24,6 +25,7 @@ use trimaran_broker_rest::inter_node;
 use trimaran_commit_log::{Disk, RealDisk};
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataImage;
+use trimaran_remote_log::store::Store;
 
 use super::data_plane::{self, DataPlane};
 use super::listeners::{self, Addresses};
@@ -53,9 +55,15 @@ struct Running {
     intent: watch::Sender<SessionIntent>,
 }
 
+/// Where a broker keeps records.
+struct Storage {
+    disk: Arc<dyn Disk>,
+    store: Option<Arc<dyn Store>>,
+}
+
 /// What differs between a broker that owns its process and an embedded one.
 struct Host {
-    disk: Arc<dyn Disk>,
+    storage: Storage,
     signals: StopSignals,
     recurring_logs: RecurringLogs,
 }
@@ -69,7 +77,14 @@ pub(super) fn serve_on(
     super::check_log_directories(&config)?;
     let guards = ListenerGuards::load(&config)?;
     let host = Host {
-        disk: Arc::new(RealDisk),
+        storage: Storage {
+            disk: Arc::new(RealDisk),
+            store: config
+                .remote
+                .as_ref()
+                .map(data_plane::open_store)
+                .transpose()?,
+        },
         signals: runtime.block_on(async { StopSignals::listen() })?,
         recurring_logs: logging::RECURRING_LOGS.clone(),
     };
@@ -91,7 +106,10 @@ pub(super) async fn serve_in(config: BrokerConfig, environment: Environment) -> 
     let authorizer = security::open_authorizer(&config)?;
     let audit = authorizer.audit.clone();
     let host = Host {
-        disk: environment.disk,
+        storage: Storage {
+            disk: environment.disk,
+            store: environment.store,
+        },
         signals: StopSignals::Embedded(Some(environment.stop)),
         recurring_logs: environment.recurring_logs,
     };
@@ -125,7 +143,14 @@ async fn serve(
         addresses: listeners::open(&config, &app, &guards, routes, &tasks, &stop_listening).await?,
         links: guards.nodes,
     };
-    let starting = start(&config, &host.disk, network, &app, &tasks, &stop_membership);
+    let starting = start(
+        &config,
+        &host.storage,
+        network,
+        &app,
+        &tasks,
+        &stop_membership,
+    );
     let running = tokio::select! {
         started = starting => started?,
         failure = next_failure(&mut failures) => return Err(failure),
@@ -166,7 +191,7 @@ async fn next_failure(failures: &mut mpsc::Receiver<Fatal>) -> Fatal {
 /// Starts the broker, and returns once it is unfenced and serving.
 async fn start(
     config: &BrokerConfig,
-    disk: &Arc<dyn Disk>,
+    Storage { disk, store }: &Storage,
     network: Network,
     app: &Arc<App>,
     tasks: &Tasks,
@@ -182,7 +207,8 @@ async fn start(
     let (state, intent) = (member.state.clone(), member.intent.clone());
     let (images, feed, cluster_id) = (member.image.clone(), member.feed.clone(), member.cluster_id);
     follow_fencing(readiness, &state, tasks, stop);
-    let data_plane = data_plane::open(config, member, image, readiness, tasks).await?;
+    let data_plane =
+        data_plane::open(config, member, (image, store.clone()), readiness, tasks).await?;
     let problems = &app.status.problems;
     problems.watch_metadata_feed(feed.clone());
     problems.watch_replicas(Arc::clone(&data_plane.replicas));
@@ -211,6 +237,7 @@ async fn start(
         groups,
         transactions,
         router,
+        tiering: data_plane.tiering.clone(),
         peers,
         controllers: Arc::clone(&data_plane.controllers),
         requests: config.requests.clone(),
@@ -221,11 +248,7 @@ async fn start(
         codecs: CodecWork::within(config.requests.codec_bytes_max),
         producer_ids: Arc::default(),
     });
-    let queue_tasks = QueueOps::clone(&ops.queues).run_queue_tasks();
-    tasks.run_forever("queue tasks", &data_plane.stop, queue_tasks);
-    let mirror_tasks = MirrorOps::clone(&ops.mirrors).run_mirror_tasks();
-    tasks.run_forever("mirrors", &data_plane.stop, mirror_tasks);
-
+    start_operation_tasks(config, ops, &images, tasks, &data_plane.stop);
     prepare_logins(config, app, ops, images, tasks, &data_plane.stop).await;
     become_unfenced(readiness, &intent, state.clone()).await;
     Ok(Running {
@@ -233,6 +256,31 @@ async fn start(
         state,
         intent,
     })
+}
+
+/// Starts the background work of queues, mirrors and backups.
+fn start_operation_tasks(
+    config: &BrokerConfig,
+    ops: &Ops,
+    images: &watch::Receiver<Arc<MetadataImage>>,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) {
+    tasks.run_forever(
+        "queue tasks",
+        stop,
+        QueueOps::clone(&ops.queues).run_queue_tasks(),
+    );
+    tasks.run_forever(
+        "mirrors",
+        stop,
+        MirrorOps::clone(&ops.mirrors).run_mirror_tasks(),
+    );
+    if let Some(remote) = &config.remote {
+        let backups =
+            BackupOps::clone(&ops.backup).run_backups(images.clone(), remote.backup_interval);
+        tasks.run_forever("backups", stop, backups);
+    }
 }
 
 /// Returns once the first administrator can log in, unless the cluster cannot store users yet.

@@ -48,6 +48,8 @@ pub mod kinds {
     pub const SET_ASIDE_LOGS: &str = "set-aside-logs";
     /// A queue has discarded records, has lost them to retention, or cannot make progress.
     pub const QUEUE: &str = "queue";
+    /// The bucket is unusable, lacks an object, or is behind the logs.
+    pub const REMOTE_STORAGE: &str = "remote-storage";
     /// A mirror has stopped, makes no progress, or has missed records of its source.
     pub const MIRROR: &str = "mirror";
     /// The broker keeps logging the same warning or error.

@@ -155,6 +155,8 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("num.io.threads", NoEquivalent),
     ("num.replica.", NoEquivalent),
     ("quota.", NoEquivalent),
+    ("remote.log.manager.task.interval.ms", BrokerOnly),
+    ("remote.log.storage.system.enable", BrokerOnly),
     ("remote.log.", NoEquivalent),
     ("replica.fetch.", NoEquivalent),
     ("replica.selector.class", BrokerOnly),

@@ -7,8 +7,8 @@
 //!
 //! Start with `assignments` (applies the metadata), then read `replicas` (the set of local
 //! replicas), `partition` (the task that owns one replica), `fetcher` (replication from leaders)
-//! and `isr_changes`. `log_retention`, `log_cleaner` and `log_scrub` maintain the logs in the
-//! background.
+//! and `isr_changes`. `log_retention`, `log_cleaner`, `log_scrub` and `log_tiering` maintain the logs
+//! in the background.
 
 pub mod assignments;
 pub mod blocking;
@@ -25,6 +25,7 @@ pub mod lease;
 pub mod log_cleaner;
 pub mod log_retention;
 pub mod log_scrub;
+pub mod log_tiering;
 pub mod network;
 pub mod partition;
 mod rate_limit;

@@ -21,10 +21,10 @@ pub use partitioner::{murmur2, partition_for_key};
 pub use record_batch::{
     Attributes, BASE_OFFSET_BYTES, BATCH_HEADER_BYTES, BatchBuilder, BatchError, BatchHeader,
     BatchProducer, BatchTooLarge, Compression, EndMarker, FilteredBatch, HeaderView, HeaderViews,
-    LOG_OVERHEAD, Record, RecordBatch, RecordHeader, RecordIter, RecordSummary, RecordView,
-    RecordViews, ScanError, Split, TimestampType, TransactionEnd, VarintError, put_varint,
-    put_varlong, read_varint, read_varlong, scan_records, split, stamp_in_place, varint_bytes,
-    varlong_bytes,
+    LOG_OVERHEAD, OFFSET_SPAN_MAX, Record, RecordBatch, RecordHeader, RecordIter, RecordSummary,
+    RecordView, RecordViews, ScanError, Split, TimestampType, TransactionEnd, VarintError, fillers,
+    put_varint, put_varlong, read_varint, read_varlong, scan_records, split, stamp_in_place,
+    varint_bytes, varlong_bytes,
 };
 pub use timestamp_bounds::{TimestampBounds, TimestampOutOfBounds};
 pub use validation::{

@@ -8,13 +8,17 @@ use futures_util::future::{BoxFuture, FutureExt as _};
 use trimaran_api::controller::{
     AlterPartitionsRequest, AlterPartitionsResponse, IsrMember, PartitionAlteration, TopicStatus,
 };
+use trimaran_api::controller::{RemoteChange, RemoteChanged};
 use trimaran_api::replica::{LeadershipsQuery, LeadershipsResponse};
 use trimaran_api::rpc::Request;
 use trimaran_api::{headers, paths};
+use trimaran_data_plane::log_tiering::Registrar;
 use trimaran_data_plane::network::{
     FetchStream, FollowerView, Network, PartitionLeadership, RpcError,
 };
+use trimaran_metadata::record::RemoteState;
 use trimaran_replication::leader::{IsrProposal, IsrResponse, ProposedMember};
+use trimaran_types::LeaderEpoch;
 use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
 
 use super::PeerClient;
@@ -36,6 +40,26 @@ pub struct NodeNetwork {
 
 fn rpc_error(cause: impl std::fmt::Display) -> RpcError {
     RpcError(cause.to_string())
+}
+
+impl Registrar for NodeNetwork {
+    fn register(
+        &self,
+        partition: TopicIdPartition,
+        leader_epoch: LeaderEpoch,
+        state: Option<RemoteState>,
+    ) -> BoxFuture<'_, Result<(), RpcError>> {
+        let change = RemoteChange::Register {
+            partition,
+            leader_epoch,
+            state,
+        };
+        let request = Request::post(paths::REMOTE_CHANGES).timeout(ALTER_ISR_TIMEOUT);
+        let response = self
+            .controllers
+            .call_msgpack::<RemoteChanged>(request.msgpack(&change));
+        response.map(|it| it.map(drop).map_err(rpc_error)).boxed()
+    }
 }
 
 impl Network for NodeNetwork {

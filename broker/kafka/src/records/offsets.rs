@@ -104,11 +104,12 @@ const fn decode_spec(timestamp: i64, version: i16) -> Result<OffsetSpec, KafkaEr
             timestamp,
         )))),
         (-1, _) => Ok(OffsetSpec::Latest),
-        // Without tiered storage, the earliest local offset (-4) is the earliest offset.
-        (-2, _) | (-4, 8..) => Ok(OffsetSpec::Earliest),
+        (-2, _) => Ok(OffsetSpec::Earliest),
         (-3, 7..) => Ok(OffsetSpec::Search(TimestampQuery::Max)),
-        // The latest tiered offset (KIP-1005), and the earliest that awaits its upload (KIP-1023).
-        (-5, 9..) | (-6, 11..) => Ok(OffsetSpec::Tiered),
+        // KIP-405, KIP-1005 and KIP-1023.
+        (-4, 8..) => Ok(OffsetSpec::EarliestLocal),
+        (-5, 9..) => Ok(OffsetSpec::LatestTiered),
+        (-6, 11..) => Ok(OffsetSpec::EarliestPendingUpload),
         _ => Err(KafkaError::UnsupportedVersion),
     }
 }

@@ -215,7 +215,8 @@ impl MirrorOps {
         copy: &CopyEnd,
     ) -> StepResult<Option<MirrorEvent>> {
         let (handle, log_end) = self.settled_log(duty).await?;
-        let mut from = first_diverged(copy).max(handle.status().log_start);
+        let log_start = self.router.local().log_start(handle.id()).await?;
+        let mut from = first_diverged(copy).max(log_start);
         if first_diverged(copy) >= log_end {
             return Ok(Some(MirrorEvent::Saved {
                 cut_at: copy.offset,
@@ -268,14 +269,9 @@ impl MirrorOps {
         from: Offset,
         end: Offset,
     ) -> StepResult<(Vec<RecordBatch>, Offset)> {
-        let bytes = handle
-            .read_log(move |log| log.read(from, end, READ_BYTES))
-            .await??;
+        let (bytes, aborted) = handle.read_whole(from..end, READ_BYTES).await?;
         let batches: Vec<RecordBatch> = split(bytes).collect::<Result<_, _>>()?;
         let next = batches.last().map_or(end, |it| it.header().next_offset());
-        let aborted = handle
-            .read_log(move |log| log.aborted_transactions(from, next))
-            .await??;
         let copy = copy.clone();
         let saved = self.codecs.run(READ_BYTES, move || {
             diverged_records(&batches, from, &copy, &aborted)

@@ -117,6 +117,18 @@ impl QueueOps {
     /// # Errors
     /// Fails if any coordinator is unavailable, because the list would be incomplete.
     pub async fn list_queues(&self, context: &RequestContext) -> OpResult<QueueList> {
+        let queues = self.all_queues().await?.into_iter();
+        let access = self.authorizer.access(context);
+        let mut queues: Vec<_> = queues
+            .filter(|it| is_listed(&access, &it.group))
+            .map(|queue| summarise(&access, queue))
+            .collect();
+        queues.sort_by(|a, b| a.group.cmp(&b.group));
+        Ok(QueueList { queues })
+    }
+
+    /// Describes the queues of the cluster. It checks no permission.
+    pub(crate) async fn all_queues(&self) -> OpResult<Vec<QueueDescription>> {
         let brokers = self.groups.coordinating_brokers()?;
         let queries = brokers.iter().map(|(broker_id, address)| async move {
             match *broker_id == self.metadata.broker_id() {
@@ -129,14 +141,7 @@ impl QueueOps {
             }
         });
         let queues = try_join_all(queries.collect::<Vec<_>>()).await?;
-        let access = self.authorizer.access(context);
-        let queues = queues.into_iter().flatten();
-        let mut queues: Vec<_> = queues
-            .filter(|it| is_listed(&access, &it.group))
-            .map(|queue| summarise(&access, queue))
-            .collect();
-        queues.sort_by(|a, b| a.group.cmp(&b.group));
-        Ok(QueueList { queues })
+        Ok(queues.concat())
     }
 
     /// Describes the queues that this broker coordinates. It checks no permission.

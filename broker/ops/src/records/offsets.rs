@@ -60,8 +60,12 @@ pub struct ReplicaAddress<'a> {
 pub enum OffsetSpec {
     Earliest,
     Latest,
-    /// An offset that only a log with tiered storage has.
-    Tiered,
+    /// The first offset on the broker's disk.
+    EarliestLocal,
+    /// The last offset in the bucket.
+    LatestTiered,
+    /// The first offset that awaits its upload.
+    EarliestPendingUpload,
     Search(TimestampQuery),
 }
 
@@ -164,8 +168,20 @@ impl RecordOps {
         };
         let (offset, timestamp) = match spec {
             // The log start needs no proof of leadership, so it is available without controllers.
-            OffsetSpec::Earliest => (replica.offsets.log_start, None),
-            OffsetSpec::Tiered => return Ok(None),
+            OffsetSpec::Earliest => (local.log_start(id).await.map_err(local_error)?, None),
+            OffsetSpec::EarliestLocal => {
+                let local_start = local.get(id).map(|it| it.status().local_start);
+                (local_start.unwrap_or(replica.offsets.log_start), None)
+            }
+            OffsetSpec::LatestTiered | OffsetSpec::EarliestPendingUpload => {
+                local.log_start(id).await.map_err(local_error)?;
+                let manifest = local.get(id).and_then(|it| it.tiered_manifest());
+                match (manifest.filter(|it| !it.segments.is_empty()), spec) {
+                    (None, _) => return Ok(None),
+                    (Some(it), OffsetSpec::LatestTiered) => (Offset(it.end.0 - 1), None),
+                    (Some(it), _) => (it.end, None),
+                }
+            }
             OffsetSpec::Latest => {
                 let offset = match reader {
                     OffsetReader::Consumer(isolation) => visible(None, isolation).await?.end,

@@ -148,6 +148,7 @@ impl SettingsOps {
         }
         let committed = match resource {
             SettingsResource::Topic(topic) => {
+                self.topics.check_bucket(&configs)?;
                 let path = paths::fill(paths::TOPIC_CONFIGS, &[topic]);
                 let request = AlterTopicConfigsRequest {
                     configs,

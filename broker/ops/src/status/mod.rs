@@ -17,6 +17,7 @@ use trimaran_types::KafkaError;
 use self::metrics::Metrics;
 use self::problems::Problems;
 use self::security::SecurityStatus;
+use crate::backup::BackupOps;
 use crate::groups::GroupOps;
 use crate::memory::MemoryBudgets;
 use crate::mirrors::MirrorOps;
@@ -46,6 +47,7 @@ pub(crate) struct StatusSources {
     pub groups: Arc<GroupOps>,
     pub queues: Arc<QueueOps>,
     pub mirrors: Arc<MirrorOps>,
+    pub backup: Arc<BackupOps>,
     pub transactions: Arc<TransactionOps>,
     pub replicas: Arc<Replicas>,
     pub memory: Arc<MemoryBudgets>,
@@ -168,6 +170,7 @@ impl StatusOps {
         if let Some(ops) = self.sources.get() {
             problems.extend(Box::pin(ops.queues.queue_problems()).await);
             problems.extend(ops.mirrors.mirror_problems());
+            problems.extend(ops.backup.backup_problems());
         }
         problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         problems
@@ -189,6 +192,7 @@ impl StatusOps {
                 ops.security.clients.register_metrics(registry);
                 ops.security.throttles.register_metrics(registry);
                 ops.mirrors.register_metrics(registry);
+                ops.backup.register_metrics(registry);
                 metrics::register_space(registry, &ops.replicas.log_dirs());
                 metrics::register_load(registry, &ops.replicas, &ops.memory);
                 self.metrics

@@ -11,6 +11,7 @@ use trimaran_api::controller::{
 };
 use trimaran_api::paths;
 use trimaran_broker_coordinators::runtime::internal_topic_kind;
+use trimaran_metadata::settings::REMOTE_STORAGE_ENABLE;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicId, TopicName};
@@ -48,12 +49,26 @@ impl TopicOps {
         self.commit_topic(context, request).await
     }
 
+    /// Rejects settings that turn tiered storage on, unless this broker has a bucket. The controllers
+    /// do not know the brokers' files.
+    pub(crate) fn check_bucket(&self, configs: &[ConfigEntry]) -> OpResult<()> {
+        let is_true = |value: &String| value.trim().eq_ignore_ascii_case("true");
+        let mut switches = configs.iter().filter(|it| it.name == REMOTE_STORAGE_ENABLE);
+        if self.has_bucket || !switches.any(|it| it.value.as_ref().is_some_and(is_true)) {
+            return Ok(());
+        }
+        let message =
+            "remote.storage.enable needs a bucket: set remote.log.storage.url on all brokers";
+        Err(OpError::new(KafkaError::InvalidConfig, message))
+    }
+
     /// Creates a topic for a caller that has the permission.
     async fn commit_topic(
         &self,
         context: &RequestContext,
         mut request: CreateTopicRequest,
     ) -> OpResult<TopicStatus> {
+        self.check_bucket(&request.configs)?;
         if request.assignments.is_none() {
             let default = self.default_topic_counts();
             request.partitions = request.partitions.or(default.partitions);

@@ -34,6 +34,8 @@ pub struct TopicOps {
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) throttles: Arc<Throttles>,
     pub(crate) topic_defaults: TopicDefaults,
+    /// Whether this broker has a `remote.log.storage.url`.
+    pub(crate) has_bucket: bool,
     /// One permit for each controller lookup of an unknown topic.
     pub(crate) lookups: Arc<Semaphore>,
 }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use trimaran_api::forwarding::group_operation_path;
 use trimaran_api::{ApiError, body, headers};
+use trimaran_broker_ops::backup::RestoreQueueOffsets;
 use trimaran_broker_ops::consumers::{
     ChangeSubscription, CommitConsumer, Consume, ConsumeOutcome, CreateConsumer, DeleteConsumer,
     DeliveryId, DescribeConsumer, FetchConsumerOffsets, JudgeDelivery, RecordStream, SeekConsumer,
@@ -46,6 +47,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(route::<ListOffsets>(|ops| &ops.groups))
         .merge(route::<SetOffsets>(|ops| &ops.groups))
         .merge(route::<ClearOffsets>(|ops| &ops.groups))
+        .merge(route::<RestoreQueueOffsets>(|ops| &ops.groups))
         .merge(route::<CopyOffsets>(|ops| &ops.groups))
         .merge(route::<CreateConsumer>(|ops| &ops.consumers))
         .merge(route::<DeleteConsumer>(|ops| &ops.consumers))

@@ -5,7 +5,7 @@
 //!
 //! `kafka` first translates the Kafka settings that have another name or form in Trimaran.
 //! `addresses` reads the listeners, with the help of `listener_names` and `listener_security`.
-//! `authorization`, `logs`, `topic_defaults` and `coordinators` read the settings of their subject, and
+//! `authorization`, `logs`, `remote`, `topic_defaults` and `coordinators` read the settings of their subject, and
 //! this file reads the rest.
 
 mod addresses;
@@ -15,6 +15,7 @@ mod kafka;
 mod listener_names;
 mod listener_security;
 mod logs;
+mod remote;
 pub(super) mod topic_defaults;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ pub use authorization::AuthorizationConfig;
 pub use listener_names::INTER_NODE;
 pub use listener_security::{ClientSecurityConfig, NodeSecurityConfig};
 pub use logs::LogsConfig;
+pub use remote::RemoteConfig;
 pub use trimaran_metadata::settings::group_setting;
 
 use trimaran_broker_cluster::session::SessionConfig;
@@ -82,6 +84,8 @@ pub struct BrokerConfig {
     pub log_cleaner: LogCleanerConfig,
     /// The background check of logs for corruption.
     pub log_scrub: LogScrubConfig,
+    /// Tiered storage and the backup, if the broker has a bucket.
+    pub remote: Option<RemoteConfig>,
     /// The memory and processors from which the defaults were derived.
     pub resources: Resources,
     /// The level and format of the process log.
@@ -203,6 +207,7 @@ impl BrokerConfig {
             transactions: coordinators::transactions_config(&settings, request_timeout)?,
             log_cleaner: logs::cleaner_config(&settings, resources)?,
             log_scrub: logs::scrub_config(&settings)?,
+            remote: remote::remote_config(&settings, resources)?,
             resources,
             logging: LoggingConfig {
                 level: log_level(&settings)?,

@@ -313,6 +313,7 @@ impl TestBroker {
         let (groups, transactions) = (Arc::new(groups), Arc::new(transactions));
         partitions.set_marker_writer(Arc::clone(&groups) as _);
         app.start(OpsParts {
+            tiering: None,
             transactions: Arc::clone(&transactions),
             groups: Arc::clone(&groups),
             broker_id: BrokerId(1),

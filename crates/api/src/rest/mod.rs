@@ -1,6 +1,7 @@
 //! Messages of the client HTTP listener: the established Kafka REST APIs and Trimaran's extensions
 //! to them.
 
+pub mod backup;
 pub mod clients;
 mod consumers;
 mod embedded_format;

@@ -305,15 +305,14 @@ fn assignment_for(
                 &context.log_defaults,
             ))
         });
-    let markers = image
-        .topics
-        .get(id.topic_id)?
-        .deferred_markers(id.partition);
+    let topic = image.topics.get(id.topic_id)?;
+    let markers = topic.deferred_markers(id.partition);
     let mirrored = image.mirrors.topic(id.topic_id);
     Some(Assignment {
         // Only the source's markers end the transactions of a mirror.
         deferred_markers: (markers.filter(|_| settings.mirror.is_none()).copied()).collect(),
         cut: mirrored.and_then(|topic| topic.partition(id.partition).cut),
+        remote: topic.remote_state(id.partition),
         ..Assignment::from_image(image, state, local_id, Arc::clone(settings))
     })
 }

@@ -299,7 +299,7 @@ impl Positions {
             return;
         }
         let position = started.next;
-        if let Some(last) = last_batch(&result.records) {
+        if let Some(last) = last_batch(&result.records).filter(|_| result.error.is_none()) {
             started.next.fetch_offset = last.next_offset();
             started.next.last_fetched_epoch = last.leader_epoch;
         }

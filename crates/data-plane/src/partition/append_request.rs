@@ -32,6 +32,8 @@ pub enum AppendOrigin {
         /// The phase that the topic must still be in.
         phase: MirrorPhase,
     },
+    /// The leader in this epoch, which loads a copy from the bucket. Its batches keep their offsets.
+    Restore(LeaderEpoch),
 }
 
 impl AppendOrigin {

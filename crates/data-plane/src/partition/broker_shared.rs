@@ -14,6 +14,7 @@ use trimaran_types::{
     BrokerId, MonotonicTime, PartitionIndex, Timestamp, TopicId, TopicIdPartition,
 };
 
+use super::remote::RemoteShared;
 use crate::byte_budget::ByteBudget;
 use crate::codec_work::CodecWork;
 use crate::config::ReplicationConfig;
@@ -50,6 +51,8 @@ pub struct BrokerShared {
     pub detects_stragglers: bool,
     /// The slow and silent replicas that leaders have found.
     pub stragglers: Arc<Stragglers>,
+    /// The broker's access to the bucket.
+    pub remote: Arc<RemoteShared>,
     /// Receives the times of acknowledged appends.
     pub append_observer: OnceLock<Arc<dyn AppendObserver>>,
 }
@@ -71,6 +74,7 @@ impl BrokerShared {
             written: Arc::default(),
             failures: Arc::default(),
             detects_stragglers: config.detects_stragglers,
+            remote: Arc::default(),
             append_observer: OnceLock::new(),
             stragglers: Arc::default(),
         }

@@ -200,6 +200,14 @@ pub enum PartitionError {
         /// The reason why the batch cannot be read.
         cause: String,
     },
+    /// The request needs the bucket, which has failed or lacks an object.
+    #[error("{partition}: {cause}")]
+    Remote {
+        /// The partition.
+        partition: Arc<str>,
+        /// The store's error, which names the object.
+        cause: String,
+    },
     /// Too many timestamp lookups are running.
     #[error(
         "this log directory has reached its limit of {running_max} concurrent searches by time; \
@@ -219,7 +227,9 @@ impl PartitionError {
     pub const fn kafka_error(&self) -> KafkaError {
         match self {
             Self::Rejected { error, .. } | Self::DeletionUnsettled { error, .. } => *error,
-            Self::NoSpace { .. } | Self::LogStartNotWritten { .. } => KafkaError::KafkaStorageError,
+            Self::NoSpace { .. } | Self::LogStartNotWritten { .. } | Self::Remote { .. } => {
+                KafkaError::KafkaStorageError
+            }
             Self::Overloaded { .. }
             | Self::Throttled { .. }
             | Self::DiskIsBehind { .. }

@@ -10,6 +10,7 @@ use trimaran_commit_log::{
     CleanedSegment, DeletedSegments, Log, LogReader, ProducerPosition, ReplaceError, ReplacedFiles,
     RetentionOutcome, SnapshotProducer,
 };
+use trimaran_metadata::settings::RemoteMode;
 use trimaran_records::RecordBatch;
 use trimaran_replication::Durability;
 use trimaran_replication::leader::Outcome;
@@ -31,6 +32,7 @@ use super::mailbox::{
 use super::owner::Owner;
 use super::parked_fetches::ParkedFetches;
 use super::read::DiskReads;
+use super::remote::RemoteLink;
 use super::role::Assignment;
 use super::status::{LocalReplicaStatus, PartitionRole, StatusPublisher};
 use super::topic_settings::TopicSettings;
@@ -64,6 +66,7 @@ struct Inner {
     /// The broker's and the partition's byte budgets for queued appends, in that order.
     budgets: [Arc<ByteBudget>; 2],
     codecs: CodecWork,
+    remote: Arc<RemoteLink>,
 }
 
 impl Drop for Inner {
@@ -100,6 +103,10 @@ impl PartitionStart {
             role: PartitionRole::Idle,
             leader_epoch: None,
             log_start,
+            local_start: log_start,
+            is_start_unknown: false,
+            is_tiered: self.settings.remote.mode == RemoteMode::Tiered,
+            is_restoring: false,
             high_watermark,
             lag: 0,
             is_fetch_rejected: false,
@@ -125,6 +132,7 @@ impl PartitionHandle {
         start.settings.warn_about_clamped_settings(&name);
         let (status, status_receiver) =
             StatusPublisher::new(start.initial_status(), Arc::clone(&parked_fetches));
+        let remote = RemoteLink::new(Arc::clone(&start.broker.remote));
         let handle = Self(Arc::new(Inner {
             id: start.id,
             directory_id: start.dir.directory_id,
@@ -140,8 +148,9 @@ impl PartitionHandle {
                 ByteBudget::new(start.broker.partition_append_bytes_max),
             ],
             codecs: start.broker.codecs.clone(),
+            remote: Arc::clone(&remote),
         }));
-        tokio::spawn(Owner::new(start, name, Inbox(mailbox), status).run());
+        tokio::spawn(Owner::new(start, name, Inbox(mailbox), status, remote).run());
         handle
     }
 
@@ -298,7 +307,7 @@ impl PartitionHandle {
     pub fn offsets(&self) -> Result<PartitionOffsets, PartitionError> {
         let leader_epoch = self.ensure_leader()?;
         let status = self.status();
-        if Some(status.high_watermark) < status.epoch_start {
+        if Some(status.high_watermark) < status.epoch_start || status.is_restoring {
             let partition = Arc::clone(&self.0.name);
             return Err(PartitionError::CommittedEndUnknown { partition });
         }
@@ -459,11 +468,15 @@ impl PartitionHandle {
         &self.0.reader.1
     }
 
-    pub(super) fn name(&self) -> &Arc<str> {
+    pub(crate) fn remote(&self) -> &RemoteLink {
+        &self.0.remote
+    }
+
+    pub(crate) fn name(&self) -> &Arc<str> {
         &self.0.name
     }
 
-    pub(super) fn watch(&self) -> watch::Receiver<LocalReplicaStatus> {
+    pub(crate) fn watch(&self) -> watch::Receiver<LocalReplicaStatus> {
         self.0.status.clone()
     }
 

@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -26,6 +27,7 @@ use super::append_request::AppendOrigin;
 use super::error::PartitionError;
 use super::owner::Owner;
 use super::parked_fetches::FetchWaiter;
+use super::remote::RemoteRequest;
 use super::role::Assignment;
 use crate::byte_budget::ByteShare;
 
@@ -58,6 +60,10 @@ pub(crate) enum Event {
     Checkpoint(oneshot::Sender<()>),
     /// A client deletes the records before an offset.
     DeleteRecords(Box<DeleteRecordsRequest>),
+    /// The upload task reports on the bucket.
+    Remote(Box<RemoteRequest>),
+    /// A follower that restarts its log at this local start offset needs the producers there.
+    StartProducers(Offset, oneshot::Sender<Bytes>),
     /// Applies retention and replies with what may be deleted.
     Retain(oneshot::Sender<Option<RetentionOutcome>>),
     /// Deletes the segments below this persisted log start offset.
@@ -119,11 +125,11 @@ impl AppendRequest {
 #[derive(Debug)]
 pub(crate) struct DeleteRecordsRequest {
     /// The first record to keep.
-    pub(super) before: Offset,
+    pub(crate) before: Offset,
     /// Whether a mirror follows its source's log start offset.
     pub(super) is_from_mirror: bool,
     pub(super) deadline: Instant,
-    pub(super) reply: oneshot::Sender<Result<Offset, PartitionError>>,
+    pub(crate) reply: oneshot::Sender<Result<Offset, PartitionError>>,
 }
 
 /// A follower's fetch of this partition.

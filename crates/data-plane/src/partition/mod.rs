@@ -24,6 +24,7 @@ mod owner;
 mod parked_fetches;
 mod pending;
 mod read;
+mod remote;
 mod role;
 mod status;
 mod topic_settings;
@@ -35,6 +36,7 @@ pub use error::{PartitionError, not_serving};
 pub use handle::{PartitionHandle, PartitionStart};
 pub use mailbox::{CloseMode, EpochEnd, NextFetch};
 pub use read::{DiskReads, PartitionRecords, ReadBounds, last_batch};
+pub use remote::{RemoteSettings, RemoteShared, RemoteStorage};
 pub use role::{AssignedRole, Assignment};
 pub use status::{LocalReplicaStatus, PartitionRole};
 pub use topic_settings::{LogDefaults, TopicSettings, batch_bytes_max, honoured_value};
@@ -42,6 +44,8 @@ pub use topic_settings::{LogDefaults, TopicSettings, batch_bytes_max, honoured_v
 pub(crate) use dir_shared::RetentionRequests;
 pub(crate) use mailbox::{Event, FetchReply, Fetched, FollowerRequest, IsrResponded};
 pub(crate) use parked_fetches::{FetchWaiter, RESEND_BOUNDS_AFTER};
+pub(crate) use read::to_ranges;
+pub(crate) use remote::{RemoteEvent, remote_error};
 
 #[cfg(test)]
 mod partition_test;

@@ -63,14 +63,19 @@ impl PartitionRecords {
     /// Returns the offsets of a replica that leads or follows, without any records.
     fn of_status(status: &LocalReplicaStatus) -> Option<Self> {
         let serves = matches!(status.role, PartitionRole::Leader | PartitionRole::Follower);
-        Some(Self {
+        let leader_epoch = status.leader_epoch.filter(|_| serves)?;
+        Some(Self::without_records(status, leader_epoch))
+    }
+
+    fn without_records(status: &LocalReplicaStatus, leader_epoch: LeaderEpoch) -> Self {
+        Self {
             bytes: Bytes::new(),
             high_watermark: status.high_watermark,
             last_stable: status.end_for(Isolation::ReadCommitted),
             aborted: Vec::new(),
             log_start: status.log_start,
-            leader_epoch: status.leader_epoch.filter(|_| serves)?,
-        })
+            leader_epoch,
+        }
     }
 }
 
@@ -100,12 +105,18 @@ impl PartitionHandle {
         let status = self.status();
         let (from, end) = (query.offset, status.end_for(query.isolation));
         let mut records = PartitionRecords::of_status(&status).filter(|_| from < end)?;
+        if status.is_restoring || from < status.log_start {
+            return None;
+        }
         let bytes_max = query.bytes_max.min(READ_BYTES_MAX);
         let range = self.reader().locate_verified(from, end, bytes_max)?;
         if query.isolation == Isolation::ReadCommitted {
             let aborted =
                 self.read_cached(|log| log.aborted_transactions(from, range.offsets().end));
             records.aborted = to_ranges(aborted?.ok()?);
+            if self.has_left_disk(from, &status) {
+                return None;
+            }
         }
         self.check_history(&status).ok()?;
         Some((records, range))
@@ -135,19 +146,21 @@ impl PartitionHandle {
             let status = *watch.borrow_and_update();
             let leader_epoch = self.check_readable(role, &status, query.offset)?;
             let end = status.end_for(query.isolation);
-            let bytes = self.read_below(query, end, &status).await?;
-            let bytes_end = end_offset_of(&bytes);
-            let enough =
-                bytes.len() >= query.bytes_min.min(query.bytes_max) || bytes_end < Some(end);
-            if (enough && !bytes.is_empty()) || Instant::now() >= deadline {
-                return Ok(PartitionRecords {
-                    aborted: self.aborted(query, bytes_end, &status).await?,
-                    bytes,
-                    high_watermark: status.high_watermark,
-                    last_stable: status.end_for(Isolation::ReadCommitted),
-                    log_start: status.log_start,
-                    leader_epoch,
-                });
+            let empty = PartitionRecords::without_records(&status, leader_epoch);
+            if query.offset < status.local_start {
+                match Box::pin(self.read_remote(query, &status, empty)).await? {
+                    Some(records) => return self.check_history(&status).map(|()| records),
+                    None => continue,
+                }
+            }
+            let read = self.read_local(query, &status, empty, deadline).await;
+            if self.has_left_disk(query.offset, &status) {
+                // The owner is about to publish the new local start offset.
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                continue;
+            }
+            if let Some(records) = read? {
+                return Ok(records);
             }
             let changed = watch.wait_for(|latest| {
                 latest.end_for(query.isolation) > end
@@ -159,6 +172,34 @@ impl PartitionHandle {
                 return Err(not_serving(self.name(), KafkaError::NotLeaderOrFollower));
             }
         }
+    }
+
+    /// Reads from the local log. Returns `None` if the caller should wait for more records.
+    async fn read_local(
+        &self,
+        query: &ReadQuery,
+        status: &LocalReplicaStatus,
+        empty: PartitionRecords,
+        deadline: Instant,
+    ) -> Result<Option<PartitionRecords>, PartitionError> {
+        let end = status.end_for(query.isolation);
+        let bytes = self.read_below(query, end, status).await?;
+        let bytes_end = end_offset_of(&bytes);
+        let enough = bytes.len() >= query.bytes_min.min(query.bytes_max) || bytes_end < Some(end);
+        if (!enough || bytes.is_empty()) && Instant::now() < deadline {
+            return Ok(None);
+        }
+        Ok(Some(PartitionRecords {
+            aborted: self.aborted(query, bytes_end, status).await?,
+            bytes,
+            ..empty
+        }))
+    }
+
+    /// Returns whether `offset` of a tiered log was deleted from the disk since `status`. The read may
+    /// then have missed records or aborted transactions that the bucket has.
+    fn has_left_disk(&self, offset: Offset, status: &LocalReplicaStatus) -> bool {
+        status.is_tiered && self.reader().log_start() > offset
     }
 
     /// Returns the log end offset and details of the last batch. May block on the disk.
@@ -190,6 +231,11 @@ impl PartitionHandle {
             }
             _ => return Err(not_serving(self.name(), KafkaError::NotLeaderOrFollower)),
         };
+        // Only the leader knows whether the bucket has the offset.
+        let may_be_remote = status.is_tiered && offset < status.local_start;
+        if status.is_restoring || (may_be_remote && role == PartitionRole::Follower) {
+            return Err(not_serving(self.name(), KafkaError::NotLeaderOrFollower));
+        }
         // An offset between the high watermark and the log end is valid: the reader waits there.
         if offset < status.log_start || offset > status.log_end {
             let (log_start, high_watermark) = (status.log_start, status.high_watermark);
@@ -282,7 +328,7 @@ impl PartitionHandle {
     }
 }
 
-fn to_ranges(transactions: Vec<AbortedTransaction>) -> Vec<AbortedRange> {
+pub(crate) fn to_ranges(transactions: Vec<AbortedTransaction>) -> Vec<AbortedRange> {
     let ranges = transactions.into_iter().map(|transaction| AbortedRange {
         producer: transaction.producer,
         first: transaction.first,

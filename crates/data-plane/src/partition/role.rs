@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use trimaran_metadata::record::{DeferredMarker, MirrorCut};
+use trimaran_metadata::record::{DeferredMarker, MirrorCut, RemoteState};
 use trimaran_metadata::{ChangeReason, LeaderRecovery, MetadataImage, PartitionState};
 use trimaran_replication::follower::Follower;
 use trimaran_replication::leader::{Action, Leader, Suspended};
@@ -47,6 +47,8 @@ pub struct Assignment {
     pub deferred_markers: Vec<DeferredMarker>,
     /// The truncation with which the partition became the mirror of another cluster.
     pub cut: Option<MirrorCut>,
+    /// The origin of the partition's manifest in the bucket, if it has one.
+    pub remote: Option<RemoteState>,
 }
 
 impl Assignment {
@@ -87,6 +89,7 @@ impl Assignment {
             settings,
             deferred_markers: Vec::new(),
             cut: None,
+            remote: None,
             is_new: state.last_change.reason == ChangeReason::Created,
             may_lack_records: state.leader_recovery == LeaderRecovery::Recovering,
         }

@@ -33,8 +33,16 @@ pub struct LocalReplicaStatus {
     pub role: PartitionRole,
     /// The leader epoch in which the replica leads or follows.
     pub leader_epoch: Option<LeaderEpoch>,
-    /// The log start offset.
+    /// The log start offset, which is the first offset that this replica serves.
     pub log_start: Offset,
+    /// The first offset on this broker's disk. A leader reads earlier ones from the bucket.
+    pub local_start: Offset,
+    /// Whether `log_start` is only a lower bound, because this leader has not read its manifest.
+    pub is_start_unknown: bool,
+    /// Whether the topic uses tiered storage.
+    pub is_tiered: bool,
+    /// Whether the replica serves no clients until it has the records that the bucket has.
+    pub is_restoring: bool,
     /// The high watermark known to this replica. Consumers may read only below it.
     pub high_watermark: Offset,
     /// How far a follower is behind the leader's last reported high watermark.
@@ -120,7 +128,7 @@ impl StatusPublisher {
     /// Publishes `latest`, and then raises the alarms that apply. Watchers are woken only if the
     /// status changed.
     pub(super) fn publish(&self, latest: LocalReplicaStatus, alarms: &Alarms) {
-        let bounds = |status: &LocalReplicaStatus| (status.high_watermark, status.log_start);
+        let bounds = |status: &LocalReplicaStatus| (status.high_watermark, status.local_start);
         let mut bounds_changed = false;
         self.sender.send_if_modified(|published| {
             let differs = *published != latest;

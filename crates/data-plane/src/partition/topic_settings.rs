@@ -11,6 +11,8 @@ use trimaran_records::TimestampType;
 use trimaran_replication::Durability;
 use trimaran_types::{BrokerId, TopicName};
 
+use super::remote::RemoteSettings;
+
 /// The log settings from the broker's configuration file, and the broker id for looking up dynamic
 /// overrides.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +34,8 @@ pub struct TopicSettings {
     pub clamped: Vec<InvalidLogConfig>,
     /// The topic's phase in a mirror, while clients cannot write.
     pub mirror: Option<MirrorPhase>,
+    /// The settings for the bucket.
+    pub remote: RemoteSettings,
 }
 
 impl TopicSettings {
@@ -44,9 +48,9 @@ impl TopicSettings {
         defaults: &LogDefaults,
     ) -> Self {
         let local_id = defaults.broker_id;
-        let mut log = log_config(&defaults.log, |key| {
-            image.effective_config_on_broker(local_id, topic, key)
-        });
+        let setting_value = |key: &str| image.effective_config_on_broker(local_id, topic, key);
+        let mut log = log_config(&defaults.log, setting_value);
+        let remote = RemoteSettings::split_from(&mut log, (image, topic), setting_value);
         let expiration = image.broker_config(local_id, "producer.id.expiration.ms");
         if let Some(ms) = expiration.and_then(|ms| ms.parse().ok()) {
             log.producer_id_expiration_ms = ms;
@@ -61,6 +65,7 @@ impl TopicSettings {
         Self {
             log,
             mirror,
+            remote,
             min_isr: image.min_insync_replicas(topic, state).max(1),
             clamped,
         }

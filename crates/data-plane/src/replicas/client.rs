@@ -154,7 +154,7 @@ impl Replicas {
     }
 
     /// Rereads a range after a failed read, and takes the replica out of service if it is corrupt.
-    pub(super) async fn verify_corruption(
+    pub(crate) async fn verify_corruption(
         &self,
         handle: &PartitionHandle,
         from: Offset,
@@ -210,6 +210,19 @@ impl Replicas {
         self.local_replica(partition)?.offsets()
     }
 
+    /// Returns [`Replicas::unconfirmed_offsets`] with a log start offset that is exact. Elsewhere it is
+    /// zero while the leader of a tiered partition cannot read its manifest.
+    ///
+    /// # Errors
+    /// Fails like that method and like [`Replicas::log_start`].
+    pub async fn offsets_with_start(
+        &self,
+        partition: TopicIdPartition,
+    ) -> Result<PartitionOffsets, PartitionError> {
+        self.log_start(partition).await?;
+        self.unconfirmed_offsets(partition)
+    }
+
     /// Returns whether the local replica is the leader, or has failed and stays offline until the next
     /// start.
     pub fn leads(&self, partition: TopicIdPartition) -> bool {
@@ -230,12 +243,27 @@ impl Replicas {
         }
     }
 
-    /// Completes when reads from the partition's log directory are stalled, and the broker has other
-    /// directories.
-    pub async fn directory_stalled(&self, partition: TopicIdPartition) {
+    /// Completes when a read at `offset` that is not ready should be abandoned in favour of other
+    /// partitions: at once if it waits for the bucket, or else when its log directory is stalled and the
+    /// broker has others.
+    pub async fn read_stalled(&self, partition: TopicIdPartition, offset: Offset) {
         match self.get(partition) {
+            Some(handle) if handle.status().is_tiered && offset < handle.status().local_start => {}
             Some(handle) => handle.directory_stalled().await,
             None => std::future::pending().await,
+        }
+    }
+
+    /// Returns the log start offset of a partition that this broker leads.
+    ///
+    /// # Errors
+    /// Fails if this broker has no replica, or cannot read the manifest of a tiered partition.
+    pub async fn log_start(&self, partition: TopicIdPartition) -> Result<Offset, PartitionError> {
+        let handle = self.local_replica(partition)?;
+        handle.wait_for_log_start().await;
+        match handle.status() {
+            status if status.is_start_unknown => Err(handle.manifest_unknown()),
+            status => Ok(status.log_start),
         }
     }
 
@@ -249,6 +277,7 @@ impl Replicas {
         &self,
         handle: &PartitionHandle,
     ) -> Result<PartitionOffsets, PartitionError> {
+        handle.wait_for_log_start().await;
         let offsets = handle.offsets()?;
         if self
             .leader_proof
@@ -271,7 +300,19 @@ impl Replicas {
         partition: TopicIdPartition,
         epoch: LeaderEpoch,
     ) -> Result<EpochEnd, PartitionError> {
-        self.local_replica(partition)?.end_of_epoch(epoch).await
+        let handle = self.local_replica(partition)?;
+        let end = handle.end_of_epoch(epoch).await?;
+        let first_local = handle
+            .reader()
+            .epochs()
+            .entries()
+            .first()
+            .map(|it| it.epoch);
+        if handle.tiered_manifest().is_none() || first_local.is_some_and(|first| first <= epoch) {
+            return Ok(end);
+        }
+        let epochs = self.leader_epochs(partition)?;
+        Ok(epochs.end_offset_for(epoch, handle.status().log_end))
     }
 
     /// Deletes the records below `before`, and returns the new log start offset once it is
@@ -355,7 +396,7 @@ impl Replicas {
         state_of(&self.local_replica(partition)?)
     }
 
-    /// Returns the leader epochs of the local replica. A leader's own epoch is included before its first record.
+    /// Returns the leader epochs of the local replica and of its records in the bucket. A leader's own epoch is included before its first record.
     ///
     /// # Errors
     /// `NOT_LEADER_OR_FOLLOWER` if this broker has no replica.
@@ -363,6 +404,20 @@ impl Replicas {
         let handle = self.local_replica(partition)?;
         let status = handle.status();
         let mut epochs = handle.reader().epochs();
+        if let Some(manifest) = handle.tiered_manifest() {
+            let remote = manifest
+                .epochs
+                .iter()
+                .filter(|it| it.start < status.local_start);
+            let remote = remote.map(|it| (it.epoch, it.start));
+            let local = std::mem::take(&mut epochs);
+            for (epoch, start) in
+                remote.chain(local.entries().iter().map(|it| (it.epoch, it.start)))
+            {
+                // Both lists have the epoch at the local start offset.
+                let _ = epochs.assign(epoch, start);
+            }
+        }
         if let (Some(epoch), Some(start)) = (status.leader_epoch, status.epoch_start) {
             // `assign` fails only if the log already has a later epoch, whose start is the end of
             // this epoch.

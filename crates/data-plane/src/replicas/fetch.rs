@@ -82,6 +82,19 @@ async fn result_of(
         records,
     };
     match reply.decision {
+        // A follower that skips the records in the bucket must still know their producers.
+        FetchDecision::Rejected(error @ KafkaError::OffsetOutOfRange)
+            if handle.status().is_tiered =>
+        {
+            let producers = match may_wait && bytes_max.is_some() {
+                true => handle.start_producers(reply.log_start).await?,
+                false => return None,
+            };
+            Some(FetchPartitionResult {
+                records: producers,
+                ..error_result(handle.id(), error, bounds)
+            })
+        }
         FetchDecision::Rejected(error) => Some(error_result(handle.id(), error, bounds)),
         FetchDecision::Diverging { epoch, end } => Some(success(
             Some(DivergingEpoch {
@@ -176,7 +189,7 @@ impl PendingRead {
 }
 
 /// Whether the replica leads in this epoch now.
-pub(super) fn leads_in(handle: &PartitionHandle, epoch: LeaderEpoch) -> bool {
+pub(crate) fn leads_in(handle: &PartitionHandle, epoch: LeaderEpoch) -> bool {
     let status = handle.status();
     status.role == PartitionRole::Leader && status.leader_epoch == Some(epoch)
 }

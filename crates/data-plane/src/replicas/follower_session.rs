@@ -241,6 +241,7 @@ impl FollowerSession {
     /// due only if the result ends before `log_end`, or that is unknown.
     fn record_sent(&mut self, result: &FetchPartitionResult, log_end: Option<Offset>) {
         if let Some(window) = &mut self.window
+            && result.error.is_none()
             && let Some(last) = last_batch(&result.records)
         {
             window.on_sent(result.partition, last.next_offset(), result.records.len());
@@ -530,12 +531,12 @@ impl Replicas {
         let may_have_synced = prompts_unsynced
             && status.acks_require_sync
             && requested.flushed_end < requested.fetch_offset;
-        let bounds = (status.high_watermark, status.log_start);
+        let bounds = (status.high_watermark, status.local_start);
         (parked.should_send(replica, bounds) || may_have_synced).then(|| FetchPartitionResult {
             partition: requested.partition,
             error: None,
             high_watermark: status.high_watermark,
-            log_start: status.log_start,
+            log_start: status.local_start,
             diverging: None,
             records: Bytes::new(),
         })

@@ -46,7 +46,7 @@ use trimaran_types::{DirectoryId, Offset, TopicIdPartition};
 use crate::byte_budget::ByteBudget;
 use crate::context::BrokerContext;
 use crate::isr_changes::IsrChanges;
-use crate::partition::{AppendObserver, BrokerShared};
+use crate::partition::{AppendObserver, BrokerShared, RemoteShared};
 
 pub use client::{MarkerWriter, ReplicaState, marker_in};
 pub use create::CreateError;
@@ -55,6 +55,7 @@ pub use data_dirs::{DataDir, DataDirs};
 pub use dir_moves::DirMove;
 pub(crate) use dir_moves::ReadyCopy;
 pub use dir_space::DirSpace;
+pub(crate) use fetch::leads_in;
 pub use follower_session::{FetchInterrupt, FollowerSession, PipelinedSession};
 pub use open_all::{OpenAllError, OpenProgress, OpenReport};
 pub use overview::{DataDirStatus, LogDirContent, ReplicaInDir};
@@ -148,6 +149,10 @@ impl Replicas {
     /// Returns the budget of the appends that are waiting for acknowledgement.
     pub fn append_budget(&self) -> &ByteBudget {
         &self.shared.append_budget
+    }
+
+    pub(crate) fn remote_shared(&self) -> &RemoteShared {
+        &self.shared.remote
     }
 
     /// Returns the table of replicas.

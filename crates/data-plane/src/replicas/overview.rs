@@ -261,7 +261,7 @@ impl Replicas {
         let lag = self.get(copy.partition).map_or(0, |replica| {
             let (bytes, status) = (replica.size().bytes, replica.status());
             let missing = bytes.saturating_sub(copy.copied_bytes) as f64 / bytes as f64;
-            (status.log_end.distance_from(status.log_start) as f64 * missing).ceil() as u64
+            (status.log_end.distance_from(status.local_start) as f64 * missing).ceil() as u64
         });
         ReplicaInDir {
             partition: copy.partition,

@@ -105,7 +105,7 @@ impl CopiedPartition {
         .ok_or("this broker's replica is not ready to lead")?;
         let end = status.log_end;
         let mut last_batch = None;
-        if status.log_start < end {
+        if status.local_start < end {
             let read = handle
                 .read_log(move |log| log.read(end.plus(-1), end, 1))
                 .await;

@@ -2,16 +2,12 @@
 
 use bytes::Bytes;
 use trimaran_records::{
-    Attributes, BatchError, BatchHeader, EndMarker, LOG_OVERHEAD, RecordBatch, TimestampType,
-    TransactionEnd, split,
+    BatchError, BatchHeader, EndMarker, LOG_OVERHEAD, RecordBatch, TransactionEnd, split,
 };
 use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 /// The position of the format's number, which is the same in all formats.
 const MAGIC_POSITION: usize = 16;
-/// The most offsets that one batch can cover, and that a segment's index can span.
-pub(super) const SPAN_MAX: i64 = i32::MAX as i64;
-
 /// The content of a fetch response for one partition.
 #[derive(Debug, Default)]
 pub struct SourceBatches {
@@ -50,26 +46,6 @@ fn old_message(bytes: &[u8]) -> Option<(Offset, usize)> {
     let offset = BatchHeader::peek_base_offset(bytes).filter(|it| it.0 < i64::MAX)?;
     let length = u32::from_be_bytes(*bytes.get(8..)?.first_chunk()?);
     Some((offset, LOG_OVERHEAD + length as usize))
-}
-
-/// Returns batches without records that cover the offsets from `from` up to `to`, like those that
-/// compaction leaves. They let a log begin or continue at any offset through ordinary replication.
-pub(super) fn fillers(from: Offset, to: Offset) -> impl Iterator<Item = RecordBatch> {
-    (from.0..to.0).step_by(SPAN_MAX as usize).map(move |base| {
-        let header = BatchHeader {
-            base_offset: Offset(base),
-            batch_length: 0,
-            leader_epoch: None,
-            crc: 0,
-            attributes: Attributes::plain(TimestampType::CreateTime),
-            last_offset_delta: ((to.0 - base).min(SPAN_MAX) - 1) as u32,
-            base_timestamp: Timestamp(-1),
-            max_timestamp: Timestamp(-1),
-            producer: None,
-            record_count: 0,
-        };
-        RecordBatch::assemble(&header, &[]).expect("the offsets lie below one of the source")
-    })
 }
 
 /// Returns an abort marker for each producer, at consecutive offsets.

@@ -5,10 +5,10 @@
 //! of the source without storing the source's leader epochs.
 
 use trimaran_metadata::record::MirrorStop;
-use trimaran_records::RecordBatch;
+use trimaran_records::{OFFSET_SPAN_MAX, RecordBatch, fillers};
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
-use super::batches::{SPAN_MAX, SourceBatches, abort_markers, fillers};
+use super::batches::{SourceBatches, abort_markers};
 use super::compare::compare;
 
 /// The local log from which a copy continues.
@@ -197,7 +197,7 @@ impl PartitionCopy {
         for batch in batches {
             // A segment's index cannot span a larger gap. The next append fills it.
             if batch.header().base_offset > end
-                && batch.header().last_offset().distance_from(end) > SPAN_MAX
+                && batch.header().last_offset().distance_from(end) > OFFSET_SPAN_MAX
             {
                 break;
             }

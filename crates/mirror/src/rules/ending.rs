@@ -1,11 +1,12 @@
 //! Ends a copy: whether a partition may be promoted, the markers that prepare it for clients, and the
 //! records that a reversal must save.
 
-use trimaran_commit_log::{AbortedTransaction, SnapshotProducer};
+use trimaran_commit_log::SnapshotProducer;
 use trimaran_metadata::ProducerIdsImage;
 use trimaran_metadata::record::{CopyEnd, MirrorTopic};
 use trimaran_records::{BatchBuilder, Record, RecordBatch, TimestampType};
 use trimaran_types::limits::{BATCH_BYTES_MAX, TOPIC_NAME_LENGTH_MAX};
+use trimaran_types::replica::AbortedRange;
 use trimaran_types::{Offset, ProducerEpoch, Timestamp};
 
 use super::batches::abort_markers;
@@ -110,7 +111,7 @@ pub fn diverged_records(
     batches: &[RecordBatch],
     from: Offset,
     copy: &CopyEnd,
-    aborted: &[AbortedTransaction],
+    aborted: &[AbortedRange],
 ) -> Result<Vec<RecordBatch>, Offset> {
     let new_builder = || BatchBuilder::with_bytes_max(TimestampType::CreateTime, BATCH_BYTES_MAX);
     let (mut saved, mut builder) = (Vec::new(), new_builder());
@@ -257,11 +258,10 @@ mod tests {
             offset: Offset(4),
             open_transactions: vec![(ProducerId(1), Offset(2))],
         };
-        let aborted = [AbortedTransaction {
+        let aborted = [AbortedRange {
             producer: ProducerId(2),
             first: Offset(4),
             last: Offset(7),
-            last_stable: Offset(8),
         }];
         let save = |from| {
             diverged_records(&log, from, &copy, &aborted)

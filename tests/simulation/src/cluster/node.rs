@@ -144,6 +144,7 @@ impl Node {
             Disk::Broker(disk) => {
                 let config = BrokerConfig::from_settings(settings)?;
                 let environment = trimaran_broker::server::Environment {
+                    store: None,
                     disk: disk.mount(),
                     stop,
                     recurring_logs: RecurringLogs::default(),

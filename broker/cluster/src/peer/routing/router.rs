@@ -201,7 +201,8 @@ impl PartitionRouter {
                 match self.callee(location, partition) {
                     None if query.log_start_only => self
                         .local
-                        .unconfirmed_offsets(partition)
+                        .offsets_with_start(partition)
+                        .await
                         .map_err(failed_idempotent_request),
                     None => self
                         .local

@@ -84,7 +84,7 @@ pub(super) async fn offsets(
     let Query(query) = query?;
     let local = &broker.partitions;
     let offsets = if query.log_start_only {
-        local.unconfirmed_offsets(parse_partition(path)?)
+        local.offsets_with_start(parse_partition(path)?).await
     } else {
         local
             .query_offsets(parse_partition(path)?, query.timestamp)

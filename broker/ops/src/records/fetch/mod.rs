@@ -41,7 +41,7 @@ const FREE_MEMORY_DIVISOR: usize = 16;
 /// appends accumulate.
 const GATHER_PAUSE: Duration = Duration::from_millis(5);
 
-/// Pause before partitions in a stalled log directory are read again.
+/// Pause before partitions that wait for the bucket or a stalled log directory are read again.
 const STALLED_PAUSE: Duration = Duration::from_millis(50);
 
 /// A request to read from this broker's replicas.
@@ -159,7 +159,7 @@ pub struct PartitionFetch {
     pub leader: Option<Box<PartitionLeader>>,
     /// The last read found no records, and the replica has not changed since.
     is_unchanged: bool,
-    /// The last read was abandoned because the partition's log directory is stalled.
+    /// The last read was abandoned because it had to wait for the bucket or a stalled log directory.
     is_stalled: bool,
 }
 
@@ -411,7 +411,7 @@ async fn read_all(
         // progress.
         let (is_first, has_capacity) = (bytes == 0, bytes == 0 || bytes_max > 0);
         let query = immediate_query(&partition_fetch.position, bytes_max.max(1), fetch.isolation);
-        let read_bytes = unless_stalled(ops, id, async {
+        let read_bytes = unless_stalled(ops, id, query.offset, async {
             if is_first {
                 FetchedPartition::read_within_budget(ops, id, query, delivery, share).await
             } else if has_capacity {
@@ -455,16 +455,17 @@ async fn read_all(
     is_complete || bytes >= fetch.bytes_min
 }
 
-/// The result of `read`, or `None` if it has to wait for a stalled log directory. The response then carries no records
-/// for this partition, so that those from other directories are not held up. The abandoned read still fills the page
+/// The result of `read`, or `None` if it has to wait for the bucket or a stalled log directory. The response then carries no records
+/// for this partition, so that those of the others are not held up. The abandoned read still fills the
 /// cache for the next attempt.
 async fn unless_stalled<T>(
     ops: &RecordOps,
     id: TopicIdPartition,
+    offset: Offset,
     read_bytes: impl Future<Output = T>,
 ) -> Option<T> {
     // Created only if the read is not ready at once.
-    let stalled = async { ops.replicas.directory_stalled(id).await };
+    let stalled = async { ops.replicas.read_stalled(id, offset).await };
     tokio::select! {
         biased;
         result = read_bytes => Some(result),

@@ -2,6 +2,7 @@
 //! `queues`, `schemas`, `security`, `admin`, `summary` or `search`.
 
 mod admin;
+mod backup;
 mod maintenance;
 mod mirrors;
 mod queues;
@@ -29,6 +30,7 @@ pub(super) fn operations() -> Vec<Operation> {
         summary::operations(),
         maintenance::operations(),
         mirrors::operations(),
+        backup::operations(),
         search::operations(),
     ]
     .into_iter()

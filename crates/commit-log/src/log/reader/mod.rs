@@ -129,6 +129,14 @@ impl LogReader {
         state.segments.iter().map(|segment| segment.bytes).sum()
     }
 
+    /// Returns the base offset and the size of each segment, oldest first.
+    #[must_use]
+    pub fn segment_sizes(&self) -> Vec<(Offset, u64)> {
+        let state = self.shared.read();
+        let segments = state.segments.iter();
+        segments.map(|it| (it.base, it.bytes)).collect()
+    }
+
     /// Returns the log end offset.
     #[must_use]
     pub fn log_end(&self) -> Offset {

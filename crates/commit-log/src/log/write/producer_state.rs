@@ -7,13 +7,13 @@ use std::sync::Arc;
 use trimaran_records::{BatchHeader, RecordBatch};
 use trimaran_types::{Offset, ProducerId, Timestamp};
 
-use crate::disk::{DiskDir, DiskFile, is_exhausted};
+use crate::disk::{DirFailed, DiskDir, DiskFile, is_exhausted};
 use crate::log::Log;
 use crate::log::open::replay::{ProducerReplay, read_producer_batch};
 use crate::log::reader::{ReadError, find_batch};
 use crate::segment::producers::{
     AppendValidator, BatchAuthor, ProducerPosition, ProducerStateError, ProducerStates,
-    SnapshotProducer,
+    SnapshotProducer, format_snapshot, parse_snapshot,
 };
 
 impl Log {
@@ -160,6 +160,39 @@ impl Log {
         };
         replay.run(from, end, &mut states, &mut |_, _| {})?;
         Ok(states)
+    }
+
+    /// Returns a snapshot of the producers at the log start offset, for a replica that begins there.
+    ///
+    /// # Errors
+    /// Fails if the snapshot or the batches before that offset cannot be read.
+    pub fn export_start_producers(&mut self) -> Result<Vec<u8>, ReadError> {
+        Ok(format_snapshot(&self.producers_before(self.log_start)?))
+    }
+
+    /// Durably gives an empty log the producers that [`Log::export_start_producers`] returned. Ignores
+    /// an invalid snapshot, and a log that has records.
+    ///
+    /// # Errors
+    /// Fails if the snapshot cannot be synced, which takes the directory out of service.
+    pub fn import_start_producers(&mut self, snapshot: &[u8]) -> Result<(), DirFailed> {
+        let Some(producers) = parse_snapshot(snapshot).filter(|_| self.bytes() == 0) else {
+            return Ok(());
+        };
+        self.producers = producers;
+        let Some(file) = self.snapshot_producers(self.log_end) else {
+            return self.context().health.check();
+        };
+        let context = self.context();
+        let sync_entry = |()| context.open_dir(self.dir())?.sync();
+        match file.sync_data().and_then(sync_entry) {
+            Err(error) if !is_exhausted(&error) => {
+                Err(context
+                    .health
+                    .fail("sync a snapshot in", self.dir(), &error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Durably removes the snapshots beyond `end`.

@@ -27,6 +27,7 @@ pub(crate) use check::{AppendDecision, BatchAuthor};
 pub use check::{LOOKUP_EPOCH, ProducerStateError};
 pub use entry::ProducerPosition;
 pub use sequence::Sequence;
+pub(crate) use snapshot::{format as format_snapshot, parse as parse_snapshot};
 pub(crate) use snapshot_files::{SnapshotFiles, load_snapshot, read_snapshot};
 pub use snapshot_producer::SnapshotProducer;
 pub(crate) use states::ProducerStates;

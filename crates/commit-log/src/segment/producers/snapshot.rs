@@ -23,7 +23,7 @@ const ENTRY_BYTES: usize = 46;
 pub(super) const SNAPSHOT_BYTES_MAX: usize = ENTRIES_AT + 2 * PRODUCERS_MAX * ENTRY_BYTES;
 
 /// Encodes a snapshot.
-pub(super) fn format(states: &ProducerStates) -> Vec<u8> {
+pub(crate) fn format(states: &ProducerStates) -> Vec<u8> {
     let all = states.sorted();
     let mut bytes = Vec::with_capacity(ENTRIES_AT + all.len() * ENTRY_BYTES);
     bytes.extend_from_slice(&VERSION.to_be_bytes());
@@ -54,7 +54,7 @@ pub(super) fn format(states: &ProducerStates) -> Vec<u8> {
 }
 
 /// Decodes a snapshot. Returns `None` if it is corrupt or has another version.
-pub(super) fn parse(bytes: &[u8]) -> Option<ProducerStates> {
+pub(crate) fn parse(bytes: &[u8]) -> Option<ProducerStates> {
     let (version, rest) = bytes.split_first_chunk()?;
     let (crc, region) = rest.split_first_chunk()?;
     if i16::from_be_bytes(*version) != VERSION || u32::from_be_bytes(*crc) != crc32c::crc32c(region)

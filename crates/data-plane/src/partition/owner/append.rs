@@ -193,6 +193,9 @@ impl Owner {
         {
             return Err(KafkaError::NotLeaderOrFollower);
         }
+        if self.awaits_remote_records() && !matches!(request.origin, AppendOrigin::Restore(_)) {
+            return Err(KafkaError::NotLeaderOrFollower);
+        }
         // Check each request separately, so that one oversized batch does not fail the others.
         let bytes_max = match request.origin {
             AppendOrigin::Mirror {
@@ -204,6 +207,8 @@ impl Owner {
                 }
                 usize::MAX
             }
+            AppendOrigin::Restore(epoch) if epoch == leader.leader_epoch() => usize::MAX,
+            AppendOrigin::Restore(_) => return Err(KafkaError::NotLeaderOrFollower),
             _ => self.settings.batch_bytes_max(),
         };
         if request
@@ -255,7 +260,9 @@ impl Owner {
             .collect();
         let appended = match origin {
             AppendOrigin::Coordinator(_) => self.log.append_as_coordinator(batches, epoch, wall),
-            AppendOrigin::Mirror { .. } => self.log.append_as_mirror(&batches, epoch, wall),
+            AppendOrigin::Mirror { .. } | AppendOrigin::Restore(_) => {
+                self.log.append_as_mirror(&batches, epoch, wall)
+            }
             AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
                 self.log.append_as_leader(batches, epoch, wall)
             }

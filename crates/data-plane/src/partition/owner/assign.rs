@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use trimaran_commit_log::LogConfig;
+use trimaran_metadata::record::{MirrorCut, RemoteState};
 use trimaran_replication::follower::Follower;
 use trimaran_replication::leader::{Action, Leader, LeaderSettings, LeaderStart, Suspended};
 use trimaran_replication::{CommittedState, ReplicaBrokers};
@@ -37,6 +38,7 @@ impl Owner {
             may_lack_records,
             deferred_markers,
             cut,
+            remote,
         } = assignment;
         if matches!(self.replication.role(), Role::Failed) {
             return;
@@ -46,12 +48,12 @@ impl Owner {
         let settings_unchanged = settings_before == self.settings;
         let same_epoch = self.replication.role().leader_epoch() == Some(state.leader_epoch);
         let is_stale = self.replication.is_stale(state.partition_epoch);
-        if !same_epoch && !is_stale {
-            let cut = cut.filter(|cut| self.needs_cut(*cut, self.settings.mirror));
-            if cut.is_some_and(|cut| !self.apply_cut(cut)) {
+        let (is_new_epoch, is_empty) =
+            (!same_epoch && !is_stale, self.log.log_end() == Offset::ZERO);
+        if is_new_epoch {
+            if !self.reposition_log(cut, remote) {
                 return;
             }
-            let is_empty = self.log.log_end() == Offset::ZERO;
             self.delayed
                 .set_awaits_replicas(is_new && is_empty && role == AssignedRole::Leader);
         }
@@ -89,13 +91,24 @@ impl Owner {
             (AssignedRole::Idle, _) => self.become_idle(state.leader_epoch),
         }
         self.replication.on_state_applied(state.partition_epoch);
+        let may_be_short = may_lack_records || self.log.log_end() == Offset::ZERO;
+        self.assign_remote(remote, cut, is_new_epoch && may_be_short);
         self.execute_actions(actions);
         self.deferred_markers = deferred_markers;
         self.write_deferred_markers();
         self.complete_deletions();
         self.publish();
+        self.request_upload_task();
         self.wake_affected_fetches(settings_unchanged);
         self.flush_if_due();
+    }
+
+    /// Cuts or restarts the log before a new leader epoch, if the metadata says so. Returns `false` if
+    /// the replica has failed.
+    fn reposition_log(&mut self, cut: Option<MirrorCut>, remote: Option<RemoteState>) -> bool {
+        let needed_cut = cut.filter(|cut| self.needs_cut(*cut, self.settings.mirror));
+        needed_cut.is_none_or(|cut| self.apply_cut(cut))
+            && (self.restart_offset(remote, cut)).is_none_or(|start| self.restart_at(start))
     }
 
     /// Wakes the parked fetches whose result may change or whose follower may now join the ISR.
@@ -246,6 +259,7 @@ impl Owner {
     /// re-elected before it follows another leader.
     fn suspend_role(&mut self) -> Option<Suspended> {
         self.following.stop_fetching();
+        self.remote.end_role();
         // Clients must retry to learn whether the next leader has applied the deletion.
         self.deletions
             .reject_all(&self.context.name, KafkaError::NotLeaderOrFollower);

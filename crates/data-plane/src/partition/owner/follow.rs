@@ -63,7 +63,8 @@ impl Owner {
         self.publish();
         self.flush_if_due();
         self.persist_log_start();
-        if !result.records.is_empty() && self.log.log_end() < result.high_watermark {
+        let has_records = result.error.is_none() && !result.records.is_empty();
+        if has_records && self.log.log_end() < result.high_watermark {
             self.following
                 .reply_while_catching_up(reply, self.log.log_end(), pause);
             self.send_ready_replies();
@@ -71,7 +72,7 @@ impl Owner {
         }
         // Wait for the log start offset only after an empty response, because the leader may park
         // the next fetch. Otherwise a later fetch reports it soon enough.
-        self.reply_when_synced(reply, pause, result.records.is_empty());
+        self.reply_when_synced(reply, pause, !has_records);
     }
 
     /// Replies to the fetcher once the current log end is synced and, if `waits_for_start`, the log
@@ -174,13 +175,22 @@ impl Owner {
             }
             Action::TruncateFullyAndStartAt { at } => {
                 let log_end = self.log.log_end();
-                tracing::warn!(
-                    partition = %self.context.name, %at, %log_end,
-                    "the leader has deleted records that this replica is missing: replicating \
-                     from the leader's log start offset"
-                );
+                if self.is_tiered() {
+                    tracing::info!(partition = %self.context.name, %at, %log_end, "replicating only the leader's local records");
+                } else {
+                    tracing::warn!(
+                        partition = %self.context.name, %at, %log_end,
+                        "the leader has deleted records that this replica is missing: replicating \
+                         from the leader's log start offset"
+                    );
+                }
                 self.log.truncate_fully_and_start_at(at)?;
                 self.on_truncated();
+                // With this error, the leader of a tiered topic sends its producers instead of records.
+                if fetched.error == Some(KafkaError::OffsetOutOfRange) {
+                    let imported = self.log.import_start_producers(&fetched.records);
+                    imported.map_err(TruncateError::from)?;
+                }
             }
             Action::RaiseLogStart { to } => {
                 self.raise_log_start(to);

@@ -28,22 +28,31 @@ impl Owner {
     /// the records cannot reappear under a new leader. Segments below it are deleted promptly rather
     /// than at the next retention check, because the client may be freeing space.
     pub(super) fn delete_records(&mut self, request: DeleteRecordsRequest) {
-        match self.start_deletion(request.before, request.is_from_mirror) {
+        match self.check_deletion(request.before, request.is_from_mirror) {
             Err(rejection) => {
                 let _ = request.reply.send(Err(rejection));
             }
+            // The upload task sends the request again, once the manifest has the new start offset.
+            Ok(()) if self.needs_remote_deletion(request.before) => {
+                self.remote.link.queue_deletion(&self.context.name, request);
+            }
             Ok(()) => {
+                if request.before > self.log.log_start() {
+                    self.raise_log_start(request.before);
+                    let before = request.before;
+                    tracing::info!(partition = %self.context.name, %before, "records deleted");
+                }
                 self.deletions.push(request, &self.context.broker.clock);
                 self.complete_deletions();
             }
         }
     }
 
-    fn start_deletion(
-        &mut self,
-        before: Offset,
-        is_from_mirror: bool,
-    ) -> Result<(), PartitionError> {
+    fn needs_remote_deletion(&self, before: Offset) -> bool {
+        self.is_tiered() && before > self.visible_start().unwrap_or(Offset::ZERO)
+    }
+
+    fn check_deletion(&self, before: Offset, is_from_mirror: bool) -> Result<(), PartitionError> {
         let partition = Arc::clone(&self.context.name);
         let high_watermark = match self.replication.role() {
             Role::Leader(leader) if leader.high_watermark() < leader.epoch_start() => {
@@ -71,7 +80,7 @@ impl Owner {
             }
             _ => {}
         }
-        let log_start = self.log.log_start();
+        let log_start = self.visible_start().unwrap_or(Offset::ZERO);
         if before > high_watermark {
             return Err(PartitionError::OffsetOutOfRange {
                 partition,
@@ -80,12 +89,7 @@ impl Owner {
                 high_watermark,
             });
         }
-        self.deletions.check_capacity(&self.context.name)?;
-        if before > log_start {
-            self.raise_log_start(before);
-            tracing::info!(partition = %self.context.name, %before, "records deleted");
-        }
-        Ok(())
+        self.deletions.check_capacity(&self.context.name)
     }
 
     /// Completes the deletions that all in-sync replicas have applied, and fails those that timed
@@ -98,7 +102,10 @@ impl Owner {
             Role::Leader(leader) => leader.low_watermark(),
             _ => None,
         };
-        let (now, log_start) = (self.context.now(), self.log.log_start());
+        let (now, log_start) = (
+            self.context.now(),
+            self.visible_start().unwrap_or(Offset::ZERO),
+        );
         self.deletions
             .complete(&self.context.name, low_watermark, log_start, now);
     }
@@ -107,10 +114,11 @@ impl Owner {
         if matches!(self.replication.role(), Role::Failed) {
             return;
         }
-        let high_watermark = self.replication.high_watermark();
         // Appends expire producers too, but an idle partition has none.
         self.log.expire_producers(Clock::wall());
-        let retained = self.log.apply_retention(high_watermark, Clock::wall());
+        let retained = self
+            .log
+            .apply_retention(self.deletable_end(), Clock::wall());
         let retained = self.handle_delete_result(retained);
         if retained.is_some() {
             self.log_start_moved();

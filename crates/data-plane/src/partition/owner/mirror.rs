@@ -23,7 +23,7 @@ impl Owner {
             return Some(request);
         };
         let result = match request.origin {
-            AppendOrigin::Mirror { .. } => return Some(request),
+            AppendOrigin::Mirror { .. } | AppendOrigin::Restore(_) => return Some(request),
             // A transaction from before a reversal is ended by the source's marker, or is truncated.
             // Its coordinator would retry a rejection for ever.
             AppendOrigin::Coordinator(_) => Ok(AppendResponse {

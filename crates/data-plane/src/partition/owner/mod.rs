@@ -9,6 +9,7 @@ mod follow;
 mod lead;
 mod maintenance;
 mod mirror;
+mod remote;
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use trimaran_commit_log::{FlushToken, Log};
 use trimaran_metadata::record::DeferredMarker;
 use trimaran_replication::leader::Outcome;
 use trimaran_replication::{Durability, LogPositions};
-use trimaran_types::{KafkaError, MonotonicTime, TopicIdPartition};
+use trimaran_types::{KafkaError, MonotonicTime, Offset, TopicIdPartition};
 
 use super::broker_shared::{AlarmOnDrop, BrokerShared};
 use super::delayed_appends::DelayedAppends;
@@ -29,10 +30,12 @@ use super::following::Following;
 use super::handle::PartitionStart;
 use super::mailbox::{AppendRequest, CloseMode, Event, Inbox};
 use super::pending::{PendingAppends, PendingDeletions};
+use super::remote::RemoteLink;
 use super::role::{Replication, Role};
 use super::status::{LocalReplicaStatus, PartitionRole, StatusPublisher};
 use super::topic_settings::TopicSettings;
 use crate::partition::Clock;
+use remote::RemoteView;
 
 /// The maximum number of events taken from the mailbox at once. Adjacent appends among them are
 /// combined into one write.
@@ -55,6 +58,7 @@ pub(super) struct Owner {
     flushes: Flushes,
     following: Following,
     deletions: PendingDeletions,
+    remote: RemoteView,
     /// Declared last, so that the status channel is closed before the alarm is raised.
     context: OwnerContext,
     /// The markers that a leader must write before any other append, if the log still needs them.
@@ -85,6 +89,7 @@ impl Owner {
         name: Arc<str>,
         inbox: Inbox,
         status: StatusPublisher,
+        remote: Arc<RemoteLink>,
     ) -> Box<Self> {
         let initial = status.current();
         Box::new(Self {
@@ -98,6 +103,7 @@ impl Owner {
             flushes: Flushes::default(),
             following: Following::new(start.dir.log_starts.clone(), initial.log_start),
             deletions: PendingDeletions::default(),
+            remote: RemoteView::new(remote),
             deferred_markers: Vec::new(),
             context: OwnerContext {
                 id: start.id,
@@ -199,11 +205,14 @@ impl Owner {
         match event {
             Event::Checkpoint(_) | Event::ReplaceSegments(_) => true,
             // These read cold segments and rename files.
-            Event::Retain(_) | Event::DeleteSegments(_) => true,
+            Event::Retain(_) | Event::DeleteSegments(_) | Event::StartProducers(..) => true,
             Event::Assign(assignment) => {
                 let needs_cut = |cut| self.needs_cut(cut, assignment.settings.mirror);
                 (assignment.settings.log.compacted && !self.settings.log.compacted)
                     || assignment.cut.is_some_and(needs_cut)
+                    || self
+                        .restart_offset(assignment.remote, assignment.cut)
+                        .is_some()
             }
             // The response makes the follower truncate its log or persist its purged end offset.
             Event::Fetched(fetched) => {
@@ -241,6 +250,8 @@ impl Owner {
                 }
                 Event::EndOfEpoch(epoch, reply) => self.reply_end_of_epoch(epoch, reply),
                 Event::DeleteRecords(request) => self.delete_records(*request),
+                Event::Remote(request) => self.on_remote_event(*request),
+                Event::StartProducers(start, reply) => self.send_start_producers(start, reply),
                 Event::Retain(reply) => self.retain(reply),
                 Event::DeleteSegments(request) => self.delete_segments(request.0, request.1),
                 Event::ProducerEnds(reply) => {
@@ -339,10 +350,15 @@ impl Owner {
             Role::Leader(leader) => Some(leader.epoch_start()),
             _ => None,
         };
+        let log_start = self.visible_start();
         let latest = LocalReplicaStatus {
             role,
             leader_epoch: self.replication.role().leader_epoch(),
-            log_start: self.log.log_start(),
+            log_start: log_start.unwrap_or(Offset::ZERO),
+            local_start: self.log.log_start(),
+            is_start_unknown: log_start.is_none(),
+            is_tiered: self.is_tiered(),
+            is_restoring: self.is_restoring(),
             high_watermark: self.replication.high_watermark(),
             lag: self.replication.role().lag(),
             is_fetch_rejected: self.following.is_rejected(),

@@ -40,6 +40,7 @@ pub(super) struct Fixture {
 fn settings(min_isr: usize) -> TopicSettings {
     TopicSettings {
         mirror: None,
+        remote: crate::partition::RemoteSettings::default(),
         log: LogConfig::default(),
         min_isr,
         clamped: Vec::new(),
@@ -152,6 +153,7 @@ pub(super) fn assignment(
         is_new: false,
         deferred_markers: Vec::new(),
         cut: None,
+        remote: None,
         may_lack_records: false,
     }
 }

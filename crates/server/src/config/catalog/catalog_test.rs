@@ -160,7 +160,6 @@ fn tuning_and_settings_of_absent_features_are_skipped() {
 fn unsupported_behaviour_is_rejected_with_a_remedy_and_without_the_value() {
     for (key, value, remedy) in [
         ("zookeeper.connect", "zk:2181", "controller.quorum.voters"),
-        ("remote.log.storage.system.enable", "true", "'false'"),
         ("confluent.tier.enable", "true", "'false'"),
         ("create.topic.policy.class.name", "a.Policy", "remove"),
         ("group.coordinator.rebalance.protocols", "classic", "remove"),

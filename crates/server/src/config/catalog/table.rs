@@ -52,6 +52,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         replica.fetch.wait.max.ms replica.lag.bytes.max replica.lag.time.max.ms replica.straggler.detection.enable
         delete.topic.grace.ms log.dir.min.free.percent
         self.healing.broker.timeout.ms self.healing.interval.ms self.healing.mode
+        remote.log.backup.interval.ms remote.log.cache.bytes remote.log.manager.task.interval.ms
+        remote.log.storage.system.enable remote.log.storage.url remote.log.upload.interval.ms
         replica.selector.class"),
     // Defaults of topics.
     (Broker,
@@ -238,7 +240,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         remote.log.manager.copy.quota.window.size.seconds
         remote.log.manager.expiration.thread.pool.size remote.log.manager.fetch.max.bytes.per.second
         remote.log.manager.fetch.quota.window.num remote.log.manager.fetch.quota.window.size.seconds
-        remote.log.manager.follower.thread.pool.size remote.log.manager.task.interval.ms
+        remote.log.manager.follower.thread.pool.size
         remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms
         remote.log.manager.task.retry.jitter remote.log.manager.thread.pool.size
         remote.log.metadata.custom.metadata.max.bytes remote.log.metadata.manager.class.name
@@ -284,7 +286,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "server.max.startup.time.ms"),
     (Only(FALSE, "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
     (Only(FALSE, "there is no tiered storage"),
-        "confluent.tier.enable confluent.tier.feature remote.log.storage.system.enable"),
+        "confluent.tier.enable confluent.tier.feature"),
     (Only(FALSE, "replicas move only when they are reassigned"), "confluent.balancer.enable"),
     (Only(FALSE, "audit.log selects where security events are logged"),
         "confluent.security.event.logger.enable"),

@@ -1,0 +1,92 @@
+//! The backup in the cluster's bucket, and the state of tiered storage (ADR 0058).
+//!
+//! Leaders upload the records. One broker also writes the `document` with the metadata and the `offsets`
+//! of groups, and deletes the objects of purged topics (`writer`). `status` and `restore` are the
+//! operations, and `problems` and `metrics` report on this broker's uploads.
+
+mod document;
+mod metrics;
+mod offsets;
+mod problems;
+mod restore;
+mod status;
+mod writer;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use trimaran_broker_cluster::peer::routing::PartitionRouter;
+use trimaran_data_plane::log_tiering::{Failing, LogTiering};
+use trimaran_remote_log::{Bucket, RemoteError};
+use trimaran_types::{KafkaError, Timestamp};
+
+use crate::controllers::Controllers;
+use crate::groups::GroupOps;
+use crate::metadata::BrokerMetadata;
+use crate::queues::QueueOps;
+use crate::security::Authorizer;
+use crate::{OpError, OpResult, Reason};
+
+pub use offsets::RestoreQueueOffsets;
+
+/// The timeout of each request that a backup or a restore sends within this cluster.
+const INTERNAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How many manifests are read or written at once.
+const MANIFESTS_AT_ONCE: usize = 64;
+
+/// The operations on the backup.
+#[derive(Debug, Clone)]
+pub struct BackupOps {
+    pub(crate) metadata: Arc<BrokerMetadata>,
+    pub(crate) controllers: Arc<Controllers>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) groups: Arc<GroupOps>,
+    pub(crate) queues: Arc<QueueOps>,
+    pub(crate) router: Arc<PartitionRouter>,
+    /// `None` if this broker has no `remote.log.storage.url`.
+    pub(crate) tiering: Option<Arc<LogTiering>>,
+    pub(crate) writer: Arc<Mutex<WriterState>>,
+}
+
+/// How this broker's backups went, while it is the one that writes them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WriterState {
+    /// When the latest complete backup was written, or else when this broker became the writer.
+    complete_at: Option<Timestamp>,
+    failing: Option<Failing>,
+    is_restoring: bool,
+    /// The names of the topics whose objects are set aside.
+    set_aside: Vec<String>,
+}
+
+impl BackupOps {
+    fn bucket(&self) -> OpResult<&Bucket> {
+        let Some(tiering) = &self.tiering else {
+            return Err(conflict(
+                "this broker has no bucket; set remote.log.storage.url on all brokers",
+            ));
+        };
+        let storage = tiering.storage().ok_or_else(|| {
+            conflict("backups need metadata.version 10; run: trimaran features upgrade")
+        })?;
+        Ok(&storage.bucket)
+    }
+}
+
+/// Returns the error for a request that the state of the cluster or the bucket does not allow.
+fn conflict(message: impl Into<String>) -> OpError {
+    OpError::new(KafkaError::InvalidRequest, message).with_reason(Reason::BackupConflict)
+}
+
+impl From<RemoteError> for OpError {
+    fn from(error: RemoteError) -> Self {
+        match error {
+            RemoteError::Unavailable { .. } | RemoteError::Conflict { .. } => {
+                Self::new(KafkaError::KafkaStorageError, error.to_string())
+            }
+            _ => conflict(error.to_string()),
+        }
+    }
+}

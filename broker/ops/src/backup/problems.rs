@@ -1,0 +1,195 @@
+//! What `health` reports about the bucket. Each broker reports on its own access and the partitions that
+//! it leads.
+
+use std::time::Duration;
+
+use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_data_plane::failures::REPORT_AFTER;
+use trimaran_data_plane::log_tiering::{Failing, LogTiering, UploadStatus};
+use trimaran_metadata::settings::RemoteMode;
+use trimaran_remote_log::RemoteError;
+
+use super::BackupOps;
+
+/// How long records may wait beyond the upload interval before uploads count as behind.
+const LAG_ALLOWANCE: Duration = Duration::from_secs(60);
+
+fn problem(
+    severity: Severity,
+    summary: String,
+    cause: &str,
+    remedy: &str,
+    partitions: usize,
+) -> Problem {
+    Problem {
+        kind: kinds::REMOTE_STORAGE.to_owned(),
+        severity,
+        summary,
+        cause: cause.to_owned(),
+        remedy: remedy.to_owned(),
+        partitions,
+    }
+}
+
+fn persists(failing: &Failing) -> bool {
+    failing.since.elapsed() >= REPORT_AFTER
+}
+
+impl BackupOps {
+    /// Returns this broker's problems with tiered storage and the backup.
+    pub(crate) fn backup_problems(&self) -> Vec<Problem> {
+        let Some(tiering) = &self.tiering else {
+            return self.missing_url_problem().into_iter().collect();
+        };
+        let mut problems: Vec<_> = store_problem(tiering).into_iter().collect();
+        problems.extend(partition_problems(tiering));
+        let writer = self.writer.lock().clone();
+        if let Some(failing) = writer.failing.filter(persists) {
+            let summary = "the backup of metadata and offsets is not being written".to_owned();
+            let remedy =
+                "remove the cause; 'trimaran backup status' shows the age of the last backup";
+            problems.push(problem(
+                Severity::Degraded,
+                summary,
+                &failing.cause,
+                remedy,
+                0,
+            ));
+        }
+        if writer.is_restoring {
+            let summary =
+                "a restore is unfinished, and no backup is written until it ends".to_owned();
+            let remedy = "run 'trimaran restore' again if it was interrupted";
+            problems.push(problem(
+                Severity::Degraded,
+                summary,
+                "a restore has begun",
+                remedy,
+                0,
+            ));
+        }
+        if let Some(name) = writer.set_aside.first() {
+            let count = writer.set_aside.len();
+            problems.push(problem(
+                Severity::Note,
+                format!("the bucket keeps topics that the cluster lacks: {count}, such as '{name}'"),
+                "they left the metadata without a deletion that this broker saw",
+                "restore each with 'trimaran restore --topic', and then delete those that you do not need",
+                0,
+            ));
+        }
+        problems
+    }
+
+    fn missing_url_problem(&self) -> Option<Problem> {
+        let (image, broker) = (self.metadata.image(), self.metadata.broker_id());
+        let topic = image.topics.iter().find(|topic| {
+            RemoteMode::of(&image, &topic.name) == RemoteMode::Tiered
+                && topic
+                    .partitions()
+                    .any(|(_, it)| it.replicas.contains(&broker))
+        })?;
+        Some(problem(
+            Severity::Degraded,
+            format!(
+                "this broker can neither upload nor read the tiered topic '{}'",
+                topic.name
+            ),
+            "it has no remote.log.storage.url",
+            "give all brokers the same remote.log.storage.url",
+            0,
+        ))
+    }
+}
+
+fn store_problem(tiering: &LogTiering) -> Option<Problem> {
+    let location = &tiering.config().location;
+    if tiering.storage().is_none() {
+        let (summary, cause) = (
+            format!("{location} is not used yet"),
+            "it needs metadata.version 10",
+        );
+        let remedy = "once every node has this release: trimaran features upgrade";
+        return Some(problem(Severity::Note, summary, cause, remedy, 0));
+    }
+    let (failing, error) = tiering.store_failure()?;
+    let remedy = match error {
+        RemoteError::Unavailable { .. } | RemoteError::Conflict { .. } if !persists(&failing) => {
+            return None;
+        }
+        RemoteError::Foreign { .. } => "restore the backup, or use another prefix",
+        RemoteError::Denied { .. } => {
+            "correct the credentials in the broker's environment, and restart it"
+        }
+        _ => {
+            "check the store and remote.log.storage.url; producers continue while there is disk space"
+        }
+    };
+    let summary = format!("this broker cannot use {location}");
+    Some(problem(
+        Severity::Degraded,
+        summary,
+        &failing.cause,
+        remedy,
+        0,
+    ))
+}
+
+fn partition_problems(tiering: &LogTiering) -> Vec<Problem> {
+    let (statuses, lag_max) = (
+        tiering.statuses(),
+        tiering.config().upload_interval + LAG_ALLOWANCE,
+    );
+    let failure = |it: &UploadStatus| {
+        let failing = it.failing.as_ref().filter(|it| persists(it));
+        failing.map(|it| it.cause.clone())
+    };
+    let group = |severity, what: &str, remedy, cause: &dyn Fn(&UploadStatus) -> Option<String>| {
+        let affected: Vec<_> = statuses
+            .iter()
+            .filter_map(|it| Some((it, cause(it)?)))
+            .collect();
+        let (worst, cause) = affected.iter().max_by_key(|(it, _)| it.lag_time)?;
+        let (count, lag) = (
+            affected.len(),
+            affected.iter().map(|it| it.0.lag).sum::<u64>(),
+        );
+        let mut summary = format!("{} {what}", worst.partition);
+        if count > 1 {
+            summary += &format!(", and so do {} more partitions", count - 1);
+        }
+        if lag > 0 {
+            let seconds = worst.lag_time.as_secs();
+            summary += &format!("; {lag} records are not uploaded, the oldest for {seconds} s");
+        }
+        Some(problem(severity, summary, cause, remedy, count))
+    };
+    let damage = group(
+        Severity::Critical,
+        "has records in the bucket that cannot be read",
+        "put the object back, or give those records up with 'trimaran topic delete-records'; without \
+         a manifest, turn remote.storage.enable off",
+        &|it| it.damage.first().cloned(),
+    );
+    let restoring = group(
+        Severity::Degraded,
+        "serves no clients until it has its records from the bucket",
+        "wait, or remove the cause",
+        &|it| {
+            it.is_restoring
+                .then(|| failure(it).unwrap_or_else(|| "it is being restored".to_owned()))
+        },
+    );
+    let behind = group(
+        Severity::Degraded,
+        "falls behind with its uploads",
+        "check the store and the network; the brokers keep the records, so watch their disk space",
+        &|it| {
+            let is_slow = it.lag_time > lag_max;
+            let cause =
+                failure(it).or_else(|| is_slow.then(|| "the uploads are too slow".to_owned()));
+            cause.filter(|_| it.damage.is_empty() && !it.is_restoring)
+        },
+    );
+    [damage, restoring, behind].into_iter().flatten().collect()
+}

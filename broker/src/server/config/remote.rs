@@ -1,0 +1,74 @@
+//! [`RemoteConfig`]: the settings of tiered storage and the backup.
+
+use std::time::Duration;
+
+use trimaran_config::{ConfigError, Resources, Settings};
+use trimaran_remote_log::CACHE_BYTES_DEFAULT;
+use trimaran_remote_log::store::StoreUrl;
+
+use super::duration_setting;
+
+const URL: &str = "remote.log.storage.url";
+const KAFKA_SWITCH: &str = "remote.log.storage.system.enable";
+const DAY_MS: u64 = 24 * 3_600_000;
+const CACHE_BYTES_MIN: u64 = 4 << 20;
+
+/// The settings of a broker that has a bucket.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemoteConfig {
+    /// `remote.log.storage.url`: the cluster's prefix in an object store.
+    pub url: StoreUrl,
+    /// `remote.log.manager.task.interval.ms`: how often a leader checks for work.
+    pub task_interval: Duration,
+    /// `remote.log.upload.interval.ms`: how long a committed record may await its upload.
+    pub upload_interval: Duration,
+    /// `remote.log.backup.interval.ms`: how often metadata and offsets are saved.
+    pub backup_interval: Duration,
+    /// `remote.log.cache.bytes`: the memory for remote reads.
+    pub cache_bytes: u64,
+}
+
+/// Returns `None` if the broker has no bucket.
+pub(super) fn remote_config(
+    settings: &Settings,
+    resources: Resources,
+) -> Result<Option<RemoteConfig>, ConfigError> {
+    let duration = |key, default| duration_setting(settings, key, default, 10, 7 * DAY_MS);
+    let task_interval = duration("remote.log.manager.task.interval.ms", 1_000)?;
+    let upload_interval = duration("remote.log.upload.interval.ms", 300_000)?;
+    let backup_interval = duration("remote.log.backup.interval.ms", 60_000)?;
+    let cache_default = resources.budget(CACHE_BYTES_DEFAULT, 16 << 20) as u64;
+    let cache_bytes = settings.bounded(
+        "remote.log.cache.bytes",
+        cache_default,
+        CACHE_BYTES_MIN,
+        1 << 40,
+    )?;
+    let unusable = |key: &str, cause: String| ConfigError::Unusable {
+        key: key.to_owned(),
+        cause,
+    };
+    // The text is not quoted in the error, because it may hold a password.
+    let text = settings
+        .optional::<String>(URL)?
+        .filter(|it| !it.trim().is_empty());
+    let url = text.map(|text| text.parse::<StoreUrl>()).transpose();
+    let url = url.map_err(|expected| unusable(URL, format!("expected {expected}")))?;
+    match (settings.optional::<bool>(KAFKA_SWITCH)?, url) {
+        (Some(true), None) => Err(unusable(
+            KAFKA_SWITCH,
+            format!("tiered storage needs no plug-in, but {URL}, such as s3://BUCKET/PREFIX"),
+        )),
+        (Some(false), Some(_)) => Err(unusable(
+            KAFKA_SWITCH,
+            format!("it is 'false', but {URL} is set"),
+        )),
+        (_, url) => Ok(url.map(|url| RemoteConfig {
+            url,
+            task_interval,
+            upload_interval,
+            backup_interval,
+            cache_bytes,
+        })),
+    }
+}

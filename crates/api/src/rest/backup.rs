@@ -1,0 +1,182 @@
+//! The messages of the routes that describe, verify and restore the backup in a cluster's bucket.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use trimaran_types::{Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicName};
+
+/// Query of `GET /v1/backup`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct BackupQuery {
+    /// Describes only the topics of this name.
+    pub topic: Option<String>,
+    /// The cluster whose backup is meant, as `cluster` names it. By default, the prefix's owner.
+    pub cluster: Option<String>,
+}
+
+/// What a restore would get.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupStatus {
+    /// The prefix in the store.
+    pub url: String,
+    /// Whether the backup is that of the cluster that responds.
+    pub is_own: bool,
+    /// The metadata and the offsets.
+    pub contents: BackupContents,
+    /// The topics that the caller may describe, sorted by name.
+    pub topics: Vec<BackupTopic>,
+}
+
+/// The parts of a backup other than its topics.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupContents {
+    /// The cluster that wrote the backup: its id, a dot, and the time of its creation.
+    pub cluster: String,
+    /// When the list of topics, the settings, users, ACLs, quotas and schemas were saved.
+    pub metadata_at: Timestamp,
+    /// When the offsets of groups and queues were saved, if ever.
+    pub offsets_at: Option<Timestamp>,
+    /// The number of users.
+    pub users: usize,
+    /// The number of ACLs.
+    pub acls: usize,
+    /// The number of quota values.
+    pub quotas: usize,
+    /// The number of schemas.
+    pub schemas: usize,
+    /// The number of consumer groups with offsets.
+    pub groups: usize,
+    /// The number of queues with offsets.
+    pub queues: usize,
+}
+
+/// What the bucket has of a topic's records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum BackupRecords {
+    /// The topic uses tiered storage, and a restore serves its records from the bucket.
+    Tiered,
+    /// The topic is compacted, and a restore downloads its copy.
+    Copied,
+    /// None. A restore creates the topic empty.
+    None,
+}
+
+/// Whether a topic existed when the backup was written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum BackupTopicState {
+    /// It existed.
+    Live,
+    /// It was deleted and within its grace period. Only a restore that names it brings it back.
+    Deleted,
+    /// It vanished without a known deletion, as in a recovery of the controllers. Its objects are kept,
+    /// and only a restore that names it brings it back.
+    SetAside,
+}
+
+/// A topic in a backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupTopic {
+    /// Its name.
+    pub name: TopicName,
+    /// Its id, which a restore keeps.
+    pub topic_id: TopicId,
+    /// Whether it existed.
+    pub state: BackupTopicState,
+    /// What the bucket has of its records.
+    pub records: BackupRecords,
+    /// All its partitions.
+    pub partitions: Vec<BackupPartition>,
+}
+
+/// A partition in a backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupPartition {
+    /// Its index.
+    pub partition: PartitionIndex,
+    /// The first offset in the bucket.
+    pub start_offset: Offset,
+    /// The first offset after those in the bucket.
+    pub end_offset: Offset,
+    /// The size of its segments.
+    pub bytes: u64,
+    /// The number of its segments.
+    pub segments: usize,
+    /// The last time at which an upload left no committed record behind. Later records may be missing.
+    pub complete_at: Option<Timestamp>,
+    /// The transactions that a restore aborts, or has aborted, because the bucket lacks their end.
+    pub open_transactions: Vec<BackupTransaction>,
+    /// Why the partition cannot be restored, with the name of the object.
+    pub error: Option<String>,
+}
+
+/// A transaction whose end is not in the bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupTransaction {
+    /// Its producer.
+    pub producer_id: ProducerId,
+    /// The offset of its first record in the partition.
+    pub first_offset: Offset,
+}
+
+/// Body of `POST /v1/backup/verify`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct VerifyBackupRequest {
+    /// The topic, by the id that `GET /v1/backup` reports.
+    pub topic_id: TopicId,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// Where to continue: `next_offset` of the previous response.
+    #[serde(default)]
+    pub from_offset: Option<Offset>,
+}
+
+/// The result of one step of a verification, which takes some seconds.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupVerification {
+    /// The number of segments that were read.
+    pub segments: usize,
+    /// Their size.
+    pub bytes: u64,
+    /// What is missing or corrupt, with the names of the objects.
+    pub errors: Vec<String>,
+    /// Where the next step continues, unless the partition is finished.
+    pub next_offset: Option<Offset>,
+}
+
+/// Body of `POST /v1/restore`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RestoreRequest {
+    /// The URL of the backup, which must name the prefix of the brokers' `remote.log.storage.url`.
+    pub from: String,
+    /// Restores only these topics and the offsets in them. By default, everything is restored.
+    #[serde(default)]
+    pub topics: Vec<String>,
+    /// The cluster whose backup is meant. By default, the prefix's previous owner.
+    #[serde(default)]
+    pub cluster: Option<String>,
+    /// Takes the prefix over even though its owner has written a backup moments ago.
+    #[serde(default)]
+    pub force: bool,
+}
+
+/// The result of one step of a restore. Repeat the request until `is_complete` is set.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Restoration {
+    /// The backup that is restored. With a list of topics, only its offsets apply.
+    pub contents: BackupContents,
+    /// The topics that this step has created.
+    pub topics: Vec<BackupTopic>,
+    /// The number of topics that are still to be created.
+    pub remaining_topics: usize,
+    /// The number of groups and queues whose offsets this step has set.
+    pub restored_groups: usize,
+    /// The number of those offsets that lay beyond the restored records, and were moved to their end.
+    pub lowered_offsets: usize,
+    /// What was not restored, and why.
+    pub warnings: Vec<String>,
+    /// Whether the restore has ended.
+    pub is_complete: bool,
+}

@@ -1,0 +1,409 @@
+//! [`LeaderTask`]: one leadership's work on a partition's manifest.
+//!
+//! The task claims the manifest, registers it in the metadata, and only then shows it to the owner, which
+//! may delete the local segments that it lists. After any failed write, it claims the manifest again.
+//! Cancelling the task at any point leaves at most orphans, which the next leader sweeps.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use trimaran_metadata::MetadataImage;
+use trimaran_metadata::record::RemoteState;
+use trimaran_metadata::settings::RemoteMode;
+use trimaran_remote_log::{
+    Bucket, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter, RemoteError, Stored,
+};
+use trimaran_types::Offset;
+
+use super::{Failing, Leadership, LogTiering, RETRY_PAUSE_MAX};
+use crate::partition::{
+    Clock, Event, PartitionError, PartitionHandle, PartitionRole, RemoteEvent, RemoteSettings,
+    remote_error,
+};
+
+/// How often a leader looks for objects that a deposed one has uploaded late.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
+
+/// How long the task waits for its broker to apply a registration.
+const METADATA_WAIT: Duration = Duration::from_secs(10);
+
+/// Why a step failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StepError {
+    #[error(transparent)]
+    Remote(#[from] RemoteError),
+    #[error(transparent)]
+    Local(#[from] PartitionError),
+    #[error("{0}")]
+    Other(String),
+}
+
+/// When the next step is due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    Now,
+    Later,
+    /// When the owner asks for it, because the topic keeps nothing in the bucket.
+    OnRequest,
+}
+
+#[derive(Debug)]
+pub(super) struct LeaderTask {
+    pub(super) tiering: Arc<LogTiering>,
+    pub(super) bucket: Bucket,
+    pub(super) leadership: Arc<Leadership>,
+    pub(super) writer: Option<ManifestWriter>,
+    /// The new generation of a copy, which replaces the manifest once it is complete.
+    pub(super) generation: Option<Manifest>,
+    sweep_at: Instant,
+}
+
+impl LeaderTask {
+    pub(super) fn new(
+        tiering: Arc<LogTiering>,
+        bucket: Bucket,
+        leadership: Arc<Leadership>,
+    ) -> Self {
+        Self {
+            tiering,
+            bucket,
+            leadership,
+            writer: None,
+            generation: None,
+            sweep_at: Instant::now(),
+        }
+    }
+
+    pub(super) fn handle(&self) -> &PartitionHandle {
+        &self.leadership.handle
+    }
+
+    /// Runs until the leadership ends.
+    pub(super) async fn run(mut self) {
+        let (mut statuses, epoch) = (self.handle().watch(), self.leadership.epoch);
+        let leadership = Arc::clone(&self.leadership);
+        loop {
+            // The status changes with every append, so it is watched only while a step takes long.
+            let has_ended = async {
+                tokio::time::sleep(RETRY_PAUSE_MAX).await;
+                let ended = statuses.wait_for(|it| {
+                    (it.role, it.leader_epoch) != (PartitionRole::Leader, Some(epoch))
+                });
+                drop(ended.await);
+            };
+            let result = tokio::select! {
+                biased;
+                result = Box::pin(self.step()) => result,
+                () = has_ended => break,
+            };
+            let pause = self.pause_after(result);
+            let woken = leadership.handle.remote().wake.notified();
+            let _ = tokio::time::timeout(pause, woken).await;
+            let status = self.handle().status();
+            if (status.role, status.leader_epoch) != (PartitionRole::Leader, Some(epoch)) {
+                break;
+            }
+        }
+        self.tiering.end_leadership(&leadership);
+    }
+
+    /// Publishes the result of a step, and returns how long to wait before the next one.
+    fn pause_after(&mut self, result: Result<Next, StepError>) -> Duration {
+        let (handle, interval) = (&self.leadership.handle, self.tiering.config.task_interval);
+        let (mut progress, mut link) = (
+            self.leadership.progress.lock(),
+            handle.remote().state.lock(),
+        );
+        link.error = result.as_ref().err().map(StepError::to_string);
+        let error = match result {
+            Ok(next) => {
+                progress.failing = None;
+                return match next {
+                    Next::Now => Duration::ZERO,
+                    Next::Later => interval,
+                    Next::OnRequest => SWEEP_INTERVAL,
+                };
+            }
+            Err(error) => error,
+        };
+        self.writer = None;
+        progress.is_damaged = matches!(&error, StepError::Remote(it) if it.is_damage());
+        if Failing::record(&mut progress.failing, error.to_string()) {
+            tracing::warn!(partition = %handle.topic(), %error, "cannot update the bucket; trying again");
+        }
+        for request in link.deletions.drain(..) {
+            let _ = request.reply.send(Err(remote_error(handle.name(), &error)));
+        }
+        interval.min(RETRY_PAUSE_MAX)
+    }
+
+    async fn step(&mut self) -> Result<Next, StepError> {
+        let settings = self.handle().remote().state.lock().settings;
+        self.observe_lag(settings);
+        self.wait_for_prefix().await?;
+        let registered = self.registered(&self.tiering.replicas.context().current_image());
+        if let Some(RemoteState::LoadingUntil(end)) = registered {
+            return self.load(end).await;
+        }
+        let kind = match settings.mode {
+            RemoteMode::Tiered => ManifestKind::Tiered,
+            RemoteMode::Copied => ManifestKind::Copy,
+            RemoteMode::Local if registered.is_some() => return self.leave_bucket().await,
+            RemoteMode::Local => return Ok(Next::OnRequest),
+        };
+        if self
+            .writer
+            .as_ref()
+            .is_none_or(|it| it.manifest().kind != kind)
+        {
+            let status = self.handle().status();
+            let is_unused = status.local_start == status.log_end
+                || (settings.is_frozen && kind == ManifestKind::Copy);
+            if (registered.is_none() && is_unused) || !self.take_over(kind, registered).await? {
+                return Ok(Next::Later);
+            }
+        }
+        self.apply_retention(settings).await?;
+        self.sweep().await?;
+        match settings.is_frozen {
+            true => Ok(Next::Later),
+            false => self.upload(settings).await,
+        }
+    }
+
+    /// Fails unless the prefix belongs to this cluster. Waits for the broker's first check.
+    async fn wait_for_prefix(&self) -> Result<(), StepError> {
+        let mut owner = self.tiering.owner.subscribe();
+        let checked = async { owner.wait_for(Option::is_some).await.is_ok() };
+        if tokio::time::timeout(RETRY_PAUSE_MAX, checked).await == Ok(true) {
+            return Ok(());
+        }
+        Err(match self.tiering.store_failure() {
+            Some((_, error)) => StepError::Other(error.to_string()),
+            None => StepError::Other(format!("{} does not respond", self.bucket.location())),
+        })
+    }
+
+    fn registered(&self, image: &MetadataImage) -> Option<RemoteState> {
+        let id = self.handle().id();
+        image.topics.get(id.topic_id)?.remote_state(id.partition)
+    }
+
+    /// Sets the partition's state in the metadata, and waits until this broker has applied it.
+    pub(super) async fn register(&self, state: Option<RemoteState>) -> Result<(), StepError> {
+        let (id, epoch) = (self.handle().id(), self.leadership.epoch);
+        let unregistered = |cause: &dyn std::fmt::Display| {
+            StepError::Other(format!(
+                "cannot record the manifest in the metadata: {cause}"
+            ))
+        };
+        let registered = self.tiering.registrar.register(id, epoch, state).await;
+        registered.map_err(|error| unregistered(&error))?;
+        let mut images = self.tiering.replicas.context().image.clone();
+        let applied = async { drop(images.wait_for(|it| self.registered(it) == state).await) };
+        let applied = tokio::time::timeout(METADATA_WAIT, applied).await;
+        applied.map_err(|_| unregistered(&"this broker's metadata is behind"))
+    }
+
+    pub(super) async fn claim(
+        &mut self,
+        stored: Option<&Stored<Manifest>>,
+        manifest: Manifest,
+    ) -> Result<&mut ManifestWriter, StepError> {
+        let claim = (self.handle().id(), self.leadership.epoch);
+        let writer = ManifestWriter::claim(&self.bucket, claim, stored, manifest).await?;
+        self.sweep_at = Instant::now();
+        Ok(self.writer.insert(writer))
+    }
+
+    /// Claims the manifest and makes it agree with the local log. Returns `false` if the log must
+    /// continue from the bucket instead, in a new leader epoch.
+    async fn take_over(
+        &mut self,
+        kind: ManifestKind,
+        registered: Option<RemoteState>,
+    ) -> Result<bool, StepError> {
+        let tiering = Arc::clone(&self.tiering);
+        let _turn = tiering.claims.acquire().await;
+        let (id, epoch) = (self.handle().id(), self.leadership.epoch);
+        let mut stored = self.bucket.manifest(id).await?;
+        if let Some(Stored { value, .. }) = &mut stored
+            && registered.is_none()
+            && value.cluster != *self.bucket.cluster()
+        {
+            // The restore of this topic had no use for the manifest.
+            self.bucket.check_owner().await?;
+            (value.cluster, value.leader_epoch) = (self.bucket.cluster().clone(), epoch);
+        }
+        if stored.is_none() && registered.is_some() && kind == ManifestKind::Tiered {
+            let object = self.bucket.manifest_url(id);
+            return Err(RemoteError::Missing { object }.into());
+        }
+        let local = self.local_log();
+        let current = stored.as_ref().map(|it| it.value.clone());
+        // Nothing depends on a manifest that the metadata does not know.
+        let current = current.filter(|it| registered.is_some() && it.kind == kind);
+        let mut manifest = current.unwrap_or_else(|| self.empty_manifest(kind));
+        if let Some(cut) = self.handle().remote().state.lock().cut
+            && manifest
+                .epochs
+                .last()
+                .is_some_and(|it| it.epoch < cut.leader_epoch)
+        {
+            manifest.truncate(cut.offset);
+        }
+        let is_ahead = manifest.end > local.offsets.end && !manifest.segments.is_empty();
+        if is_ahead && self.handle().tell_remote(RemoteEvent::Hold, epoch).await {
+            let writer = self.claim(stored.as_ref(), manifest).await?;
+            writer.abort_open_transactions(Clock::wall()).await?;
+            let end = writer.manifest().end;
+            self.writer = None;
+            tracing::warn!(
+                partition = %self.handle().topic(), log_end = %local.offsets.end, %end,
+                "the bucket has records that this leader has lost; continuing from the bucket"
+            );
+            let state = match kind {
+                ManifestKind::Tiered => RemoteState::RestoredAt(end),
+                ManifestKind::Copy => RemoteState::LoadingUntil(end),
+            };
+            return self.register(Some(state)).await.map(|()| false);
+        }
+        self.generation = None;
+        match (manifest.agreed_end(&local), kind) {
+            (agreed, _) if agreed >= manifest.end => {}
+            (_, ManifestKind::Copy) => self.generation = Some(self.empty_manifest(kind)),
+            (agreed, ManifestKind::Tiered) => {
+                tracing::warn!(
+                    partition = %self.handle().topic(), from_offset = %agreed, end = %manifest.end,
+                    "replacing uploaded records that an unclean election has overwritten"
+                );
+                manifest.truncate(agreed);
+            }
+        }
+        self.claim(stored.as_ref(), manifest).await?;
+        if registered.is_none() {
+            self.register(Some(RemoteState::Uploaded)).await?;
+        }
+        self.show_manifest().await.map(|()| true)
+    }
+
+    fn local_log(&self) -> LocalLog {
+        let reader = self.handle().reader();
+        let offsets = reader.log_start()..reader.log_end();
+        let epochs = reader.epochs();
+        let epochs = epochs.entries().iter().map(|it| EpochStart {
+            epoch: it.epoch,
+            start: it.start,
+        });
+        let epochs = epochs.collect();
+        LocalLog { offsets, epochs }
+    }
+
+    pub(super) fn empty_manifest(&self, kind: ManifestKind) -> Manifest {
+        let reader = self.handle().reader();
+        Manifest {
+            purged_end: reader.purged_end(),
+            ..Manifest::empty(self.bucket.cluster().clone(), kind, reader.log_start())
+        }
+    }
+
+    pub(super) fn manifest(&self) -> Result<Arc<Manifest>, StepError> {
+        let manifest = self.writer.as_ref().map(|it| Arc::clone(it.manifest()));
+        manifest.ok_or_else(|| StepError::Other("the manifest is not claimed".to_owned()))
+    }
+
+    /// Gives the owner the manifest that was last written.
+    pub(super) async fn show_manifest(&self) -> Result<(), StepError> {
+        let event = RemoteEvent::Written(Some(self.manifest()?));
+        match self
+            .handle()
+            .tell_remote(event, self.leadership.epoch)
+            .await
+        {
+            true => Ok(()),
+            false => Err(StepError::Other("the leadership has ended".to_owned())),
+        }
+    }
+
+    /// Writes the manifest, shows it to the owner, and deletes the segments that it no longer lists.
+    pub(super) async fn commit(&mut self, next: Manifest) -> Result<(), StepError> {
+        if let Some(writer) = &mut self.writer {
+            writer.commit(next).await?;
+        }
+        self.show_manifest().await?;
+        if let Some(writer) = &mut self.writer {
+            writer.delete_dropped().await?;
+        }
+        Ok(())
+    }
+
+    /// Raises the manifest's start offset for retention and for the waiting deletions.
+    async fn apply_retention(&mut self, settings: RemoteSettings) -> Result<(), StepError> {
+        let (manifest, status) = (self.manifest()?, self.handle().status());
+        let requested = {
+            let link = self.handle().remote().state.lock();
+            link.deletions.iter().map(|it| it.before).max()
+        };
+        let retained = match manifest.kind {
+            ManifestKind::Copy => status.local_start,
+            ManifestKind::Tiered => {
+                let segments = self.handle().reader().segment_sizes().into_iter();
+                let pending = segments.filter(|(base, _)| *base >= manifest.end);
+                let local_bytes = pending.map(|(_, bytes)| bytes).sum();
+                manifest.retained_start(settings.retention, local_bytes, Clock::wall())
+            }
+        };
+        let start = retained.max(requested.unwrap_or(Offset::ZERO));
+        if start > manifest.start {
+            let mut next = Manifest::clone(&manifest);
+            next.advance_start(start);
+            self.commit(next).await?;
+        } else if manifest.start > status.local_start {
+            // The owner raises its start offset only up to its high watermark.
+            self.show_manifest().await?;
+        }
+        let recorded: Vec<_> = {
+            let mut link = self.handle().remote().state.lock();
+            link.deletions
+                .extract_if(.., |it| it.before <= start)
+                .collect()
+        };
+        for request in recorded {
+            let request = Event::DeleteRecords(Box::new(request));
+            self.handle().send(request).await;
+        }
+        Ok(())
+    }
+
+    async fn sweep(&mut self) -> Result<(), StepError> {
+        let Some(writer) = self
+            .writer
+            .as_ref()
+            .filter(|_| Instant::now() >= self.sweep_at)
+        else {
+            return Ok(());
+        };
+        let pending = self.generation.as_ref().map(|it| &it.segments[..]);
+        let orphans = writer.sweep(pending.unwrap_or_default()).await?;
+        if orphans > 0 {
+            let partition = self.handle().topic();
+            tracing::info!(%partition, orphans, "deleted objects that no manifest lists");
+        }
+        self.sweep_at = Instant::now() + SWEEP_INTERVAL;
+        Ok(())
+    }
+
+    /// Deletes the segments of a topic that no longer uses the bucket. The empty manifest stays, as the
+    /// fence against earlier leaders.
+    async fn leave_bucket(&mut self) -> Result<Next, StepError> {
+        let (handle, epoch) = (self.handle().clone(), self.leadership.epoch);
+        handle.tell_remote(RemoteEvent::Written(None), epoch).await;
+        if let Some(stored) = self.bucket.manifest(handle.id()).await? {
+            let empty = self.empty_manifest(stored.value.kind);
+            self.claim(Some(&stored), empty).await?.sweep(&[]).await?;
+        }
+        (self.writer, self.generation) = (None, None);
+        self.register(None).await.map(|()| Next::OnRequest)
+    }
+}
