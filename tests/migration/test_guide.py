@@ -1,18 +1,17 @@
 """The sections of docs/operate/mirroring.md that need no Kafka as a source. The other tests run the remaining sections."""
 
-import re
 import shlex
 from functools import partial
 from pathlib import Path
 
 import pytest
+from chaos import records
+from chaos.records import numbered, read, read_values, wait_for, write
 from confluent_kafka import KafkaException, Producer
-from launcher import Process, cli
+from launcher import Process
 
-from migration import records
-from migration.guide import PAGE, Guide, Section, scripts
+from migration.guide import PAGE, Guide, Section
 from migration.kafka import KafkaCluster, java
-from migration.records import numbered, read, read_values, wait_for, write
 from migration.trimaran import MIRROR, TrimaranCluster, run_trimaran
 
 ORDERS = "orders"
@@ -22,14 +21,11 @@ RECOVERY = "recovery"
 
 @pytest.mark.short
 def test_every_command_of_the_guide_has_a_test(tmp_path: Path) -> None:
-    assert set(scripts()) == set(Section)
+    assert set(PAGE.scripts) == set(Section)
     tests = "".join(path.read_text() for path in Path(__file__).parent.glob("test_*.py"))
     assert [section for section in Section if f"(Section.{section.name})" not in tests] == []
-    for command in re.findall(r"`trimaran ([^`]+)`", PAGE):
-        cli(tmp_path, *command.split(), "--help")
     # The short form runs only some sections, but it can parse the commands of all.
-    for command in re.findall(r"^trimaran (.+)", PAGE, re.MULTILINE):
-        cli(tmp_path, *shlex.split(command), "--help")
+    PAGE.parse_commands(tmp_path)
 
 
 def test_standby_fails_over_reverses_and_fails_back(tmp_path: Path) -> None:

@@ -8,15 +8,18 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from chaos import records
 from chaos.history import History, Json
+from chaos.loopback import password
 from chaos.read_back import read_offsets, read_replica, read_replicas
 from chaos.topics import COPIES, EVENTS, PARTITIONS, TOPICS
+from chaos.verdict import anomalies
 from chaos.waiting import RECOVERY_SECONDS
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from launcher import CommandError, Node
 
-from migration import records, security
-from migration.application import Application, anomalies
+from migration import security
+from migration.application import Application
 from migration.guide import Guide, Section
 from migration.kafka import KafkaCluster
 from migration.trimaran import MIRROR, TrimaranCluster, run_trimaran
@@ -110,7 +113,7 @@ class Move:
         wait_for_transactions(kafka)
         offsets = application.offsets(self.source)
         assert all(offset > 0 for partitions in offsets.values() for offset in partitions.values())
-        destination = trimaran.endpoints_of(security.APPLICATION)
+        destination = trimaran.create_user(security.APPLICATION)
         victim = trimaran.brokers[trimaran.partition(EVENTS, 0)["leader"] - 1]
         log.info("killing %s, and promoting", victim.name)
         victim.kill()
@@ -150,11 +153,11 @@ class Move:
 
     def _check_access(self) -> None:
         """The application works through the copied ACLs. The fence stops it in Kafka, and other users have no access."""
-        for endpoints in (self.source, self.trimaran.endpoints_of("stranger")):
+        for endpoints in (self.source, self.trimaran.create_user("stranger")):
             with pytest.raises(KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
                 records.write(endpoints, EVENTS, [b"denied"])
         for node in self.trimaran.nodes:
-            assert security.password(security.MIRROR) not in node.read_log()
+            assert password(security.MIRROR) not in node.read_log()
 
 
 def wait_until_caught_up(trimaran: TrimaranCluster, application: Application) -> None:

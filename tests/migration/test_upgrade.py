@@ -13,11 +13,11 @@ from chaos.client import Client, Endpoints
 from chaos.history import History
 from chaos.kafka_clients import RecordingProducer
 from chaos.read_back import read_back, read_replicas
+from chaos.verdict import anomalies
 from chaos.waiting import RECOVERY_SECONDS
-from chaos.workloads import Workloads
+from chaos.workloads import Workloads, running
 from launcher import CommandError, bin_directory
 
-from migration.application import anomalies, running
 from migration.kafka import KafkaCluster
 from migration.trimaran import MIRROR, TrimaranCluster, run_trimaran
 

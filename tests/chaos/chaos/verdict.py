@@ -10,7 +10,7 @@ from pathlib import Path
 from launcher import find_panic, program
 
 from chaos.faults import Injection
-from chaos.history import Json, Operation, Sample
+from chaos.history import History, Json, Operation, Sample
 
 MIN_OPERATIONS_PER_SECOND = 50
 MAX_SECONDS_PER_FAULT = 40
@@ -72,3 +72,12 @@ class Verdict:
     def write(self, path: Path) -> None:
         """Writes the verdict as JSON."""
         path.write_text(json.dumps({"result": self.result, "summary": self.summary(), **asdict(self)}, indent=2) + "\n")
+
+
+def anomalies(history: History) -> list[Json]:
+    """Returns what `check-history` finds."""
+    verdict = Verdict(seed=0, seconds=0, replay="")
+    verdict.check_history(history.path)
+    found: list[Json] = verdict.checker.get("anomalies", [])
+    assert len(found) == len(verdict.failures), verdict.failures
+    return found

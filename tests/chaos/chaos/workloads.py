@@ -1,10 +1,11 @@
 """Runs all clients of a trial, each on a thread."""
 
+import contextlib
 import logging
 import random
 import threading
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
 
 from chaos import http_clients, kafka_clients, queues
@@ -82,3 +83,14 @@ class Workloads:
         except Exception as error:
             log.exception("the client failed")
             self.failures.append(f"{threading.current_thread().name}: {error if isinstance(error, Violation) else repr(error)}")
+
+
+@contextlib.contextmanager
+def running(workloads: Workloads) -> Iterator[None]:
+    """Runs clients during the block, and fails if one of them does."""
+    workloads.start()
+    try:
+        yield
+    finally:
+        workloads.stop()
+        assert not workloads.failures

@@ -45,6 +45,10 @@ class Node(Process):
         data_setting = "metadata.log.dir" if self.role == "controller" else "log.dirs"
         self.config.write_text(properties({"node.id": self.id, data_setting: self.data, **settings}))
 
+    def set_variables(self, variables: Mapping[str, str]) -> None:
+        """Adds environment variables for the next start."""
+        self._environment = {**(self._environment or {}), **variables}
+
     def install(self, directory: Path) -> None:
         """Makes the next start run the program in `directory`, such as that of another release."""
         self._command[self._program_index] = directory / f"trimaran-{self.role}"

@@ -1,6 +1,7 @@
 """`Process`: a server that writes to a log, and can be stopped and started again."""
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -120,6 +121,10 @@ class Process:
         self.send_signal(signal.SIGTERM)
         if status := self.wait(timeout):
             raise self._error(f"exited with status {status} after SIGTERM")
+
+    def anonymous_megabytes(self) -> float:
+        """Returns the resident memory of the started process, without the files that it maps."""
+        return int(re.findall(r"RssAnon:\s+(\d+)", Path(f"/proc/{self.pid}/status").read_text())[0]) * 1024 / 1e6
 
     def read_log(self) -> str:
         """Returns the output of all runs of the process."""

@@ -31,7 +31,7 @@ def isolated_environment(directory: Path) -> dict[str, str]:
     inherited = {
         name: value
         for name, value in os.environ.items()
-        if not name.startswith(("TRIMARAN_", "KAFKA_")) and not name.lower().endswith("_proxy")
+        if not name.startswith(("TRIMARAN_", "KAFKA_", "AWS_")) and not name.lower().endswith("_proxy")
     }
     return inherited | {"TRIMARAN_BIN_DIR": str(bin_directory()), "XDG_CONFIG_HOME": str(directory)}
 

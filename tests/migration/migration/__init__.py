@@ -1,6 +1,6 @@
 """The harness of the migration suite.
 
 `kafka` and `trimaran` run the clusters. `application` runs the chaos test's clients on either, and checks their history.
-`records` writes and reads single records, `security` has the users and ACLs, and `guide` runs the commands of the manual.
+`security` has the users and ACLs, and `guide` runs the commands of the manual.
 `benchmark` compares a mirror with MirrorMaker 2.
 """

@@ -8,12 +8,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from chaos.client import Client, Endpoints
-from chaos.history import History, Json, Operation
+from chaos.history import History, Operation
 from chaos.kafka_clients import RecordingConsumer
 from chaos.topics import CLASSIC_GROUP, COMPACTED, CONSUMER_GROUP, COPY_GROUP, EVENTS, PARTITIONS, TOPICS
-from chaos.verdict import Verdict
 from chaos.waiting import RECOVERY_SECONDS, retry
-from chaos.workloads import Workloads
+from chaos.workloads import Workloads, running
 
 from migration.kafka import KafkaCluster
 
@@ -80,23 +79,3 @@ class Application:
             if event["type"] == "read" and event.get("group") == group and event["completed"] > since:
                 first.setdefault(event["partition"], event["records"][0]["offset"])
         return first
-
-
-@contextlib.contextmanager
-def running(workloads: Workloads) -> Iterator[None]:
-    """Runs clients during the block, and fails if one of them does."""
-    workloads.start()
-    try:
-        yield
-    finally:
-        workloads.stop()
-        assert not workloads.failures
-
-
-def anomalies(history: History) -> list[Json]:
-    """Returns what `check-history` finds."""
-    verdict = Verdict(seed=0, seconds=0, replay="")
-    verdict.check_history(history.path)
-    found: list[Json] = verdict.checker.get("anomalies", [])
-    assert len(found) == len(verdict.failures), verdict.failures
-    return found

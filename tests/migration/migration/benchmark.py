@@ -11,13 +11,12 @@ import re
 import statistics
 import time
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 from pathlib import Path
 
+from chaos import records
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from launcher import Process, bin_directory, exit_on_sigterm, properties, scratch_directory
 
-from migration import records
 from migration.kafka import KafkaCluster, java
 from migration.trimaran import MIRROR, TrimaranCluster, run_trimaran
 
@@ -65,11 +64,6 @@ def cpu_seconds(processes: Sequence[Process]) -> float:
     """Returns the user and system time of the processes so far."""
     fields = [Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split() for process in processes]
     return sum(int(it[11]) + int(it[12]) for it in fields) / os.sysconf("SC_CLK_TCK")
-
-
-def anonymous_megabytes(process: Process) -> float:
-    """Returns the resident memory of a process, without the files that it maps."""
-    return int(re.findall(r"RssAnon:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0]) * 1024 / 1e6
 
 
 def fill(kafka: KafkaCluster, topic: str, megabytes: int) -> None:
@@ -136,7 +130,7 @@ def measure_memory(directory: Path, kafka: KafkaCluster, megabytes: int) -> None
     fill(kafka, topic, megabytes)
     samples = []
     with run_trimaran(directory / topic) as trimaran, mirror(kafka, trimaran, topic):
-        sample = partial(anonymous_megabytes, trimaran.brokers[0])
+        sample = trimaran.brokers[0].anonymous_megabytes
         wait_for_end(trimaran, topic, megabytes * RECORDS_PER_MEGABYTE, lambda: samples.append(sample()))
     print(f"mirror: at most {max(samples):.0f} MB of memory in {len(samples)} samples, backlog {megabytes} MB", flush=True)
 

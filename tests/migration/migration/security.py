@@ -4,13 +4,13 @@ from pathlib import Path
 from typing import Any
 
 from chaos.client import Endpoints
+from chaos.loopback import MECHANISM, login, password
 from chaos.topics import TOPICS
 from confluent_kafka import admin
 from launcher import properties
 
 from migration.kafka import REQUEST_SECONDS, KafkaCluster, complete
 
-MECHANISM = "SCRAM-SHA-512"
 APPLICATION, MIRROR = "application", "mirror"
 ACLS = [
     # The permissions that the guide lists.
@@ -21,16 +21,6 @@ ACLS = [
     (APPLICATION, "GROUP", "*", ["READ"]),
     (APPLICATION, "TRANSACTIONAL_ID", "copier", ["WRITE"]),
 ]
-
-
-def password(user: str) -> str:
-    """Returns a user's password, which is the same in all clusters."""
-    return f"secret-of-{user}"
-
-
-def login(user: str, protocol: str) -> dict[str, str]:
-    """Returns librdkafka's settings for a user."""
-    return {"security.protocol": protocol, "sasl.mechanism": MECHANISM, "sasl.username": user, "sasl.password": password(user)}
 
 
 def create_users(kafka: KafkaCluster) -> None:

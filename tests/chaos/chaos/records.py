@@ -1,13 +1,14 @@
-"""Writes and reads the records and group offsets of one partition, through the Kafka protocol of either cluster."""
+"""Writes and reads the records and group offsets of one partition, through the Kafka protocol of any cluster."""
 
 import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing
 from typing import Any, NamedTuple
 
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+
 from chaos.client import Endpoints
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 
 class Record(NamedTuple):
