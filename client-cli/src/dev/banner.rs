@@ -7,6 +7,13 @@ use super::node_name::DevNodeName;
 use super::security::SecurityFiles;
 use crate::connection::ServerAddress;
 
+/// The commands to try in a cluster that has a bucket.
+const TIERED_COMMANDS: [&str; 3] = [
+    "trimaran topic create history -c remote.storage.enable=true -c local.retention.ms=10000",
+    "seq 1000 | trimaran produce history",
+    "trimaran backup status",
+];
+
 /// Returns how to connect to the cluster, and commands to paste. `data` is the directory as the
 /// user named it.
 pub(super) fn instructions(layout: &Layout, data: &Path) -> String {
@@ -33,6 +40,8 @@ pub(super) fn instructions(layout: &Layout, data: &Path) -> String {
             shell_word(&files.client_properties)
         ));
     }
+    let bucket = layout.bucket_url();
+    lines.extend(bucket.iter().map(|url| format!("Bucket: {url}")));
     lines.push("\nTry, in another terminal:".to_owned());
     let mut commands = Vec::new();
     if !is_default {
@@ -48,6 +57,9 @@ pub(super) fn instructions(layout: &Layout, data: &Path) -> String {
         .map(str::to_owned),
     );
     commands.push(format!("{}/topics", curl_command(layout)));
+    if bucket.is_some() {
+        commands.extend(TIERED_COMMANDS.map(str::to_owned));
+    }
     if let Some(files) = &security {
         commands.push(format!(
             "kcat -F {} -C -e -t orders",

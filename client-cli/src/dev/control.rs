@@ -87,6 +87,7 @@ mod tests {
             brokers: Some(2),
             base_port: None,
             secure: false,
+            tiered: false,
         };
         let layout = Layout::open_or_create(directory.path(), options).unwrap();
         assert_eq!(running_targets(directory.path()), []);

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use trimaran_api::describe_json_error;
 
@@ -32,6 +33,8 @@ pub(crate) struct LayoutOptions {
     pub(crate) base_port: Option<u16>,
     /// Whether the cluster must be secure. An existing secure cluster stays secure without this.
     pub(crate) secure: bool,
+    /// Whether the cluster must have a bucket. An existing cluster gains one, or keeps it without this.
+    pub(crate) tiered: bool,
 }
 
 /// The directory, nodes and ports of a development cluster.
@@ -46,6 +49,9 @@ struct LayoutFile {
     format: u32,
     controllers: Vec<ControllerEntry>,
     brokers: Vec<BrokerEntry>,
+    /// Whether the brokers have a bucket.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    tiered: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,12 +81,16 @@ impl Layout {
             .map_err(|error| {
                 Failure::failed(format!("cannot create {}: {error}", directory.display()))
             })?;
-        let layout = match Self::open(directory)? {
+        let mut layout = match Self::open(directory)? {
             Some(layout) => layout
                 .validate_options(options)?
                 .with_kafka_ports(options.base_port)?,
             None => Self::create(directory, options)?,
         };
+        if options.tiered && !layout.file.tiered {
+            layout.file.tiered = true;
+            layout.save()?;
+        }
         layout.write_security_files()?;
         layout.write_configs()?;
         Ok(layout)
@@ -143,6 +153,7 @@ impl Layout {
                     added: false,
                 })
                 .collect(),
+            tiered: options.tiered,
         };
         let directory = std::path::absolute(directory)
             .map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
@@ -382,6 +393,12 @@ impl Layout {
     pub(super) fn security(&self) -> Option<SecurityFiles> {
         self.is_secure()
             .then(|| SecurityFiles::new(&self.directory))
+    }
+
+    /// Returns the brokers' `remote.log.storage.url`, if the cluster has a bucket.
+    pub(super) fn bucket_url(&self) -> Option<String> {
+        let url = Url::from_file_path(self.directory.join("bucket")).ok();
+        url.filter(|_| self.file.tiered).map(String::from)
     }
 
     /// Returns the HTTP listener of a node, with its scheme.

@@ -10,6 +10,7 @@ fn a_second_start_finds_the_same_cluster() {
         brokers: Some(2),
         base_port: None,
         secure: false,
+        tiered: false,
     };
     let created = Layout::open_or_create(directory.path(), options).unwrap();
     let reopened = Layout::open_or_create(directory.path(), LayoutOptions::default()).unwrap();
@@ -41,6 +42,7 @@ fn added_broker_persists_across_starts() {
         brokers: Some(2),
         base_port: None,
         secure: false,
+        tiered: false,
     };
     let mut layout = Layout::open_or_create(directory.path(), options).unwrap();
     let added = layout.add_broker().unwrap();
@@ -66,6 +68,7 @@ fn different_node_count_is_rejected() {
         brokers: Some(1),
         base_port: None,
         secure: false,
+        tiered: false,
     };
     Layout::open_or_create(directory.path(), options).unwrap();
     let other = LayoutOptions {
@@ -109,6 +112,7 @@ fn secure_cluster_resumes_without_the_flag_and_secures_an_added_broker() {
         brokers: Some(1),
         base_port: None,
         secure: true,
+        tiered: false,
     };
     Layout::open_or_create(directory.path(), options).unwrap();
     let mut layout = Layout::open_or_create(directory.path(), LayoutOptions::default()).unwrap();

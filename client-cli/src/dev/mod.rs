@@ -74,6 +74,10 @@ pub(crate) struct UpArguments {
     /// secure cluster stays secure when it is resumed.
     #[arg(long)]
     secure: bool,
+    /// Use DIR/bucket for tiered storage and the backup, with an upload every few seconds. The
+    /// cluster keeps its bucket when it is resumed.
+    #[arg(long)]
+    tiered: bool,
 }
 
 /// Commands that control a running cluster from another terminal.
@@ -124,6 +128,7 @@ impl UpArguments {
             brokers: self.brokers,
             base_port: self.base_port,
             secure: self.secure,
+            tiered: self.tiered,
         }
     }
 }

@@ -37,10 +37,11 @@ pub(super) fn render_toml(layout: &Layout, node: DevNodeName) -> String {
                 .map(|server| quoted(&layout.address(*server)));
             format!(
                 "{head}node.id = {}\nlog.dirs = {data}\n\
-                 controller.quorum.bootstrap.servers = [{}]\n{}{security}",
+                 controller.quorum.bootstrap.servers = [{}]\n{}{}{security}",
                 node.id,
                 joined(servers),
                 listener_settings(layout, node),
+                bucket_settings(layout),
             )
         }
     }
@@ -58,6 +59,17 @@ fn listener_settings(layout: &Layout, broker: DevNodeName) -> String {
              listeners.kafka = \"{kafka}\"\n"
         )
     }
+}
+
+/// The intervals are short, so that an experiment shows its effect within seconds.
+fn bucket_settings(layout: &Layout) -> String {
+    layout.bucket_url().map_or_else(String::new, |url| {
+        format!(
+            "remote.log.storage.url = {}\nremote.log.upload.interval.ms = 5000\n\
+             remote.log.backup.interval.ms = 5000\n",
+            quoted(&url)
+        )
+    })
 }
 
 fn security_settings(layout: &Layout, files: &SecurityFiles, node: DevNodeName) -> String {
@@ -127,6 +139,7 @@ mod tests {
             brokers: Some(2),
             base_port: None,
             secure: false,
+            tiered: false,
         };
         let layout = Layout::open_or_create(&directory, options).unwrap();
         let parse = |node| render_toml(&layout, node).parse::<toml::Table>().unwrap();
@@ -148,6 +161,26 @@ mod tests {
             value(&broker, "log.dirs").as_str(),
             layout.data_path(DevNodeName::broker(2)).to_str()
         );
+    }
+
+    #[test]
+    fn cluster_gains_a_bucket_and_keeps_it_without_the_option() {
+        let directory = tempfile::tempdir().unwrap();
+        let directory = directory.path().join("a #1");
+        let broker_config = |tiered| {
+            let options = LayoutOptions {
+                tiered,
+                ..LayoutOptions::default()
+            };
+            let layout = Layout::open_or_create(&directory, options).unwrap();
+            std::fs::read_to_string(layout.config_path(DevNodeName::broker(3))).unwrap()
+        };
+        assert!(!broker_config(false).contains("remote."));
+        for tiered in [true, false] {
+            let table = broker_config(tiered).parse::<toml::Table>().unwrap();
+            let url = value(&table, "remote.log.storage.url");
+            assert!(url.as_str().unwrap().ends_with("/a%20%231/bucket"), "{url}");
+        }
     }
 
     #[test]

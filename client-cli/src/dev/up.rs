@@ -91,6 +91,9 @@ fn print_summary(
     if let Some(security) = layout.security() {
         result["security"] = json!(security);
     }
+    if let Some(url) = layout.bucket_url() {
+        result["bucket"] = json!(url);
+    }
     printer.result(&result, |_| {
         format!(
             "{}\n\nReady in {}. Data: {}\n{}\n\nCtrl-C stops the cluster; the same command resumes it.",
