@@ -3,6 +3,7 @@
 use clap::{Parser, Subcommand};
 
 use crate::acl::AclArguments;
+use crate::backup::{BackupCommand, RestoreArguments};
 use crate::broker::BrokerCommand;
 use crate::certs::CertsArguments;
 use crate::clients::ClientsArguments;
@@ -113,6 +114,11 @@ pub(crate) enum Command {
     /// Copy topics from Kafka or another Trimaran cluster with their offsets, and switch over to them.
     #[command(subcommand, after_help = crate::mirror::EXAMPLES)]
     Mirror(MirrorCommand),
+    /// Show and verify the backup in the cluster's bucket.
+    #[command(subcommand, after_help = crate::backup::EXAMPLES)]
+    Backup(BackupCommand),
+    /// Restore a cluster, or some of its topics, from its bucket.
+    Restore(RestoreArguments),
     /// Inspect cluster metadata and the metadata log.
     #[command(subcommand)]
     Metadata(MetadataCommand),
@@ -209,6 +215,7 @@ mod tests {
             vec!["trimaran", "mirror", "failover", "m", "--topics", ""],
             vec!["trimaran", "mirror", "update", "m", "--throttle", "0"],
             vec!["trimaran", "mirror", "reverse", "m", "--source", "b:1"],
+            vec!["trimaran", "restore", "--topic", "t"],
             vec!["trimaran", "schema", "show"],
             vec!["trimaran", "schema", "show", "s", "--id", "1"],
             vec!["trimaran", "schema", "delete", "s", "0"],

@@ -8,6 +8,7 @@
 
 mod acl;
 mod arguments;
+mod backup;
 mod broker;
 mod certs;
 mod clients;
@@ -46,6 +47,7 @@ mod rebalance;
 mod record_json;
 mod schema;
 mod scripts;
+mod steps;
 mod top;
 mod topic;
 mod user;
@@ -118,6 +120,8 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Group(group) => group.run(&options.connect()?, printer).await,
             Command::Queue(queue) => Box::pin(queue.run(&options.connect()?, printer)).await,
             Command::Mirror(mirror) => Box::pin(mirror.run(&options.connect()?, printer)).await,
+            Command::Backup(backup) => Box::pin(backup.run(&options.connect()?, printer)).await,
+            Command::Restore(restore) => Box::pin(restore.run(&options.connect()?, printer)).await,
             Command::Produce(produce) => Box::pin(produce.run(&options.connect()?, printer)).await,
             Command::Consume(consume) => consume.run(&options.connect()?, printer).await,
             Command::Metadata(metadata) => metadata.run(&options.connect()?, printer).await,

@@ -3,8 +3,8 @@
 use indicatif::HumanBytes;
 use trimaran_api::rest::mirrors::{CheckedTopic, MirrorCheck, MirrorOptions};
 
-use super::status::{Report, count, counted, or_unknown};
-use crate::output::{list, printable};
+use super::status::{count, or_unknown};
+use crate::output::{Report, counted, list, printable};
 
 pub(super) fn format_check(check: &MirrorCheck, options: &MirrorOptions) -> String {
     let mut report = Report::default();

@@ -11,11 +11,12 @@ use trimaran_api::rest::mirrors::{
     PromoteMirrorRequest, Promotion,
 };
 
-use super::status::{Report, count, counted, or_unknown, seconds};
-use super::{Change, POLL_INTERVAL, SOURCE_TIMEOUT, require_confirmation};
+use super::status::{count, or_unknown, seconds};
+use super::{Change, POLL_INTERVAL, SOURCE_TIMEOUT};
+use crate::confirmation::require_confirmation;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::output::{Printer, progress_bar, timestamp};
+use crate::output::{Printer, Report, counted, progress_bar, timestamp};
 use crate::queue::parse_milliseconds;
 use crate::rebalance::with_retries;
 

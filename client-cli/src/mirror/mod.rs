@@ -19,7 +19,7 @@ use trimaran_api::rest::mirrors::{
 };
 use trimaran_types::TopicName;
 
-use crate::confirmation::confirm;
+use crate::confirmation::require_confirmation;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, notice};
@@ -342,19 +342,4 @@ impl Mirror {
 fn format_outcome(status: &MirrorStatus, participle: &str) -> String {
     let name = &status.name;
     format!("mirror '{name}' was {participle}; see: trimaran mirror status {name}")
-}
-
-/// Asks whether to do `action`, which has the consequence `effect`, unless `--yes` is set.
-fn require_confirmation(yes: bool, action: &str, effect: &str) -> Result {
-    match yes
-        .then_some(true)
-        .or_else(|| confirm(&format!("This will {action}: {effect}. Continue?")))
-    {
-        Some(true) => Ok(()),
-        Some(false) => Err(Failure::failed("nothing was changed")),
-        None => Err(
-            Failure::usage(format!("confirmation is needed to {action}: {effect}"))
-                .try_next("the same command with --yes"),
-        ),
-    }
 }

@@ -12,13 +12,13 @@ use trimaran_api::rest::mirrors::{
 use trimaran_config::jaas;
 
 use super::options::{SourceOptions, TopicFilter};
-use super::status::{Report, counted};
-use super::{Change, SOURCE_TIMEOUT, require_confirmation};
+use super::{Change, SOURCE_TIMEOUT};
+use crate::confirmation::require_confirmation;
 use crate::connection::{
     Connection, Credentials, Login, Material, Overrides, ServerAddress, Target,
 };
 use crate::failure::{Failure, Result};
-use crate::output::{Printer, notice};
+use crate::output::{Printer, Report, counted, notice};
 use crate::profile::ProfileFile;
 
 /// Arguments of `trimaran mirror reverse`.

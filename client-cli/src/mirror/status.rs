@@ -7,35 +7,12 @@ use trimaran_api::rest::mirrors::{
     SkippedTopic,
 };
 
-use crate::output::{grouped, list, printable, table, timestamp};
+use crate::output::{Report, counted, grouped, list, printable, table, timestamp};
 use crate::quota::format_byte_rate;
 
 const UNKNOWN: &str = "unknown";
 
-/// Paragraphs of text, which are separated by empty lines.
-#[derive(Default)]
-pub(super) struct Report(Vec<String>);
-
 impl Report {
-    pub(super) fn paragraph(&mut self, text: impl Into<String>) {
-        self.0.push(text.into());
-    }
-
-    /// Adds a table, unless it has no rows.
-    pub(super) fn table(&mut self, header: &[&str], rows: Vec<Vec<String>>) {
-        if !rows.is_empty() {
-            self.0.push(table(header, rows));
-        }
-    }
-
-    /// Adds indented lines under a title, unless there are none. They may hold text from the source.
-    pub(super) fn section(&mut self, title: &str, lines: &[String]) {
-        if !lines.is_empty() {
-            let lines: Vec<_> = lines.iter().map(|it| printable(it)).collect();
-            self.0.push(format!("{title}:\n  {}", lines.join("\n  ")));
-        }
-    }
-
     pub(super) fn skipped_topics(&mut self, topics: &[SkippedTopic]) {
         let lines = topics
             .iter()
@@ -71,10 +48,6 @@ impl Report {
             &diverged,
         );
     }
-
-    pub(super) fn finish(self) -> String {
-        self.0.join("\n\n")
-    }
 }
 
 pub(super) fn or_unknown(value: Option<impl Display>) -> String {
@@ -83,15 +56,6 @@ pub(super) fn or_unknown(value: Option<impl Display>) -> String {
 
 pub(super) fn count(value: Option<u64>) -> String {
     or_unknown(value.map(|it| grouped(it as usize)))
-}
-
-/// Formats a count with a singular or plural noun.
-pub(super) fn counted(value: u64, noun: &str) -> String {
-    format!(
-        "{} {noun}{}",
-        count(Some(value)),
-        if value == 1 { "" } else { "s" }
-    )
 }
 
 pub(super) fn seconds(ms: Option<u64>) -> String {

@@ -4,15 +4,12 @@ use indicatif::ProgressBar;
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{Difference, Verification, VerifyMirrorRequest};
 
+use super::Mirror;
 use super::options::TopicFilter;
-use super::status::{Report, counted};
-use super::{Mirror, SOURCE_TIMEOUT};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::output::{Printer, progress_bar};
-
-/// How often a step is repeated after a transient error, such as a leader change.
-const RETRIES_MAX: usize = 20;
+use crate::output::{Printer, Report, counted, progress_bar};
+use crate::steps::post_step;
 
 pub(super) async fn run(
     mirror: &Mirror,
@@ -45,24 +42,11 @@ async fn compare(
         topics: filter.patterns(),
         from: None,
     };
-    let (mut total, mut retries) = (Verification::default(), 0);
+    let mut total = Verification::default();
     loop {
-        let step: Verification = match connection
-            .post_at_most_once(&path, &request, SOURCE_TIMEOUT)
-            .await
-        {
-            Ok(step) => step,
-            // Only a verification that has made progress is worth waiting for.
-            Err(error)
-                if error.is_transient() && request.from.is_some() && retries < RETRIES_MAX =>
-            {
-                retries += 1;
-                tokio::time::sleep(4 * super::POLL_INTERVAL).await;
-                continue;
-            }
-            Err(error) => return Err(Failure::from_read_error(&error)),
-        };
-        retries = 0;
+        // Only a verification that has made progress is worth waiting for.
+        let step = post_step(connection, &path, &request, |_| request.from.is_some()).await;
+        let step: Verification = step.map_err(|error| Failure::from_read_error(&error))?;
         total.partitions_total = step.partitions_total;
         total.partitions += step.partitions;
         total.equal_records += step.equal_records;

@@ -4,11 +4,13 @@ mod ages;
 mod format;
 mod printer;
 mod progress;
+mod report;
 mod tables;
 
 pub(crate) use ages::{milliseconds, timestamp};
 pub(crate) use format::OutputFormat;
 pub(crate) use printer::{Printer, notice};
-pub(crate) use progress::progress_bar;
+pub(crate) use progress::{byte_progress_bar, progress_bar};
+pub(crate) use report::{Report, counted};
 pub(crate) use tables::{printable, table};
 pub(crate) use trimaran_diagnosis::text::{age, grouped, list};

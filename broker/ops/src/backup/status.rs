@@ -36,7 +36,10 @@ impl BackupOps {
         self.authorizer
             .require_on_cluster(context, Operation::Describe)?;
         let bucket = self.bucket()?;
-        let cluster = match (query.cluster, bucket.owner().await?) {
+        let owner = bucket.owner().await?;
+        let restore = owner.as_ref().and_then(|it| it.value.restore.as_ref());
+        let restored_from = restore.map(|it| it.from.to_string());
+        let cluster = match (query.cluster, owner) {
             (Some(cluster), _) => ClusterIdentity(cluster),
             (None, Some(Stored { value: owner, .. })) => match owner.restore {
                 Some(restore) if restore.stage == RestoreStage::Running => restore.from,
@@ -74,6 +77,7 @@ impl BackupOps {
         Ok(BackupStatus {
             url: bucket.location().to_owned(),
             is_own: cluster == *bucket.cluster(),
+            restored_from,
             contents: backup.contents(&cluster),
             topics: saved.iter().map(describe).collect(),
         })

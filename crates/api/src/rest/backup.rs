@@ -20,6 +20,9 @@ pub struct BackupStatus {
     pub url: String,
     /// Whether the backup is that of the cluster that responds.
     pub is_own: bool,
+    /// The cluster from whose backup the prefix's owner was restored, if it was. Further restores use that
+    /// backup by default.
+    pub restored_from: Option<String>,
     /// The metadata and the offsets.
     pub contents: BackupContents,
     /// The topics that the caller may describe, sorted by name.
