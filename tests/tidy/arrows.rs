@@ -501,6 +501,7 @@ const RULES: &[Rule] = &[
             "metadata",
             "commit-log",
             "sim-disk",
+            "remote-log",
             "api",
             "diagnosis",
             "config",

@@ -16,6 +16,7 @@ mod runtime;
 mod scale;
 mod scenario;
 mod seed;
+mod store;
 mod workloads;
 
 use std::process::ExitCode;

@@ -81,6 +81,9 @@ pub(crate) struct Scenario {
     /// and the way back.
     #[arg(long, conflicts_with_all = ["duration", "workloads", "partitions"])]
     pub(crate) mirrors: bool,
+    /// Uses tiered storage in every seed, instead of two in five. A fault of the store implies it.
+    #[arg(long, conflicts_with_all = ["mirrors", "partitions"])]
+    pub(crate) tiered: bool,
 }
 
 impl Options {
@@ -104,7 +107,7 @@ impl Options {
 
 impl Scenario {
     /// Returns the cluster's settings: the defaults in the scale mode, and drawn ones otherwise.
-    pub(crate) fn settings(&self) -> Settings {
+    pub(crate) fn settings(&self, seed: u64) -> Settings {
         let mut settings = match self.partitions {
             Some(_) => Settings::defaults(),
             None if self.mirrors => Settings::draw_small(),
@@ -116,6 +119,11 @@ impl Scenario {
         }
         settings.has_two_dirs |= is_requested(FaultKind::DirectoryMove);
         settings.heals |= is_requested(FaultKind::DestroyedBroker);
+        let is_ordinary = self.partitions.is_none() && !self.mirrors;
+        let needs_store = self.tiered || FaultKind::OF_STORE.into_iter().any(is_requested);
+        if is_ordinary && (needs_store || matches!(seed % 5, 2 | 4)) {
+            settings.draw_tiering();
+        }
         settings.brokers = self.brokers.unwrap_or(settings.brokers);
         settings.tick = self.tick_ms.map_or(settings.tick, Duration::from_millis);
         settings
@@ -125,6 +133,7 @@ impl Scenario {
     pub(crate) fn arguments(&self, seed: u64) -> Vec<String> {
         let mut arguments = vec![format!("--seed={seed}")];
         arguments.extend(self.mirrors.then(|| "--mirrors".to_owned()));
+        arguments.extend(self.tiered.then(|| "--tiered".to_owned()));
         if self.duration != DURATION_DEFAULT {
             arguments.push(format!("--duration={}", self.duration));
         }

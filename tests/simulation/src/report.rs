@@ -21,6 +21,8 @@ pub(crate) struct SeedReport {
     pub(crate) operations: u64,
     /// The number of faults of each kind that took effect.
     pub(crate) faults: BTreeMap<String, u64>,
+    /// The number of events of each kind in tiered storage.
+    pub(crate) tiering: BTreeMap<String, u64>,
     /// The measurements of the scale mode.
     pub(crate) phases: Vec<Phase>,
 }
@@ -56,6 +58,8 @@ pub(crate) struct Summary {
     simulated_seconds_per_cpu_second: f64,
     operations: u64,
     faults: BTreeMap<String, u64>,
+    tiered_seeds: u64,
+    tiering: BTreeMap<String, u64>,
     phases: Vec<Phase>,
     /// The failed seeds, in ascending order.
     pub(crate) failures: Vec<Failure>,
@@ -74,6 +78,10 @@ impl Summary {
         self.operations += report.operations;
         for (kind, count) in report.faults {
             *self.faults.entry(kind).or_default() += count;
+        }
+        self.tiered_seeds += u64::from(!report.tiering.is_empty());
+        for (event, count) in report.tiering {
+            *self.tiering.entry(event).or_default() += count;
         }
         self.phases.extend(report.phases);
         if let Some(violation) = report.violation {
@@ -124,6 +132,12 @@ impl fmt::Display for Summary {
         for (kind, count) in &self.faults {
             writeln!(output, "  {kind:<32}{count:>12}")?;
         }
+        if self.tiered_seeds > 0 {
+            writeln!(output, "{:<34}{:>12}", "tiered seeds", self.tiered_seeds)?;
+        }
+        for (event, count) in &self.tiering {
+            writeln!(output, "  {event:<32}{count:>12}")?;
+        }
         if !self.phases.is_empty() {
             self.write_phases(output)?;
         }
@@ -168,6 +182,8 @@ mod tests {
             "simulated_seconds_per_cpu_second": 60.0,
             "operations": 10,
             "faults": { "crash": 4 },
+            "tiered_seeds": 0,
+            "tiering": {},
             "phases": [],
             "failures": [{ "seed": 7, "check": "no-panic", "detail": "overflow", "replay": "second" }],
         });

@@ -11,7 +11,9 @@ use tokio::time::sleep;
 use trimaran_tests::checker;
 
 use crate::checks::replicas::{self, Writes};
-use crate::checks::{MetadataModel, Probe, WRITE_LIMIT, check_in_sync, growth, hygiene, wait_for};
+use crate::checks::{
+    MetadataModel, Probe, WRITE_LIMIT, check_in_sync, growth, hygiene, tiering, wait_for,
+};
 use crate::cluster::{Cluster, KAFKA_PORT, Settings};
 use crate::faults::{FaultKind, Injector};
 use crate::options::Scenario;
@@ -31,15 +33,13 @@ pub(crate) async fn run(
     results: &Results,
 ) -> Result<(), Violation> {
     // The seed's subsets are drawn even if options replace them, so that later draws stay the same.
-    let faults = scenario
-        .faults
-        .clone()
-        .unwrap_or(draw_subset(FaultKind::value_variants()));
+    let faults = scenario.faults.clone().unwrap_or(draw_faults(&settings));
     let enabled = scenario.workloads.clone().unwrap_or(draw_workloads(seed));
     tracing::info!(target: "simulation", ?faults, workloads = ?enabled, ?settings, "seed {seed}");
 
     let cluster = Cluster::start(settings);
     spawn_local(hygiene::watch(cluster.nodes().cloned().collect()));
+    tiering::watch(&cluster);
     wait_for("cluster-starts", START_LIMIT, async || {
         check_in_sync(&cluster)
     })
@@ -69,14 +69,29 @@ pub(crate) async fn run(
     cluster.clients.kill();
     check_history(results)?;
     sleep(QUIET_PERIOD).await;
+    if cluster.settings.is_tiered {
+        tiering::check(&cluster).await?;
+    }
     hygiene::check_idle(&cluster).await?;
     growth::check(&cluster).await?;
     MetadataModel::compare_images(&cluster).await?;
-    if replicas::compare(&cluster, Writes::Finished)? == 0 {
+    // With tiered storage, all batches may have left the disks by now.
+    if replicas::compare(&cluster, Writes::Finished)? == 0 && !cluster.settings.is_tiered {
         let detail = "the brokers' disks have no batches to compare".to_owned();
         return Err(Violation::new("P-ACKED equal-replicas", detail));
     }
     Ok(())
+}
+
+/// Draws the faults. A tiered cluster has at least one fault of the store.
+fn draw_faults(settings: &Settings) -> Vec<FaultKind> {
+    let mut kinds = FaultKind::value_variants().to_vec();
+    kinds.retain(|it| !FaultKind::OF_STORE.contains(it));
+    let mut faults = draw_subset(&kinds);
+    if settings.is_tiered {
+        faults.extend(draw_subset(&FaultKind::OF_STORE));
+    }
+    faults
 }
 
 /// Draws the workloads. The seed's remainders add the last two, which takes no random number.
@@ -113,6 +128,7 @@ pub(crate) fn plan(seed: u64, cluster: &Cluster, enabled: Vec<Workload>) -> Plan
         topic_settings: cluster.settings.topic.clone(),
         enabled: enabled.into_iter().collect(),
         is_mirrored: false,
+        is_tiered: cluster.settings.is_tiered,
         first_id: 0,
     }
 }

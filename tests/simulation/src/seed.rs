@@ -18,7 +18,7 @@ use crate::options::{Options, Scenario};
 use crate::report::{Phase, SeedReport};
 use crate::runtime::{self, Machine, Scheduler, Violation, interposition};
 use crate::workloads::Workloads;
-use crate::{mirrors, scale, scenario};
+use crate::{mirrors, scale, scenario, store};
 
 const STACK_BYTES: usize = 64 << 20;
 /// The real time that a stuck thread gets to print its backtrace.
@@ -100,7 +100,7 @@ fn simulate(seed: u64, scenario: Scenario, log_filter: Targets) -> (SeedReport, 
         return Default::default();
     }
     let results = Rc::new(Results::default());
-    let settings = scenario.settings();
+    let settings = scenario.settings(seed);
     let mut scheduler = Scheduler::new(settings.tick);
     let shared = Rc::clone(&results);
     Machine::create("operator".to_owned()).start(async move {
@@ -127,6 +127,12 @@ fn simulate(seed: u64, scenario: Scenario, log_filter: Targets) -> (SeedReport, 
             .iter()
             .map(|(kind, count)| (kind.to_string(), *count))
             .collect(),
+        tiering: store::with(|store| {
+            let events = store.objects.coverage.iter();
+            events
+                .map(|(event, count)| ((*event).to_owned(), *count))
+                .collect()
+        }),
         phases: results.phases.take(),
         ..SeedReport::default()
     };

@@ -175,12 +175,14 @@ impl Probe {
         try_join_all(waits).await.map(drop)
     }
 
-    /// Waits until `/v1/health` reports a problem. A node must be down meanwhile.
-    pub(crate) async fn expect_unhealthy(&self) -> Result<(), Violation> {
+    /// Waits until `/v1/health` reports a problem. `subject` must be down meanwhile.
+    pub(crate) async fn expect_unhealthy(&self, subject: &str) -> Result<(), Violation> {
         wait_for(HEALTH_CHECK, HEALTH_LIMIT, async || {
             let health = self.health().await?;
             if health["state"] == "healthy" {
-                return Err(format!("a node is down, but the cluster reports {health}"));
+                return Err(format!(
+                    "{subject} is down, but the cluster reports {health}"
+                ));
             }
             Ok(())
         })

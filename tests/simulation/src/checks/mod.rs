@@ -10,6 +10,7 @@
 //! | `P-ACKED equal-replicas` | In-sync replicas have the same bytes. |
 //! | `P-CORRUPT repair` | A corrupt segment is replaced. |
 //! | `P-MIRROR` | See [`crate::mirrors`]. |
+//! | `P-TIER` | See [`tiering`] and [`crate::store`]. |
 //! | `cluster-starts`, `cluster-recovers` | Without faults, all replicas get in sync and writes succeed. |
 //! | `writes-during-fault` | A fault of a minority stops writes only for a bounded time. |
 //! | `straggler-leaves` | A silent or very slow broker loses its leaderships and leaves the ISRs within seconds. |
@@ -23,6 +24,7 @@ pub(crate) mod hygiene;
 mod liveness;
 mod metadata;
 pub(crate) mod replicas;
+pub(crate) mod tiering;
 
 use std::time::Duration;
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use trimaran_records::BatchHeader;
 use trimaran_sim_disk::NodeDisk;
-use trimaran_types::LeaderEpoch;
+use trimaran_types::{LeaderEpoch, TopicId};
 
 use crate::cluster::{Cluster, LOG_DIRS};
 use crate::runtime::Violation;
@@ -35,6 +35,30 @@ pub(crate) fn segments(disk: &NodeDisk, partition: &str) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = segments.map(|entry| directory.join(&entry.name)).collect();
     paths.sort();
     paths
+}
+
+/// Returns the base offset in the name of a segment file.
+pub(super) fn base_offset(segment: &Path) -> Option<i64> {
+    segment.file_stem()?.to_str()?.parse().ok()
+}
+
+/// Returns whether the partition's directory belongs to the topic with this id.
+pub(super) fn belongs_to(disk: &NodeDisk, partition: &str, topic: TopicId) -> bool {
+    let file = disk.read(
+        &logs_of(disk, partition)
+            .join(partition)
+            .join("partition.metadata"),
+    );
+    file.is_some_and(|it| String::from_utf8_lossy(&it).contains(&topic.to_string()))
+}
+
+/// Returns the first offset after the replica's segments.
+pub(super) fn read_log_end(disk: &NodeDisk, partition: &str) -> Option<i64> {
+    let last_base = base_offset(segments(disk, partition).last()?)?;
+    let last_batch = read_batches(disk, partition).pop_last();
+    let header = last_batch.and_then(|(_, it)| BatchHeader::parse(&it.bytes).ok());
+    let end = header.map_or(last_base, |it| it.next_offset().0.max(last_base));
+    Some(end.max(read_log_start(disk, partition).unwrap_or(0)))
 }
 
 /// Compares the in-sync replicas of all partitions, and returns the number of batches compared.

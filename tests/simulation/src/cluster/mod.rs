@@ -14,6 +14,7 @@ use trimaran_api::paths;
 
 use crate::checks::MetadataModel;
 use crate::runtime::{Machine, network, random};
+use crate::store;
 use admin::Admin;
 pub(crate) use node::{Disk, Node};
 pub(crate) use settings::Settings;
@@ -49,6 +50,7 @@ impl Cluster {
             network.buffer_bytes = settings.socket_buffer_bytes;
             network.latency_max = settings.network_latency_max;
         });
+        store::with(|store| store.latency_max = settings.store_latency_max);
         let controllers = (1..=settings.controllers).map(|id| Node::controller(id, &settings));
         let controllers = controllers.collect();
         let brokers = (1..=settings.brokers).map(|id| Node::broker(id, &settings));

@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -15,6 +16,7 @@ use trimaran_sim_disk::NodeDisk;
 use super::{CONTROLLER_PORT, HTTP_PORT, Settings};
 use crate::checks::wait_for;
 use crate::runtime::{Machine, Violation, random, violation};
+use crate::store::StoreClient;
 
 /// The time in which a node must exit after SIGTERM: the longest controlled shutdown and a minute.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(90);
@@ -144,7 +146,7 @@ impl Node {
             Disk::Broker(disk) => {
                 let config = BrokerConfig::from_settings(settings)?;
                 let environment = trimaran_broker::server::Environment {
-                    store: None,
+                    store: Some(Arc::new(StoreClient(self.id))),
                     disk: disk.mount(),
                     stop,
                     recurring_logs: RecurringLogs::default(),

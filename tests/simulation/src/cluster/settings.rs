@@ -86,6 +86,21 @@ const TOPIC_CHOICES: Choices = &[
     ("file.delete.delay.ms", &[0, 1_000, 60_000]),
 ];
 
+const TIERED_BROKER_CHOICES: Choices = &[
+    ("remote.log.manager.task.interval.ms", &[300, 1_000, 3_000]),
+    ("remote.log.upload.interval.ms", &[3_000, 10_000, 30_000]),
+    ("remote.log.backup.interval.ms", &[10_000, 60_000]),
+    ("remote.log.cache.bytes", &[4 << 20]),
+];
+
+/// Records leave the disks within seconds, so that readers often need the bucket.
+const TIERED_TOPIC_CHOICES: Choices = &[
+    ("segment.bytes", &[2 << 10, 8 << 10]),
+    ("segment.ms", &[5_000, 20_000, 604_800_000]),
+    ("local.retention.ms", &[1_000, 5_000, 20_000]),
+    ("local.retention.bytes", &[1, 2_000, 1 << 20]),
+];
+
 /// Keys with their values.
 type Properties = Vec<(String, String)>;
 
@@ -113,6 +128,10 @@ pub(crate) struct Settings {
     pub(crate) has_two_dirs: bool,
     /// Whether `self.healing.mode` is `auto`.
     pub(crate) heals: bool,
+    /// Whether the brokers have a bucket, and the topics that are not compacted are tiered.
+    pub(crate) is_tiered: bool,
+    /// The longest delay of a request to a healthy store, and of its response.
+    pub(crate) store_latency_max: Duration,
 }
 
 impl Settings {
@@ -154,6 +173,21 @@ impl Settings {
         }
     }
 
+    /// Turns tiered storage on, and draws its settings.
+    pub(crate) fn draw_tiering(&mut self) {
+        let property = |key: &str, value: &str| (key.to_owned(), value.to_owned());
+        self.is_tiered = true;
+        self.store_latency_max = Duration::from_millis(random::pick(&[5, 50, 200]));
+        self.broker.extend(draw(TIERED_BROKER_CHOICES));
+        // The URL is only a label, because the brokers get the simulated store.
+        self.broker
+            .push(property("remote.log.storage.url", "file:///bucket"));
+        self.topic
+            .retain(|(key, _)| TIERED_TOPIC_CHOICES.iter().all(|it| it.0 != key));
+        self.topic.extend(draw(TIERED_TOPIC_CHOICES));
+        self.topic.push(property("remote.storage.enable", "true"));
+    }
+
     /// Returns the product's defaults, with a fast network and fast disks.
     pub(crate) const fn defaults() -> Self {
         Self {
@@ -163,6 +197,8 @@ impl Settings {
             first_producer_id: 0,
             has_two_dirs: false,
             heals: false,
+            is_tiered: false,
+            store_latency_max: Duration::from_millis(1),
             tick: Duration::from_millis(5),
             network_latency_max: Duration::ZERO,
             socket_buffer_bytes: 4 << 20,
@@ -271,8 +307,11 @@ mod tests {
     #[test]
     fn nodes_accept_drawn_settings() {
         let parse = |file: String| trimaran_config::Settings::parse(&file, &[]).unwrap();
-        for _ in 0..200 {
-            let settings = Settings::draw();
+        for round in 0..200 {
+            let mut settings = Settings::draw();
+            if round % 2 == 0 {
+                settings.draw_tiering();
+            }
             BrokerConfig::from_settings(parse(settings.broker_file(1))).unwrap();
             ControllerConfig::from_settings(parse(settings.controller_file(1))).unwrap();
         }

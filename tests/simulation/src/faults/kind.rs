@@ -56,9 +56,31 @@ pub(crate) enum FaultKind {
     DirectoryMove,
     /// A broker loses its disk, and stays away until self-healing has replaced all its replicas.
     DestroyedBroker,
+    /// One broker, or all, cannot reach the object store.
+    StoreOutage,
+    /// Requests to the store take seconds.
+    SlowStore,
+    /// Requests to the store fail, before or after they have taken effect.
+    StoreErrors,
+    /// Writes and deletions take effect long after they have failed, or their broker has been killed.
+    LateStoreWrites,
+    /// The store rejects the requests above a low rate.
+    StoreThrottling,
+    /// The store acknowledges segments that it has corrupted.
+    CorruptUploads,
 }
 
 impl FaultKind {
+    /// The faults that need tiered storage.
+    pub(crate) const OF_STORE: [Self; 6] = [
+        Self::StoreOutage,
+        Self::SlowStore,
+        Self::StoreErrors,
+        Self::LateStoreWrites,
+        Self::StoreThrottling,
+        Self::CorruptUploads,
+    ];
+
     /// Returns whether the fault destroys a copy of data. Such a fault starts only while all copies
     /// are intact, and only one at a time.
     pub(super) const fn is_destructive(self) -> bool {

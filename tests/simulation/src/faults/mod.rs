@@ -15,6 +15,7 @@ mod links;
 mod maintenance;
 mod membership;
 mod process;
+mod store;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -132,6 +133,7 @@ impl Injector {
     pub(crate) async fn run(&self, duration: Duration) -> Outcome {
         let end = elapsed() + duration;
         self.expect_recovery().await?;
+        let background = self.start_background_store_faults();
         while elapsed() < end {
             if !self.enabled.is_empty() {
                 if random::one_in(3) {
@@ -144,6 +146,7 @@ impl Injector {
             // In a longer pause, sessions expire, segments roll and leaders move back.
             sleep(random::seconds(0, random::pick(&[5, 5, 90]))).await;
         }
+        drop(background);
         self.expect_recovery().await
     }
 
@@ -238,6 +241,12 @@ impl Injector {
             FaultKind::Reassignment | FaultKind::CancelledReassignment => {
                 self.reassign(kind).boxed_local()
             }
+            FaultKind::StoreOutage
+            | FaultKind::SlowStore
+            | FaultKind::StoreErrors
+            | FaultKind::LateStoreWrites
+            | FaultKind::StoreThrottling
+            | FaultKind::CorruptUploads => self.impair_store(kind, mode).boxed_local(),
         }
     }
 

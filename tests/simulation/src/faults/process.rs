@@ -28,7 +28,7 @@ impl Injector {
         let image = self.cluster.metadata.image();
         let mut replicas = image.partitions().flat_map(|it| it.state.replicas.iter());
         if mode == Mode::Lasting && (!node.is_broker() || replicas.any(|id| id.0 == node.id)) {
-            self.probe.expect_unhealthy().await?;
+            self.probe.expect_unhealthy(node.name()).await?;
         }
         node.start();
         Ok(())

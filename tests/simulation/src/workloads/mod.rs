@@ -117,6 +117,8 @@ pub(crate) struct Plan {
     /// Whether a mirror copies the topics. Neither records nor tombstones then expire, because a
     /// mirror is right to stop if it misses them.
     pub(crate) is_mirrored: bool,
+    /// Whether `topic_settings` turn tiered storage on. The compacted topic turns it off again.
+    pub(crate) is_tiered: bool,
     /// The ids of clients, values and transactions start above this number.
     pub(crate) first_id: u32,
 }

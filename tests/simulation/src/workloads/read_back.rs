@@ -146,9 +146,10 @@ async fn read_replicas(client: &mut Client, partition: &Partition) -> CallResult
         .await?
         .min(end);
     let mut replicas = client.in_sync_replicas(partition).await?;
-    if [EXPIRING_TOPIC, TRIMMED_TOPIC].contains(&partition.topic.as_str()) {
-        // Only the leader is sure to have the range. Each replica applies retention by itself, and a
-        // failed deletion may have reached only some replicas.
+    let is_tiered = client.shared.plan.is_tiered && partition.topic != COMPACTED_TOPIC;
+    if is_tiered || [EXPIRING_TOPIC, TRIMMED_TOPIC].contains(&partition.topic.as_str()) {
+        // Only the leader is sure to have the range. Each replica applies retention by itself, a
+        // failed deletion may have reached only some replicas, and followers do not read the bucket.
         replicas.truncate(1);
     }
     let mut reads = Vec::new();

@@ -156,6 +156,9 @@ pub(super) async fn create(
     for (name, value) in settings.iter().cloned().chain([any_timestamp]) {
         configs.insert(name.to_owned(), value);
     }
+    if topic == COMPACTED_TOPIC {
+        configs.retain(|name, _| !name.starts_with("remote.") && !name.starts_with("local."));
+    }
     let config = |(name, value)| RequestConfig {
         name,
         value: Some(value),
