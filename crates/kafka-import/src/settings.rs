@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{Config, ConfigResourceType};
 use trimaran_metadata::settings::{
-    CORDONED, InvalidValue, SettingScope, broker_setting, group_setting, removed_setting,
-    topic_setting, topic_setting_by_cluster_name,
+    CORDONED, InvalidValue, REMOTE_STORAGE_ENABLE, SettingScope, broker_setting, group_setting,
+    removed_setting, topic_setting, topic_setting_by_cluster_name,
 };
 use trimaran_types::BrokerId;
 
@@ -34,6 +34,13 @@ pub(crate) fn convert(
     node_id: BrokerId,
     report: &mut ImportReport,
 ) -> Result<Vec<MetadataRecord>> {
+    if let Some(topic) = tiered_topic(metadata) {
+        let reason = format!(
+            "topic {topic} uses tiered storage, so the volume lacks its older records; copy it with a \
+             mirror instead"
+        );
+        return Err(ImportError::unsupported(&volume.metadata_directory, reason));
+    }
     let topics: BTreeSet<&str> = metadata
         .topics
         .values()
@@ -85,6 +92,14 @@ pub(crate) fn convert(
     Ok(records)
 }
 
+fn tiered_topic(metadata: &KafkaMetadata) -> Option<&str> {
+    let mut configs = metadata.configs.iter();
+    configs.find_map(|((kind, topic, name), value)| {
+        let is_on = name == REMOTE_STORAGE_ENABLE && value.trim().eq_ignore_ascii_case("true");
+        (*kind == TOPIC_RESOURCE && is_on).then_some(topic.as_str())
+    })
+}
+
 fn of_topic(topic: &str, name: &str, value: &str) -> Option<Conversion> {
     let value = match topic_setting(name) {
         Some(setting) => setting.values.normalise(value),
@@ -113,5 +128,20 @@ fn describe(kind: i8, name: &str) -> String {
         BROKER_RESOURCE => format!("broker {name}"),
         GROUP_RESOURCE => format!("group {name:?}"),
         _ => format!("client metrics {name:?}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn topic_with_tiered_storage_is_found_in_any_spelling() {
+        let mut metadata = KafkaMetadata::default();
+        for (value, expected) in [("false", None), (" TRUE", Some("t"))] {
+            let key = (TOPIC_RESOURCE, "t".into(), REMOTE_STORAGE_ENABLE.into());
+            metadata.configs.insert(key, value.to_owned());
+            assert_eq!(tiered_topic(&metadata), expected);
+        }
     }
 }

@@ -232,7 +232,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         group.streams.num.standby.replicas group.streams.num.warmup.replicas
         group.streams.rack.aware.assignment.tags group.streams.session.timeout.ms
         group.streams.task.offset.interval.ms group.streams.topology.description.plugin.class"),
-    (Skip("there is no tiered storage"),
+    (Skip("tiered storage needs no plug-in or tuning, only remote.log.storage.url"),
         "confluent.tier. follower.fetch.last.tiered.offset.enable remote.fetch.max.wait.ms
         remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
         remote.log.index.file.cache.ttl.ms remote.log.manager.copier.thread.pool.size
@@ -285,7 +285,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (ReportUnless("9223372036854775807", "only initial.broker.registration.timeout.ms limits the start"),
         "server.max.startup.time.ms"),
     (Only(FALSE, "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
-    (Only(FALSE, "there is no tiered storage"),
+    (Only(FALSE, "tiered storage is turned on with remote.log.storage.url"),
         "confluent.tier.enable confluent.tier.feature"),
     (Only(FALSE, "replicas move only when they are reassigned"), "confluent.balancer.enable"),
     (Only(FALSE, "audit.log selects where security events are logged"),
