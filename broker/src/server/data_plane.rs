@@ -148,6 +148,7 @@ fn tiering_config(remote: &RemoteConfig, store: Arc<dyn Store>) -> TieringConfig
         task_interval: remote.task_interval,
         upload_interval: remote.upload_interval,
         cache_bytes: remote.cache_bytes,
+        uploads_max: remote.uploads_max,
     }
 }
 

@@ -191,3 +191,69 @@ pub(in crate::decide) fn check_tiering(
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use trimaran_api::controller::AlterTopicConfigsRequest;
+    use trimaran_types::Offset;
+
+    use super::*;
+    use crate::decide::test_cluster::{TestCluster, expect_error, setting};
+    use crate::decide::topics::alter_topic_configs;
+
+    #[test]
+    fn settings_of_a_tiered_topic_follow_the_rules_of_kafka() {
+        let mut cluster = TestCluster::with_brokers(1);
+        cluster.create_topic("t", &[&[1]], &[("remote.storage.enable", "true")]);
+        for (changes, cause) in [
+            ("cleanup.policy=compact,delete", Some("compacted")),
+            ("local.retention.ms=604800001", Some("exceeds retention.ms")),
+            ("local.retention.ms=-1", Some("exceeds retention.ms")),
+            ("local.retention.ms=-1 retention.ms=-1", None),
+            ("local.retention.bytes=5", None),
+            (
+                "local.retention.bytes=5 remote.log.copy.disable=true",
+                Some("must be -2"),
+            ),
+            ("remote.storage.enable=false", Some("delete.on.disable")),
+            (
+                "remote.storage.enable=false remote.log.delete.on.disable=true",
+                None,
+            ),
+        ] {
+            let pairs = changes.split(' ').filter_map(|it| it.split_once('='));
+            let request = AlterTopicConfigsRequest {
+                configs: pairs.map(|(name, value)| setting(name, value)).collect(),
+                validate_only: false,
+            };
+            let result =
+                alter_topic_configs(&cluster.image, &TopicName::new("t").unwrap(), &request);
+            match cause {
+                Some(cause) => assert!(expect_error(result).message.contains(cause), "{changes}"),
+                None => assert!(result.is_ok(), "{changes}"),
+            }
+        }
+    }
+
+    #[test]
+    fn continuing_from_the_bucket_ends_the_epoch_of_the_leader() {
+        let mut cluster = TestCluster::with_brokers(1);
+        cluster.create_topic("t", &[&[1]], &[("remote.storage.enable", "true")]);
+        let (partition, leader_epoch) = (
+            cluster.partition_id("t", 0),
+            cluster.state("t", 0).leader_epoch,
+        );
+        let register = |state| RemoteChange::Register {
+            partition,
+            leader_epoch,
+            state,
+        };
+        for state in [RemoteState::Uploaded, RemoteState::RestoredAt(Offset(9))] {
+            cluster.commit(change_remote(&cluster.image, &register(Some(state)), 0).unwrap());
+            let topic = cluster.image.topics.get(partition.topic_id).unwrap();
+            assert_eq!(topic.remote_state(partition.partition), Some(state));
+        }
+        let error = expect_error(change_remote(&cluster.image, &register(None), 0));
+        assert_eq!(error.error, KafkaError::FencedLeaderEpoch);
+    }
+}

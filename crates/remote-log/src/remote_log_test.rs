@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use trimaran_records::{
-    Attributes, BatchBuilder, BatchHeader, BatchProducer, Record, RecordBatch, TimestampType,
+    Attributes, BatchBuilder, BatchHeader, BatchProducer, RecordBatch, TimestampType,
 };
 use trimaran_types::replica::TimestampQuery;
 use trimaran_types::{
@@ -35,18 +35,10 @@ fn bucket_of(store: &StoreClient, cluster: &str) -> Bucket {
 /// Returns a batch with one record, whose timestamp is ten times its offset.
 fn batch(offset: i64, epoch: i32) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
-    let record = Record {
-        offset: Offset::ZERO,
-        timestamp: Timestamp(offset * 10),
-        key: None,
-        value: Some(Bytes::from(vec![7; 100])),
-        headers: Vec::new(),
-    };
-    builder.push(&record).unwrap();
-    builder
-        .finish()
-        .unwrap()
-        .stamped(Offset(offset), LeaderEpoch(epoch))
+    let timestamp = Timestamp(offset * 10);
+    builder.push(timestamp, None, Some(&[7; 100]), &[]).unwrap();
+    let batch = builder.build().unwrap();
+    batch.stamped(Offset(offset), LeaderEpoch(epoch))
 }
 
 fn in_transaction(batch: &RecordBatch, producer: i64) -> RecordBatch {

@@ -3,6 +3,7 @@
 
 mod active_controller_killed;
 mod administration;
+mod backup_commands;
 mod broker_disk_wiped;
 mod brokers_added_and_removed;
 mod browser_requests;
@@ -72,6 +73,7 @@ mod stored_data;
 mod stragglers;
 mod summaries;
 mod top;
+mod tiering;
 mod topic_settings;
 mod transaction_coordinator;
 mod transactions;

@@ -118,7 +118,7 @@ impl BackupOps {
             is_complete: false,
         };
         let ids = selected.iter().map(|it| it.topic_id);
-        if is_whole && ids.clone().all(|id| image.topics.get(id).is_none()) {
+        if is_whole {
             self.restore_records(context, &backup.records).await?;
         }
         for topic in selected
@@ -164,9 +164,14 @@ impl BackupOps {
         context: &RequestContext,
         records: &[MetadataRecord],
     ) -> OpResult<()> {
+        let encode = |record: &MetadataRecord| serde_json::to_vec(record).unwrap_or_default();
+        let existing = portable_records(&self.metadata.image());
+        let existing: BTreeSet<Vec<u8>> = existing.iter().map(encode).collect();
+        let mut records = records.to_vec();
+        records.retain(|record| !existing.contains(&encode(record)));
         let (mut batch, mut bytes) = (Vec::new(), 0);
         for (index, record) in records.iter().enumerate() {
-            bytes += serde_json::to_vec(record).map_or(0, |json| json.len());
+            bytes += encode(record).len();
             batch.push(record.clone());
             if batch.len() == RECORDS_MAX || bytes >= RECORDS_BYTES || index + 1 == records.len() {
                 let change = RemoteChange::RestoreRecords(std::mem::take(&mut batch));
@@ -331,7 +336,7 @@ fn select_topics<'a>(
         }
         if image.deleted_topics.get(topic.topic_id).is_some() {
             return Err(conflict(format!(
-                "topic '{name}' is deleted in this cluster; run: trimaran topic restore {name}"
+                "topic '{name}' is deleted in this cluster; run: trimaran topic undelete {name}"
             )));
         }
     }

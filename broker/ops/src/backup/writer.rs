@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use trimaran_api::rest::backup::BackupTopicState;
 use trimaran_broker_cluster::wall_clock;
 use trimaran_data_plane::log_tiering::Failing;
+use trimaran_metadata::settings::RemoteMode;
 use trimaran_metadata::{ImageDelta, MetadataImage};
 use trimaran_remote_log::{RemoteError, RestoreStage};
 use trimaran_types::TopicId;
@@ -49,7 +50,10 @@ impl TopicWatch {
         let deleted = self.image.deleted_topics.iter().map(|it| &it.topic);
         let had_objects = self.image.topics.iter().chain(deleted);
         let gone = had_objects
-            .filter(|it| it.has_remote_partitions())
+            .filter(|it| {
+                it.has_remote_partitions()
+                    || RemoteMode::of(&self.image, &it.name) != RemoteMode::Local
+            })
             .filter(|it| next.live_or_deleted_topic(it.topic_id).is_none());
         self.purged
             .extend(gone.map(|it| (it.topic_id, Instant::now())));

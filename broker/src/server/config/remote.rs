@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use trimaran_config::{ConfigError, Resources, Settings};
 use trimaran_remote_log::CACHE_BYTES_DEFAULT;
+use trimaran_remote_log::segment::SEGMENT_BYTES;
 use trimaran_remote_log::store::StoreUrl;
 
 use super::duration_setting;
@@ -26,6 +27,8 @@ pub struct RemoteConfig {
     pub backup_interval: Duration,
     /// `remote.log.cache.bytes`: the memory for remote reads.
     pub cache_bytes: u64,
+    /// The most segments in memory for uploads, which take a sixteenth of the memory.
+    pub uploads_max: usize,
 }
 
 /// Returns `None` if the broker has no bucket.
@@ -69,6 +72,8 @@ pub(super) fn remote_config(
             upload_interval,
             backup_interval,
             cache_bytes,
+            uploads_max: (resources.memory_bytes.unwrap_or(0) / 16 / SEGMENT_BYTES).clamp(1, 32)
+                as usize,
         })),
     }
 }

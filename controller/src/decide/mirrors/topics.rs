@@ -10,7 +10,7 @@ use trimaran_api::controller::{
 };
 use trimaran_metadata::record::{
     CopyEnd, Mirror, MirrorCut, MirrorPartition, MirrorPartitionState, MirrorPhase, MirrorTopic,
-    PartitionChange,
+    PartitionChange, RemotePartition, RemoteState,
 };
 use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord, MirroredTopic, TopicImage};
 use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
@@ -197,6 +197,16 @@ fn record_report(view: &MetadataImage, report: &MirrorLeaderReport) -> Option<Ve
             let mut change = PartitionChange::new(topic_id, index, ChangeReason::Elected);
             change.leader = Some(Some(leader));
             records.push(change.into());
+            // A restored log would otherwise restart above the cut again.
+            let remote = view.topics.get(topic_id)?.remote_state(index);
+            records.extend(remote.map(|_| {
+                let partition = TopicIdPartition {
+                    topic_id,
+                    partition: index,
+                };
+                let state = Some(RemoteState::Uploaded);
+                MetadataRecord::from(RemotePartition { partition, state })
+            }));
             state.cut = Some(MirrorCut {
                 offset: *cut_at,
                 leader_epoch: LeaderEpoch(current.leader_epoch.0.checked_add(1)?),

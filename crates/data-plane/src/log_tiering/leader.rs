@@ -25,6 +25,9 @@ use crate::partition::{
 /// How often a leader looks for objects that a deposed one has uploaded late.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
+/// How often a task without work checks whether its leadership has ended.
+const IDLE_PAUSE: Duration = Duration::from_secs(30);
+
 /// How long the task waits for its broker to apply a registration.
 const METADATA_WAIT: Duration = Duration::from_secs(10);
 
@@ -122,7 +125,7 @@ impl LeaderTask {
                 return match next {
                     Next::Now => Duration::ZERO,
                     Next::Later => interval,
-                    Next::OnRequest => SWEEP_INTERVAL,
+                    Next::OnRequest => IDLE_PAUSE,
                 };
             }
             Err(error) => error,
@@ -228,22 +231,22 @@ impl LeaderTask {
         let _turn = tiering.claims.acquire().await;
         let (id, epoch) = (self.handle().id(), self.leadership.epoch);
         let mut stored = self.bucket.manifest(id).await?;
+        let current = stored.as_ref().map(|it| it.value.clone());
+        let mut current = current.filter(|it| it.kind == kind);
         if let Some(Stored { value, .. }) = &mut stored
             && registered.is_none()
             && value.cluster != *self.bucket.cluster()
         {
-            // The restore of this topic had no use for the manifest.
+            // The restore of this topic had no use for the manifest, so it is replaced.
             self.bucket.check_owner().await?;
             (value.cluster, value.leader_epoch) = (self.bucket.cluster().clone(), epoch);
+            current = None;
         }
         if stored.is_none() && registered.is_some() && kind == ManifestKind::Tiered {
             let object = self.bucket.manifest_url(id);
             return Err(RemoteError::Missing { object }.into());
         }
         let local = self.local_log();
-        let current = stored.as_ref().map(|it| it.value.clone());
-        // Nothing depends on a manifest that the metadata does not know.
-        let current = current.filter(|it| registered.is_some() && it.kind == kind);
         let mut manifest = current.unwrap_or_else(|| self.empty_manifest(kind));
         if let Some(cut) = self.handle().remote().state.lock().cut
             && manifest
@@ -269,10 +272,13 @@ impl LeaderTask {
             };
             return self.register(Some(state)).await.map(|()| false);
         }
-        self.generation = None;
+        self.generation.take_if(|_| kind != ManifestKind::Copy);
         match (manifest.agreed_end(&local), kind) {
             (agreed, _) if agreed >= manifest.end => {}
-            (_, ManifestKind::Copy) => self.generation = Some(self.empty_manifest(kind)),
+            (_, ManifestKind::Copy) => {
+                let empty = self.empty_manifest(kind);
+                self.generation.get_or_insert(empty);
+            }
             (agreed, ManifestKind::Tiered) => {
                 tracing::warn!(
                     partition = %self.handle().topic(), from_offset = %agreed, end = %manifest.end,

@@ -9,14 +9,14 @@ mod upload;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 use trimaran_metadata::record::RemoteState;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
@@ -26,11 +26,8 @@ use trimaran_types::{ClusterId, LeaderEpoch, TopicIdPartition, TopicPartition};
 
 use crate::network::RpcError;
 use crate::partition::{PartitionHandle, PartitionRole, RemoteShared, RemoteStorage};
-use crate::replicas::Replicas;
+use crate::replicas::{Replicas, leads_in};
 use leader::LeaderTask;
-
-/// The most segments that a broker holds in memory for uploads.
-const UPLOADS_MAX: usize = 4;
 
 /// The most manifests that a broker claims at once.
 const CLAIMS_MAX: usize = 32;
@@ -54,6 +51,8 @@ pub struct TieringConfig {
     pub upload_interval: Duration,
     /// `remote.log.cache.bytes`.
     pub cache_bytes: u64,
+    /// The most segments that the broker holds in memory for uploads.
+    pub uploads_max: usize,
 }
 
 /// Records in the metadata that a partition has a manifest. The broker crate provides the transport.
@@ -121,6 +120,7 @@ struct Leadership {
     handle: PartitionHandle,
     epoch: LeaderEpoch,
     progress: Mutex<Progress>,
+    task: OnceLock<AbortHandle>,
 }
 
 /// The tiered storage of one broker.
@@ -149,12 +149,12 @@ impl LogTiering {
         shared.is_configured.store(true, Ordering::Relaxed);
         Arc::new(Self {
             replicas,
+            uploads: Arc::new(Semaphore::new(config.uploads_max)),
             config,
             registrar,
             owner: watch::Sender::new(None),
             store_failure: Mutex::default(),
             leaderships: Mutex::default(),
-            uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
             claims: Semaphore::new(CLAIMS_MAX),
             uploaded_bytes: AtomicU64::new(0),
         })
@@ -184,7 +184,10 @@ impl LogTiering {
     pub fn statuses(&self) -> Vec<UploadStatus> {
         let leaderships: Vec<_> = self.leaderships.lock().values().cloned().collect();
         let status = |it: &Arc<Leadership>| it.status(self.storage());
-        leaderships.iter().map(status).collect()
+        let current = leaderships
+            .iter()
+            .filter(|it| leads_in(&it.handle, it.epoch));
+        current.map(status).collect()
     }
 
     fn shared(&self) -> &RemoteShared {
@@ -262,13 +265,16 @@ impl LogTiering {
         loop {
             let due = std::mem::take(&mut *self.shared().due.lock());
             for leadership in due.into_iter().filter_map(|id| self.new_leadership(id)) {
-                let task = LeaderTask::new(Arc::clone(self), bucket.clone(), leadership);
-                tasks.spawn(task.run());
+                let task =
+                    LeaderTask::new(Arc::clone(self), bucket.clone(), Arc::clone(&leadership));
+                leadership.task.get_or_init(|| tasks.spawn(task.run()));
             }
             tokio::select! {
                 () = self.shared().wake.notified() => {}
-                Some(Err(error)) = tasks.join_next() => {
-                    tracing::error!(%error, "uploads have stopped: a task has panicked, please report it");
+                Some(ended) = tasks.join_next() => {
+                    if let Some(error) = ended.err().filter(|error| error.is_panic()) {
+                        tracing::error!(%error, "uploads have stopped: a task has panicked, please report it");
+                    }
                 }
             }
         }
@@ -289,12 +295,18 @@ impl LogTiering {
             handle,
             epoch,
             progress: Mutex::default(),
+            task: OnceLock::new(),
         });
-        leaderships.insert(id, Arc::clone(&leadership));
+        let replaced = leaderships.insert(id, Arc::clone(&leadership));
+        // A replica that was reopened may lead in the same epoch, so its old task could sweep the new
+        // one's uploads.
+        if let Some(task) = replaced.as_ref().and_then(|it| it.task.get()) {
+            task.abort();
+        }
         Some(leadership)
     }
 
-    /// Removes a task that has ended. The replica may have asked for one since its last step.
+    /// Forgets a leadership whose task has ended.
     fn end_leadership(&self, ended: &Arc<Leadership>) {
         let (mut leaderships, id) = (self.leaderships.lock(), ended.handle.id());
         if leaderships

@@ -17,10 +17,12 @@ use trimaran_remote_log::{Manifest, ManifestKind};
 use trimaran_types::replica::Isolation;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
-use super::UPLOADS_MAX;
 use super::leader::{LeaderTask, Next, StepError};
 use crate::partition::{Clock, LocalReplicaStatus, RemoteSettings, to_ranges};
 use crate::replicas::leads_in;
+
+/// The most segments of a partition that are uploaded at once, and recorded with one write.
+const ROUND_SEGMENTS: usize = 4;
 
 /// A copy is uploaded anew once it is this many times as large as the compacted log.
 const COPY_GROWTH_MAX: u64 = 2;
@@ -84,9 +86,12 @@ impl LeaderTask {
             self.generation = Some(self.empty_manifest(ManifestKind::Copy));
             return Ok(Next::Later);
         }
+        if uploads.is_empty() && !is_generation {
+            return Ok(Next::Later);
+        }
         uploads.iter().for_each(|upload| next.append(upload));
         next.purged_end = purged;
-        let has_more = uploads.len() == UPLOADS_MAX && next.end < until;
+        let has_more = uploads.len() == ROUND_SEGMENTS && next.end < until;
         if is_generation && has_more {
             self.generation = Some(next);
             return Ok(Next::Now);
@@ -120,10 +125,10 @@ impl LeaderTask {
     ) -> Result<Vec<SegmentUpload>, StepError> {
         let until = offsets.end;
         let build = move |base| self.build_next(base..until, stable).boxed();
-        let built = stream::try_unfold(offsets.start, build).take(UPLOADS_MAX);
+        let built = stream::try_unfold(offsets.start, build).take(ROUND_SEGMENTS);
         let uploads = built.map_ok(|built| self.upload_one(built).boxed());
         uploads
-            .try_buffered(UPLOADS_MAX)
+            .try_buffered(ROUND_SEGMENTS)
             .try_collect()
             .boxed()
             .await
@@ -157,7 +162,9 @@ impl LeaderTask {
     }
 
     async fn upload_one(&self, (mut upload, _memory): Built) -> Result<SegmentUpload, StepError> {
-        self.bucket.upload(self.handle().id(), &mut upload).await?;
+        // No manifest lists the object yet, so even a corrupt one is only a failed attempt.
+        let result = self.bucket.upload(self.handle().id(), &mut upload).await;
+        result.map_err(|error| StepError::Other(format!("an upload failed: {error}")))?;
         let uploaded = &self.tiering.uploaded_bytes;
         uploaded.fetch_add(upload.segment.bytes, Ordering::Relaxed);
         Ok(upload)

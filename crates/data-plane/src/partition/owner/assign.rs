@@ -108,7 +108,7 @@ impl Owner {
     fn reposition_log(&mut self, cut: Option<MirrorCut>, remote: Option<RemoteState>) -> bool {
         let needed_cut = cut.filter(|cut| self.needs_cut(*cut, self.settings.mirror));
         needed_cut.is_none_or(|cut| self.apply_cut(cut))
-            && (self.restart_offset(remote, cut)).is_none_or(|start| self.restart_at(start))
+            && (self.restart_offset(remote)).is_none_or(|start| self.restart_at(start))
     }
 
     /// Wakes the parked fetches whose result may change or whose follower may now join the ISR.

@@ -210,9 +210,7 @@ impl Owner {
                 let needs_cut = |cut| self.needs_cut(cut, assignment.settings.mirror);
                 (assignment.settings.log.compacted && !self.settings.log.compacted)
                     || assignment.cut.is_some_and(needs_cut)
-                    || self
-                        .restart_offset(assignment.remote, assignment.cut)
-                        .is_some()
+                    || self.restart_offset(assignment.remote).is_some()
             }
             // The response makes the follower truncate its log or persist its purged end offset.
             Event::Fetched(fetched) => {

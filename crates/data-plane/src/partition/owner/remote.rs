@@ -102,15 +102,11 @@ impl Owner {
     }
 
     /// Returns the offset at which the log must restart, because the bucket has everything before it.
-    pub(super) fn restart_offset(
-        &self,
-        state: Option<RemoteState>,
-        cut: Option<MirrorCut>,
-    ) -> Option<Offset> {
-        let Some(RemoteState::RestoredAt(start)) = state else {
-            return None;
-        };
-        (self.log.log_end() < start && cut.is_none_or(|cut| cut.offset >= start)).then_some(start)
+    pub(super) fn restart_offset(&self, state: Option<RemoteState>) -> Option<Offset> {
+        match state {
+            Some(RemoteState::RestoredAt(start)) if self.log.log_end() < start => Some(start),
+            _ => None,
+        }
     }
 
     /// Ends the current role and restarts the log at `start`. Returns `false` if the replica has failed.

@@ -1,0 +1,328 @@
+//! Tiered storage with a directory as the bucket. `tests/tiering` has a real S3 server and real clients.
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use kafka_protocol::messages::ListOffsetsRequest;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::protocol::StrBytes;
+use serde_json::{Value, json};
+use trimaran_api::rest::backup::{BackupStatus, Restoration};
+use trimaran_tests::client::{JsonResponse, KafkaConnection};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
+use trimaran_tests::until;
+
+const TIMEOUT: Duration = Duration::from_secs(90);
+const TOPIC: &str = "events";
+const TIERED: [(&str, &str); 3] = [
+    ("remote.storage.enable", "true"),
+    ("internal.segment.bytes", "400"),
+    ("local.retention.bytes", "0"),
+];
+
+/// The special timestamps of ListOffsets.
+const EARLIEST: i64 = -2;
+const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
+
+/// Runs `test` with a cluster and the directory of its bucket.
+fn with_bucket(brokers: u32, test: impl AsyncFnOnce(&mut Cluster, &Path) -> Result<()>) {
+    let bucket = tempfile::tempdir().expect("a directory for the bucket");
+    let spec = ClusterSpec::new(1, brokers)
+        .controller_setting("cluster.id", "same-after-a-disaster")
+        .broker_setting("offsets.topic.num.partitions", 1)
+        .broker_setting("remote.log.storage.url", url_of(bucket.path()))
+        .broker_setting("remote.log.manager.task.interval.ms", 100)
+        .broker_setting("remote.log.upload.interval.ms", 200)
+        .broker_setting("remote.log.backup.interval.ms", 500);
+    scenario(&spec, async |cluster| test(cluster, bucket.path()).await);
+}
+
+fn url_of(bucket: &Path) -> String {
+    format!("file://{}", bucket.display())
+}
+
+async fn run(cluster: &Cluster, line: &str) -> Result<String> {
+    cluster.trimaran(&line.split(' ').collect::<Vec<_>>()).await
+}
+
+/// Writes values that equal their offsets, with `key` as the request's idempotency key.
+async fn write_as(cluster: &Cluster, topic: &str, values: Range<i64>, key: &str) -> Result<()> {
+    let rest = cluster.clients()?.0;
+    // Four digits are valid base64.
+    let record = |it: i64| json!({ "key": format!("{:04}", it % 5), "value": format!("{it:04}") });
+    let body = json!({ "records": values.clone().map(record).collect::<Vec<_>>() });
+    until("a write", TIMEOUT, async || {
+        let url = rest.url(rest.any_broker(), &format!("/topics/{topic}/partitions/0"));
+        let request = rest.http().post(url).header("Idempotency-Key", key);
+        let response: Value = request.json(&body).send().await?.json().await?;
+        let offset = response["offsets"][0]["offset"].as_i64();
+        offset.context(response).map(Some)
+    })
+    .await
+    .and_then(|offset| {
+        ensure!(
+            offset == values.start,
+            "{values:?} were written at {offset}"
+        );
+        Ok(())
+    })
+}
+
+async fn write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result<()> {
+    for start in values.step_by(10) {
+        write_as(cluster, topic, start..start + 10, &format!("key-{start}")).await?;
+    }
+    Ok(())
+}
+
+async fn read(cluster: &Cluster, topic: &str, offset: &str) -> Result<JsonResponse> {
+    let path = format!("/topics/{topic}/partitions/0/records?offset={offset}&timeout=0");
+    cluster.clients()?.0.get(&path).await
+}
+
+/// Waits until the partition has exactly these offsets, with equal values.
+async fn expect_records(cluster: &Cluster, topic: &str, expected: Range<i64>) -> Result<()> {
+    until(&format!("{expected:?} in {topic}"), TIMEOUT, async || {
+        let (mut from, mut seen) = ("earliest".to_owned(), Vec::new());
+        loop {
+            let records: Vec<Value> = read(cluster, topic, &from).await?.success()?;
+            for record in &records {
+                let offset = record["offset"].as_i64().context("no offset")?;
+                ensure!(record["value"] == format!("{offset:04}"), "{record}");
+                seen.push(offset);
+                from = (offset + 1).to_string();
+            }
+            if records.is_empty() {
+                ensure!(seen.iter().copied().eq(expected.clone()), "{seen:?}");
+                return Ok(Some(()));
+            }
+        }
+    })
+    .await
+}
+
+async fn expect_offset(cluster: &Cluster, timestamp: i64, expected: i64) -> Result<()> {
+    let topic = ListOffsetsTopic::default()
+        .with_name(StrBytes::from_static_str(TOPIC).into())
+        .with_partitions(vec![
+            ListOffsetsPartition::default().with_timestamp(timestamp),
+        ]);
+    let request = ListOffsetsRequest::default()
+        .with_replica_id((-1).into())
+        .with_topics(vec![topic]);
+    until(
+        &format!("offset {expected} for {timestamp}"),
+        TIMEOUT,
+        async || {
+            let (_, mut leader) =
+                KafkaConnection::to_leader(&cluster.bootstrap_servers(), TOPIC, 0).await?;
+            let response = leader.call(9, &request).await?;
+            let listed = &response.topics[0].partitions[0];
+            ensure!(
+                (listed.error_code, listed.offset) == (0, expected),
+                "{listed:?}"
+            );
+            Ok(Some(()))
+        },
+    )
+    .await
+}
+
+/// Returns the files in the bucket whose names end with `suffix`, in order.
+fn objects(directory: &Path, suffix: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
+        match entry.path() {
+            path if path.is_dir() => found.extend(objects(&path, suffix)),
+            path if path.to_string_lossy().ends_with(suffix) => found.push(path),
+            _ => {}
+        }
+    }
+    found.sort();
+    found
+}
+
+async fn expect_no_objects(bucket: &Path, suffix: &str) -> Result<()> {
+    until("the deletion of objects", TIMEOUT, async || {
+        let remaining = objects(bucket, suffix);
+        ensure!(remaining.is_empty(), "{remaining:?}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Creates the topic, and waits until its 100 records are only in the bucket.
+async fn fill_bucket(cluster: &Cluster, replicas: u32) -> Result<()> {
+    let admin = cluster.clients()?.1;
+    admin.create_topic(TOPIC, 1, replicas, &TIERED).await?;
+    write(cluster, TOPIC, 0..100).await?;
+    expect_offset(cluster, EARLIEST_LOCAL, 100).await
+}
+
+#[test]
+fn remote_records_outlive_a_leader_and_end_with_their_retention() {
+    with_bucket(3, async |cluster, bucket| {
+        fill_bucket(cluster, 3).await?;
+        let leader = cluster.clients()?.1.partition(TOPIC, 0).await?.leader;
+        let leader = NodeName::Broker(leader.context("no leader")?.0);
+        cluster.kill(leader)?;
+        expect_offset(cluster, LATEST_TIERED, 99).await?;
+        cluster.restart(leader).await?;
+        expect_records(cluster, TOPIC, 0..100).await?;
+        run(cluster, "topic delete-records events -p 0 --before 35").await?;
+        expect_offset(cluster, EARLIEST, 35).await?;
+        expect_offset(cluster, 0, 35).await?;
+        expect_records(cluster, TOPIC, 35..100).await?;
+        let deleted = read(cluster, TOPIC, "34").await?;
+        ensure!(
+            deleted.body["kafka_error"] == "OFFSET_OUT_OF_RANGE",
+            "{deleted}"
+        );
+        run(cluster, "topic alter events --set retention.bytes=0").await?;
+        expect_offset(cluster, EARLIEST, 100).await?;
+        expect_no_objects(bucket, ".segment").await?;
+        run(cluster, "topic delete events --purge").await?;
+        expect_no_objects(bucket, "manifest").await
+    });
+}
+
+#[test]
+fn new_replica_copies_only_the_tail_and_knows_the_earlier_producers() {
+    with_bucket(2, async |cluster, _| {
+        fill_bucket(cluster, 1).await?;
+        let admin = cluster.clients()?.1;
+        let other = 3 - admin.partition(TOPIC, 0).await?.replicas[0].0;
+        admin.reassign(TOPIC, 0, &[other]).await?;
+        admin.wait_for_replicas(TOPIC, 0, &[other], TIMEOUT).await?;
+        expect_offset(cluster, EARLIEST_LOCAL, 100).await?;
+        write_as(cluster, TOPIC, 90..100, "key-90").await?;
+        write(cluster, TOPIC, 100..110).await?;
+        expect_records(cluster, TOPIC, 0..110).await
+    });
+}
+
+#[test]
+fn only_replica_that_lost_its_disk_continues_from_the_bucket() {
+    with_bucket(1, async |cluster, _| {
+        fill_bucket(cluster, 1).await?;
+        let admin = cluster.clients()?.1;
+        let compacted = [("cleanup.policy", "compact")];
+        admin.create_topic("table", 1, 1, &compacted).await?;
+        write(cluster, "table", 0..20).await?;
+        wait_for_backup(cluster, &[100, 20]).await?;
+        cluster.kill(NodeName::Broker(1))?;
+        cluster.node_mut(NodeName::Broker(1))?.wipe()?;
+        cluster.restart(NodeName::Broker(1)).await?;
+        run(cluster, "elect events-0 table-0 --unclean --yes").await?;
+        for (topic, end) in [(TOPIC, 100), ("table", 20)] {
+            write(cluster, topic, end..end + 10).await?;
+            expect_records(cluster, topic, 0..end + 10).await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn missing_objects_are_errors_until_the_operator_gives_them_up() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        let first = objects(bucket, ".segment").remove(0);
+        std::fs::remove_file(&first)?;
+        let name = first.file_name().context("no name")?.to_string_lossy();
+        let response = read(cluster, TOPIC, "0").await?;
+        ensure!(
+            response.to_string().contains(&format!("{name} is missing")),
+            "{response}"
+        );
+        cluster.wait_for_output("health", &[&name]).await?;
+
+        cluster.kill(NodeName::Broker(1))?;
+        std::fs::remove_file(objects(bucket, "manifest").remove(0))?;
+        cluster.restart(NodeName::Broker(1)).await?;
+        cluster
+            .wait_for_output("health", &["manifest is missing"])
+            .await?;
+        let response = read(cluster, TOPIC, "earliest").await?;
+        ensure!(
+            response.to_string().contains("manifest is missing"),
+            "{response}"
+        );
+        write(cluster, TOPIC, 100..110).await?;
+
+        let disable = "topic alter events --set remote.storage.enable=false";
+        let error = run(cluster, disable)
+            .await
+            .err()
+            .context("it was accepted")?;
+        ensure!(
+            format!("{error:#}").contains("remote.log.delete.on.disable"),
+            "{error:#}"
+        );
+        run(
+            cluster,
+            &format!("{disable} --set remote.log.delete.on.disable=true"),
+        )
+        .await?;
+        expect_records(cluster, TOPIC, 100..110).await?;
+        expect_no_objects(bucket, ".segment").await?;
+        cluster.wait_for_health(1, "healthy", &[]).await.map(drop)
+    });
+}
+
+/// Waits until the backup has topics that end at these offsets.
+async fn wait_for_backup(cluster: &Cluster, ends: &[i64]) -> Result<BackupStatus> {
+    until("the backup", TIMEOUT, async || {
+        let status: BackupStatus = cluster.clients()?.0.get("/v1/backup").await?.success()?;
+        let saved = status.topics.iter().map(|it| it.partitions[0].end_offset.0);
+        ensure!(saved.eq(ends.iter().copied()), "{status:?}");
+        Ok(Some(status))
+    })
+    .await
+}
+
+#[test]
+fn empty_cluster_with_the_same_id_keeps_the_backup_and_restores_one_topic() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        let compacted = [("cleanup.policy", "compact")];
+        cluster
+            .clients()?
+            .1
+            .create_topic("table", 1, 1, &compacted)
+            .await?;
+        write(cluster, "table", 0..20).await?;
+        wait_for_backup(cluster, &[100, 20]).await?;
+        cluster.kill_all()?;
+        for name in cluster.names() {
+            cluster.node_mut(name)?.wipe()?;
+        }
+        cluster.restart_all().await?;
+        cluster
+            .wait_for_output("health", &["trimaran restore"])
+            .await?;
+        ensure!(!wait_for_backup(cluster, &[100, 20]).await?.is_own);
+
+        let rest = cluster.clients()?.0;
+        for (topic, end) in [("table", 20), (TOPIC, 100)] {
+            let request = json!({ "from": url_of(bucket), "topics": [topic], "force": true });
+            let step = async || {
+                rest.post("/v1/restore", &request)
+                    .await?
+                    .success::<Restoration>()
+            };
+            let created: Vec<_> = step().await?.topics.into_iter().map(|it| it.name).collect();
+            ensure!(
+                created.len() == 1 && created[0].as_str() == topic,
+                "{created:?}"
+            );
+            ensure!(step().await?.is_complete);
+            write(cluster, topic, end..end + 10).await?;
+            expect_records(cluster, topic, 0..end + 10).await?;
+        }
+        ensure!(wait_for_backup(cluster, &[110, 30]).await?.is_own);
+        Ok(())
+    });
+}
