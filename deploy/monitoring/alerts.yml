@@ -291,6 +291,50 @@ groups:
           summary: "The mirror {{ $labels.mirror }} cannot copy all topics, settings or group offsets."
           runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-sync-failing'
 
+  - name: trimaran-tiered-storage
+    rules:
+      - alert: TrimaranBucketUnusable
+        expr: trimaran_broker_remote_store_usable == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its bucket."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-bucket-unusable'
+
+      - alert: TrimaranBucketObjectsDamaged
+        expr: sum by (cluster, topic) (trimaran_broker_remote_damaged_objects) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Missing or corrupt objects of {{ $labels.topic }} in the bucket: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-bucket-objects-damaged'
+
+      # A record normally waits for up to one upload interval.
+      - alert: TrimaranUploadsBehind
+        expr: |
+          max by (cluster, topic) (
+            trimaran_broker_remote_upload_lag_seconds
+            > ignoring (topic) group_left () (trimaran_broker_remote_upload_interval_seconds + 60)
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records of {{ $labels.topic }} have awaited their upload for {{ $value | humanizeDuration }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-uploads-behind'
+
+      # Raise the threshold if remote.log.backup.interval.ms is above 15 minutes.
+      - alert: TrimaranBackupStale
+        expr: max by (cluster) (trimaran_broker_remote_backup_age_seconds) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Metadata and offsets were last backed up {{ $value | humanizeDuration }} ago."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-backup-stale'
+
   - name: trimaran-load
     rules:
       - alert: TrimaranProduceErrors

@@ -51,6 +51,11 @@ UNCOPIED = f"trimaran_broker_mirror_uncopied_records{{{MIRROR_LABELS}}}"
 # No broker reports a lag for this topic.
 MIRROR_RETRYING = 'trimaran_broker_mirror_partitions{mirror="old",topic="audit",state="retrying"}'
 SYNC_ERRORS = 'trimaran_broker_mirror_sync_errors{mirror="old"}'
+STORE_USABLE = "trimaran_broker_remote_store_usable"
+DAMAGED_OBJECTS = 'trimaran_broker_remote_damaged_objects{topic="orders"}'
+UPLOAD_LAG = 'trimaran_broker_remote_upload_lag_seconds{topic="orders"}'
+UPLOAD_INTERVAL = "trimaran_broker_remote_upload_interval_seconds"
+BACKUP_AGE = "trimaran_broker_remote_backup_age_seconds"
 LOADING = 'trimaran_broker_coordinators_loading{topic="__consumer_offsets"}'
 COMMITTED = "trimaran_broker_transactions_committed_total"
 TIMED_OUT = "trimaran_broker_transactions_timed_out_total"
@@ -74,6 +79,11 @@ BROKER_METRICS = {
     **dict.fromkeys([QUEUE_AGE, DEAD_LETTERS_PENDING, DEAD_LETTERED, DISCARDED, EXPIRED, STALLED], (0, 0)),
     **dict.fromkeys([MIRROR_STOPPED, MIRROR_RETRYING, MIRROR_LAG, MIRROR_LAG_TIME, UNCOPIED, SYNC_ERRORS], (0, 0)),
     MIRRORING: (2, 0),
+    STORE_USABLE: (1, 0),
+    DAMAGED_OBJECTS: (0, 0),
+    UPLOAD_LAG: (330, 0),
+    UPLOAD_INTERVAL: (300, 0),
+    BACKUP_AGE: (60, 0),
     FREE: (16, 0),
     'trimaran_broker_log_dir_capacity_bytes{dir="/data"}': (100, 0),
     "trimaran_broker_transactions_ending": (2, 0),
@@ -240,6 +250,16 @@ FAULTS = [
         "MirrorSyncFailing", "warning", 10, BROKER, SYNC_ERRORS, 1,
         "The mirror old cannot copy all topics, settings or group offsets.", {"mirror": "old"},
     ),
+    Fault("BucketUnusable", "critical", 5, BROKER, STORE_USABLE, 0, "a-broker-1 cannot use its bucket.", TARGET),
+    Fault(
+        "BucketObjectsDamaged", "critical", 1, BROKER, DAMAGED_OBJECTS, 2,
+        "Missing or corrupt objects of orders in the bucket: 2.", {"topic": "orders"},
+    ),
+    Fault(
+        "UploadsBehind", "warning", 10, BROKER, UPLOAD_LAG, 420,
+        "Records of orders have awaited their upload for 7m 0s.", {"topic": "orders"},
+    ),
+    Fault("BackupStale", "warning", 5, BROKER, BACKUP_AGE, 960, "Metadata and offsets were last backed up 16m 0s ago."),
     Fault(
         "ProduceErrors", "warning", 15, BROKER, ERRORS, 600,
         "Produce requests keep failing with MESSAGE_TOO_LARGE.", {"error": "MESSAGE_TOO_LARGE"}, step=600,
@@ -334,6 +354,13 @@ def test_mirror_lag_is_unknown_although_other_brokers_report_theirs(tmp_path: Pa
     cluster = Cluster("a")
     del cluster.samples["broker-1", MIRROR_LAG]
     evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1, "TrimaranMirrorLagUnknown")])
+
+
+def test_upload_lag_within_a_long_interval_fires_no_alert(tmp_path: Path) -> None:
+    cluster = Cluster("a")
+    cluster.set(BROKER, UPLOAD_INTERVAL, 3600)
+    cluster.set(BROKER, UPLOAD_LAG, 3000)
+    evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1)])
 
 
 def test_target_that_never_responded_is_recognised_by_its_job_name(tmp_path: Path) -> None:

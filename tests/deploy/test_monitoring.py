@@ -37,7 +37,8 @@ class MonitoredCluster(DevCluster):
     """A development cluster and its Prometheus, on a host of their own."""
 
     def __init__(self, host: Host, directory: Path) -> None:
-        super().__init__(directory, "--secure", prefix=host.command(cwd=directory), root=Path(f"/proc/{host.pid}/root"))
+        root = Path(f"/proc/{host.pid}/root")
+        super().__init__(directory, "--secure", "--tiered", prefix=host.command(cwd=directory), root=root)
         self.host = host
 
     def trimaran(self, arguments: str, stdin: str = "") -> str:
@@ -144,7 +145,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredClust
         stack.enter_context(background(*prometheus, f"--web.listen-address={PROMETHEUS}", log=directory / "prometheus.log"))
         # Rates need a sample from before the traffic.
         wait_until("all nodes are scraped", lambda: cluster.values("sum(up)") == [6])
-        cluster.trimaran("topic create orders --partitions 1 --config min.insync.replicas=3")
+        cluster.trimaran("topic create orders --partitions 1 --config min.insync.replicas=3 --config remote.storage.enable=true")
         cluster.trimaran("topic create unreplicated --partitions 3 --replication-factor 1")
         cluster.trimaran("produce orders", stdin="".join(f"{number}\n" for number in range(100)))
         cluster.trimaran("consume orders --group billing --count 40")

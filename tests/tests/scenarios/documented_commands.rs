@@ -22,7 +22,10 @@ const PAGES: [&str; 13] = [
 ];
 
 /// Errors that are expected when a command has nothing to do.
-const NOTHING_TO_DO: &[(&str, &str)] = &[("trimaran reassign cancel", "is not being moved")];
+const NOTHING_TO_DO: &[(&str, &str)] = &[
+    ("trimaran reassign cancel", "is not being moved"),
+    ("trimaran backup", "has no bucket"),
+];
 
 #[tokio::test]
 async fn every_documented_command_succeeds() -> Result<()> {
