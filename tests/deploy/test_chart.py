@@ -8,7 +8,7 @@ import yaml
 
 from kubernetes.container import check_fields
 from kubernetes.control_plane import CHART, Json
-from kubernetes.values import PLAINTEXT, VALUE_SETS
+from kubernetes.values import BUCKET, PLAINTEXT, VALUE_SETS
 from support.programs import REPOSITORY, run
 
 pytestmark = pytest.mark.short
@@ -47,6 +47,10 @@ def test_chart_has_the_version_of_the_programs() -> None:
         ("external.enabled=true,external.addresses={a.example}", "each of the 3 brokers, but has 1"),
         ("external.enabled=true,external.type=LoadBalancer", "Set external.domain or external.addresses"),
         ("external.addresses={a.example:9092}", "addresses"),
+        ("tieredStorage.url=bucket/prefix", "tieredStorage.url"),
+        ("tieredStorage.url=file:///bucket", "a volume that all brokers share"),
+        ("tieredStorage.existingSecret=keys", "Set tieredStorage.url"),
+        (",".join([*VALUE_SETS["tiered"], "tieredStorage.existingServiceAccount=own"]), "Annotate it yourself"),
         ("brokers.replica=5", "replica"),
     ],
 )
@@ -63,12 +67,33 @@ def test_settings_reach_the_properties_file_unchanged(tmp_path: Path) -> None:
     assert lines[-5:] == ["a.flag=false", "a.list=a,b", "a.ratio=0.5", r"a.rule=^(\\w+)\n$", "log.retention.ms=604800000"]
 
 
+def test_only_brokers_get_the_bucket_and_its_credentials() -> None:
+    objects = render(*VALUE_SETS["tiered"])
+
+    def bucket_access(role: str) -> tuple[bool, Json | None, str | None]:
+        settings = objects[f"ConfigMap/trimaran-{role}"]["data"]["server.properties"].splitlines()
+        pod = objects[f"StatefulSet/trimaran-{role}"]["spec"]["template"]["spec"]
+        has_url = "remote.log.storage.url=file:///mnt/bucket" in settings
+        return has_url, pod["containers"][0].get("envFrom", [None])[0], pod.get("serviceAccountName")
+
+    assert bucket_access("broker") == (True, {"secretRef": {"name": "keys"}}, "trimaran-broker")
+    assert bucket_access("controller") == (False, None, None)
+    assert objects["ServiceAccount/trimaran-broker"]["metadata"]["annotations"] == {"role": "brokers"}
+
+
+def test_existing_service_account_is_used_but_not_created() -> None:
+    objects = render(*BUCKET, "tieredStorage.existingServiceAccount=own")
+    assert objects["StatefulSet/trimaran-broker"]["spec"]["template"]["spec"]["serviceAccountName"] == "own"
+    assert not [name for name in objects if name.startswith("ServiceAccount/")]
+
+
 @pytest.mark.parametrize(
     ("change", "restarted"),
     [
         ("brokers.replicas=5", []),
         (r"config.broker.num\.partitions=6", ["broker"]),
         (r"config.controller.logging\.level=debug", ["controller"]),
+        (",".join(BUCKET), ["broker"]),
         ("tls.extraAuthorities=PEM", ["broker", "controller"]),
     ],
 )

@@ -109,6 +109,18 @@ rackAwareness:
   # The pod label that becomes broker.rack. Kubernetes copies only the zone and the region from the node to the pod.
   podLabel: topology.kubernetes.io/zone
 
+# The bucket for tiered topics and the backup. See docs/operate/tiered-storage.md.
+tieredStorage:
+  # The brokers' remote.log.storage.url, such as s3://BUCKET/PREFIX?region=eu-west-1. Each cluster needs its own prefix.
+  url: ""
+  # A Secret whose keys become the brokers' environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  existingSecret: ""
+  # For workload identity, the brokers get a ServiceAccount with these annotations, which is named like their StatefulSet.
+  # For example: {eks.amazonaws.com/role-arn: "arn:aws:iam::ACCOUNT:role/ROLE"}
+  serviceAccountAnnotations: {}
+  # A ServiceAccount of your own for the brokers, instead of that one.
+  existingServiceAccount: ""
+
 # The ClusterIP Service through which clients find a broker.
 service:
   annotations: {}

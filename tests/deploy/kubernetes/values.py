@@ -5,6 +5,11 @@ SINGLE = ("brokers.replicas=1", "controllers.replicas=1")
 LOAD_BALANCERS = (
     "external.enabled=true,external.type=LoadBalancer,external.domain=kafka.example,external.externalDns.enabled=true",
 )
+BUCKET = (
+    "tieredStorage.url=file:///mnt/bucket",
+    "brokers.extraVolumes[0].name=bucket,brokers.extraVolumes[0].persistentVolumeClaim.claimName=bucket",
+    "brokers.extraVolumeMounts[0].name=bucket,brokers.extraVolumeMounts[0].mountPath=/mnt/bucket",
+)
 
 VALUE_SETS = {
     "defaults": (),
@@ -15,6 +20,7 @@ VALUE_SETS = {
         "monitoring.enabled=true,monitoring.existingSecret=scrape",
     ),
     "ready-made": ("tls.nodeCertificatesSecret=nodes", "auth.existingSecret=admin"),
+    "tiered": (*BUCKET, "tieredStorage.existingSecret=keys,tieredStorage.serviceAccountAnnotations.role=brokers"),
     "everything": (
         *LOAD_BALANCERS,
         "external.sourceRanges={192.0.2.0/24},external.annotations.a=b,service.annotations.a=b",

@@ -21,6 +21,17 @@
 {{- if and $values.monitoring.enabled $values.tls.enabled (not $values.monitoring.existingSecret) (not (include "trimaran.generatesAuthority" .)) -}}
   {{- fail "Prometheus needs a client certificate of your authority. Put it in a Secret, and set monitoring.existingSecret." -}}
 {{- end -}}
+{{- with $values.tieredStorage -}}
+  {{- if and (not .url) (or .existingSecret .serviceAccountAnnotations .existingServiceAccount) -}}
+    {{- fail "tieredStorage has credentials, but no bucket. Set tieredStorage.url." -}}
+  {{- end -}}
+  {{- if and .serviceAccountAnnotations .existingServiceAccount -}}
+    {{- fail "The chart does not change tieredStorage.existingServiceAccount. Annotate it yourself, and remove tieredStorage.serviceAccountAnnotations." -}}
+  {{- end -}}
+  {{- if and (hasPrefix "file:" .url) (not $values.brokers.extraVolumeMounts) -}}
+    {{- fail "A directory in tieredStorage.url must be on a volume that all brokers share. Add it to brokers.extraVolumes and brokers.extraVolumeMounts." -}}
+  {{- end -}}
+{{- end -}}
 {{- with $values.external -}}
   {{- if and .enabled .addresses (lt (len .addresses) $brokers) -}}
     {{- fail (printf "external.addresses needs an entry for each of the %d brokers, but has %d." $brokers (len .addresses)) -}}

@@ -28,6 +28,9 @@ listeners: INTERNAL://:9092,{{ include "trimaran.httpScheme" $root | upper }}://
   {{- if $values.external.enabled }},EXTERNAL://:9094{{ end }}
 listener.security.protocol.map: INTERNAL:{{ $protocol }}{{ if $values.external.enabled }},EXTERNAL:{{ $protocol }}{{ end }}
 log.dirs: /var/lib/kafka/data/broker
+{{- with $values.tieredStorage.url }}
+remote.log.storage.url: {{ . | quote }}
+{{- end }}
 {{- if $values.auth.enabled }}
 bootstrap.admin.user: {{ $values.auth.adminUser | quote }}
 bootstrap.admin.password.file: /etc/trimaran/admin/password

@@ -1,6 +1,7 @@
 {{- include "trimaran.checkValues" . }}
 {{- include "trimaran.checkUpgrade" . }}
 {{- $certificates := include "trimaran.certificateSource" . }}
+{{- $bucket := .Values.tieredStorage }}
 {{- range $role := list "controller" "broker" }}
 {{- $values := index $.Values (printf "%ss" $role) }}
 {{- $name := printf "%s-%s" (include "trimaran.fullname" $) $role }}
@@ -40,6 +41,9 @@ spec:
         {{- end }}
     spec:
       {{- include "trimaran.podDefaults" $ | nindent 6 }}
+      {{- if and $isBroker (or $bucket.existingServiceAccount $bucket.serviceAccountAnnotations) }}
+      serviceAccountName: {{ $bucket.existingServiceAccount | default $name | quote }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
       {{- range $field := list "nodeSelector" "tolerations" "priorityClassName" }}
       {{- with index $values $field }}
@@ -101,6 +105,10 @@ spec:
             {{- with $values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- end }}
+          {{- if and $isBroker $bucket.existingSecret }}
+          envFrom:
+            - secretRef: {name: {{ $bucket.existingSecret | quote }}}
           {{- end }}
           ports:
             {{- if $isBroker }}
