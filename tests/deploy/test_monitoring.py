@@ -145,7 +145,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredClust
         stack.enter_context(background(*prometheus, f"--web.listen-address={PROMETHEUS}", log=directory / "prometheus.log"))
         # Rates need a sample from before the traffic.
         wait_until("all nodes are scraped", lambda: cluster.values("sum(up)") == [6])
-        cluster.trimaran("topic create orders --partitions 1 --config min.insync.replicas=3 --config remote.storage.enable=true")
+        cluster.trimaran("topic create orders --partitions 1 -c min.insync.replicas=3 -c remote.storage.enable=true")
         cluster.trimaran("topic create unreplicated --partitions 3 --replication-factor 1")
         cluster.trimaran("produce orders", stdin="".join(f"{number}\n" for number in range(100)))
         cluster.trimaran("consume orders --group billing --count 40")
