@@ -212,6 +212,7 @@ fn check_succession(previous: &Manifest, next: &Manifest) -> Result<(), String> 
     };
     let has_fallen = next.start < previous.start || next.end < previous.end;
     if next.leader_epoch < previous.leader_epoch
+        || next.revision != previous.revision + 1
         || (next.kind == ManifestKind::Tiered && has_fallen)
     {
         return Err(format!("went from {} to {}", state(previous), state(next)));

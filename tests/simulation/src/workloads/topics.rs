@@ -122,13 +122,22 @@ fn draw_settings(client: &mut Client, topic: &str) -> Vec<(&'static str, String)
     } else {
         (1_000, 30_000)
     };
+    let is_tiered = client.shared.plan.is_tiered;
     let mut draw = |min: u32, max: u32| client.rng.random_range(min..=max).to_string();
     match topic {
-        EXPIRING_TOPIC => vec![
-            ("retention.ms", draw(5_000, 120_000)),
-            ("retention.bytes", draw(2_000, 50_000)),
-            ("segment.ms", draw(3_000, 30_000)),
-        ],
+        EXPIRING_TOPIC => {
+            let mut settings = vec![
+                ("retention.ms", draw(5_000, 120_000)),
+                ("retention.bytes", draw(2_000, 50_000)),
+                ("segment.ms", draw(3_000, 30_000)),
+            ];
+            if is_tiered {
+                // The local limits must not exceed the total ones.
+                settings.push(("local.retention.ms", draw(1_000, 5_000)));
+                settings.push(("local.retention.bytes", draw(1, 2_000)));
+            }
+            settings
+        }
         COMPACTED_TOPIC => vec![
             ("cleanup.policy", "compact".to_owned()),
             (
