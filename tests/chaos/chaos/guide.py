@@ -6,6 +6,7 @@ import shlex
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
+from string import Template
 
 from launcher import CommandError, bin_directory, check_for_panic, cli
 from launcher.programs import TIMEOUT_SECONDS, isolated_environment
@@ -24,12 +25,12 @@ class Page:
         blocks = {heading: re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL) for heading, _, text in sections}
         self.scripts = {heading: "".join(found) for heading, found in blocks.items() if found}
 
-    def parse_commands(self, directory: Path) -> None:
+    def parse_commands(self, directory: Path, **variables: str) -> None:
         """Raises `CommandError` if a `trimaran` command, in the text or in a script, has an unknown subcommand or option."""
         for command in re.findall(r"`trimaran ([^`]+)`", self.text):
             cli(directory, *command.split(), "--help")
         for command in re.findall(r"^trimaran (.+)", self.text, re.MULTILINE):
-            cli(directory, *shlex.split(command), "--help")
+            cli(directory, *shlex.split(Template(command).safe_substitute(variables)), "--help")
 
 
 class Shell:

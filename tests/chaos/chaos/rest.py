@@ -26,9 +26,16 @@ class Response:
         return self.body
 
 
-def request(server: str, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None) -> Response:
+def request(
+    server: str,
+    method: str,
+    path: str,
+    body: object = None,
+    headers: Mapping[str, str] | None = None,
+    timeout: float = TIMEOUT_SECONDS,
+) -> Response:
     """Sends a request to `host:port` on a new connection. Raises `Unavailable` if no complete response arrives."""
-    connection = http.client.HTTPConnection(server, timeout=TIMEOUT_SECONDS)
+    connection = http.client.HTTPConnection(server, timeout=timeout)
     try:
         encoded = None if body is None else json.dumps(body).encode()
         connection.request(method, path, encoded, {"Content-Type": "application/json", **(headers or {})})

@@ -1,0 +1,163 @@
+"""Measures tiered storage on SeaweedFS, each figure as a ratio to a baseline of the same run.
+
+The figures mean something only with optimised programs (`make build`, and TRIMARAN_BIN_DIR) on an idle machine, and with sizes
+that take several seconds. The store and its proxy share the machine's cores with the brokers.
+"""
+
+import argparse
+import contextlib
+import os
+import random
+import statistics
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+from chaos import records
+from chaos.waiting import RECOVERY_SECONDS
+from confluent_kafka import Consumer, Producer, TopicPartition
+from launcher import bin_directory, exit_on_sigterm, scratch_directory
+
+from tiering.cluster import Store, TieredCluster, base_offset, local_segments, new_store, run_cluster
+from tiering.s3 import Bucket
+from tiering.servers import seaweedfs
+
+MIB = 1 << 20
+RECORD_BYTES = 16 << 10
+RECORDS_PER_MIB = MIB // RECORD_BYTES
+FIRST_BYTE_SECONDS = 0.1
+# The baseline downloads as many ranges of 1 MiB at once as a broker prefetches.
+PARALLEL_DOWNLOADS = 32
+# Unlike in the tests, only complete segments are uploaded.
+SETTINGS = {"remote.log.upload.interval.ms": 300_000, "remote.log.backup.interval.ms": 60_000}
+
+
+@contextlib.contextmanager
+def deployment(brokers: int = 1) -> Iterator[tuple[TieredCluster, Store]]:
+    """Runs a new store and a new cluster, and deletes their data afterwards."""
+    with scratch_directory() as directory, seaweedfs(directory / "store") as bucket, new_store(bucket) as store:
+        # This write waits for the end of the server's warm-up.
+        bucket.put("warm", b"warm")
+        with run_cluster(directory / "cluster", store, brokers, settings=SETTINGS) as cluster:
+            yield cluster, store
+
+
+def create_topic(cluster: TieredCluster, topic: str, segment_mib: int, is_tiered: bool = True) -> None:
+    """Creates a topic of which the brokers keep one or two segments."""
+    size = segment_mib * MIB
+    retention = {"remote.storage.enable": "true", "local.retention.bytes": size} if is_tiered else {"retention.bytes": size}
+    cluster.create_topic(topic, {"segment.bytes": size, **retention})
+
+
+def produce(cluster: TieredCluster, topic: str, mib: int) -> float:
+    """Writes to a topic, and returns the MiB per second."""
+    producer = Producer(records.client_settings(cluster.endpoints, {"enable.idempotence": True}))
+    record = {"value": random.randbytes(RECORD_BYTES)}
+    # The first record waits for the connection and the producer id.
+    records.send(producer, topic, [record])
+    started = time.monotonic()
+    for written in range(0, mib, 64):
+        records.send(producer, topic, [record] * (min(64, mib - written) * RECORDS_PER_MIB))
+    return mib / (time.monotonic() - started)
+
+
+def consume(cluster: TieredCluster, topic: str, end: int) -> float:
+    """Reads a topic up to the offset `end`, and returns the MiB per second."""
+    with contextlib.closing(Consumer(records.client_settings(cluster.endpoints, {"group.id": "unused"}))) as consumer:
+        consumer.list_topics(topic, RECOVERY_SECONDS)
+        started = time.monotonic()
+        consumer.assign([TopicPartition(topic, 0, 0)])
+        for _ in range(end):
+            records.poll(consumer, time.monotonic() + RECOVERY_SECONDS)
+        return end / RECORDS_PER_MIB / (time.monotonic() - started)
+
+
+def wait_until_trimmed(cluster: TieredCluster, topic: str, segment_mib: int) -> None:
+    """Waits until the brokers have at most two segments of a topic, which means that its uploads have caught up."""
+    cluster.wait_until_trimmed(topic, 2 * segment_mib * MIB)
+
+
+def report(name: str, value: float, baseline: float, unit: str, target: str) -> None:
+    """Prints one ratio."""
+    figures = f"{value:.1f} against {baseline:.1f} {unit}; target {target}; load average {os.getloadavg()[0]:.1f}"
+    print(f"{name}: {value / baseline:.2f} ({figures})", flush=True)
+
+
+def measure_produce(mib: int, segment_mib: int, rounds: int) -> None:
+    """Compares the median produce throughput with and without tiering, in alternating rounds."""
+    rates: dict[str, list[float]] = {"plain": [], "tiered": []}
+    with deployment() as (cluster, _):
+        for topic in rates:
+            create_topic(cluster, topic, segment_mib, is_tiered=topic == "tiered")
+        for _ in range(rounds):
+            for topic, samples in rates.items():
+                samples.append(produce(cluster, topic, mib))
+                wait_until_trimmed(cluster, topic, segment_mib)
+    tiered, plain = statistics.median(rates["tiered"]), statistics.median(rates["plain"])
+    report("produce, with tiering to without", tiered, plain, "MiB/s", "at least 0.90")
+
+
+def measure_read(mib: int, segment_mib: int) -> None:
+    """Compares one consumer with a parallel download of the same objects through the same proxy."""
+    with deployment() as (cluster, store):
+        create_topic(cluster, "history", segment_mib)
+        produce(cluster, "history", mib + 2 * segment_mib)
+        wait_until_trimmed(cluster, "history", segment_mib)
+        end = min(local_segments(cluster.brokers[0], "history"))
+        sizes = {key: size for key, size in cluster.remote_segments("history").items() if base_offset(key) < end}
+        ranges = [(key, range(start, min(start + MIB, size))) for key, size in sizes.items() for start in range(0, size, MIB)]
+        store.proxy.delay_seconds, bucket = FIRST_BYTE_SECONDS, Bucket(store.proxy.address)
+        started = time.monotonic()
+        with ThreadPoolExecutor(PARALLEL_DOWNLOADS) as pool:
+            downloaded = sum(pool.map(lambda it: len(bucket.get(*it)), ranges))
+        baseline = downloaded / MIB / (time.monotonic() - started)
+        report("one consumer to a parallel download", consume(cluster, "history", end), baseline, "MiB/s", "at least 0.70")
+
+
+def measure_replacement(mib: int, segment_mib: int, rounds: int) -> tuple[float, float]:
+    """Returns the median MB of a restarted leader that serves this history, and the median ms to replace a broker's disk."""
+    memory, times = [], []
+    with deployment(brokers=2) as (cluster, _):
+        create_topic(cluster, "history", segment_mib)
+        produce(cluster, "history", mib)
+        wait_until_trimmed(cluster, "history", segment_mib)
+        for _ in range(rounds):
+            leader = cluster.leader("history")
+            (replaced,) = (broker for broker in cluster.brokers if broker is not leader)
+            replaced.terminate()
+            replaced.wipe()
+            started = time.monotonic()
+            replaced.start()
+            replaced.wait_until_ready()
+            replaced.wait_until("in sync", lambda: len(cluster.partition("history", 0)["isr"]) == 2)
+            times.append((time.monotonic() - started) * 1000)
+            # Only a leader holds the manifest. The new process has no buffers left from producing.
+            leader.terminate()
+            assert cluster.leader("history") is replaced and cluster.offsets("history").start == 0
+            memory.append(replaced.anonymous_megabytes())
+            leader.start()
+            leader.wait_until_ready()
+            cluster.wait_until_healthy()
+    return statistics.median(memory), statistics.median(times)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser("tests/tiering/bench", description=__doc__)
+    parser.add_argument("--mib", type=int, default=128, help="the MiB of each write and read; default: %(default)s")
+    parser.add_argument("--history-mib", type=int, default=32, help="the smaller history; default: %(default)s")
+    parser.add_argument("--segment-mib", type=int, default=8, help="segment.bytes and local retention; default: %(default)s")
+    parser.add_argument("--rounds", type=int, default=3, help="the samples of each median; default: %(default)s")
+    options = parser.parse_args()
+    if min(options.mib, options.history_mib) <= 2 * options.segment_mib:
+        parser.error("--mib and --history-mib must exceed two segments")
+    exit_on_sigterm()
+    print(f"Programs in {bin_directory()}, {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}", flush=True)
+    measure_produce(options.mib, options.segment_mib, options.rounds)
+    measure_read(options.mib, options.segment_mib)
+    small, large = (measure_replacement(it * options.history_mib, options.segment_mib, options.rounds) for it in (1, 10))
+    report("memory, ten times the history to once", large[0], small[0], "MB", "at most 1.20")
+    report("replacement, ten times the history to once", large[1], small[1], "ms", "at most 1.20")
+
+
+if __name__ == "__main__":
+    main()
