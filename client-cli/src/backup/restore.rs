@@ -222,7 +222,8 @@ fn unreported_topics(planned: &[BackupTopic], restored: &[BackupTopic]) -> Optio
 
 fn format_restoration(total: &Restoration, is_whole: bool) -> String {
     let (mut report, contents) = (Report::default(), &total.contents);
-    let mut lines = vec![format!("cluster   {}", printable(&contents.cluster))];
+    let cluster = printable(&contents.cluster);
+    let mut lines = vec![format!("restored  the backup of cluster {cluster}")];
     lines.extend(is_whole.then(|| metadata_line(contents)));
     lines.push(offsets_line(contents));
     report.paragraph(lines.join("\n"));

@@ -215,10 +215,11 @@ async fn assert_documented_response(
         .iter()
         .find(|documented| documented.status == status);
     let media = documented.map_or(operation.group.error_media, |documented| documented.media);
-    // No controller is running, so changes and views fail with 5xx. Any other error would mean that
-    // the description's example is invalid.
+    // No controller is running, so changes and views fail with 5xx, and the broker has no bucket. Any
+    // other error would mean that the description's example is invalid.
+    let lacks_bucket = operation.group.name == "backup" && status == 409;
     assert!(
-        documented.is_some() || status >= 500,
+        documented.is_some() || status >= 500 || lacks_bucket,
         "{label}: {response:?}"
     );
     assert!(

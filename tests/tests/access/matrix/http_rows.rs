@@ -25,6 +25,7 @@ pub(super) fn rows() -> Vec<Row> {
         queues(),
         schemas(),
         mirrors(),
+        backup(),
     ];
     tables.into_iter().flatten().collect()
 }
@@ -366,5 +367,16 @@ fn mirrors() -> Vec<Row> {
         change("POST /v1/mirrors/{mirror}/promote", "promote_mirror", 404),
         change("POST /v1/mirrors/{mirror}/failover", "fail_over_mirror", 404),
         change("POST /v1/mirrors/{mirror}/reverse", "reverse_mirror", 400).body(r#"{"source": "", "topics": []}"#),
+    ]
+}
+
+/// The cluster has no bucket, so the permitted requests fail after their check.
+#[rustfmt::skip]
+fn backup() -> Vec<Row> {
+    let partition = r#"{"topic_id": "AAAAAAAAAAAAAAAAAAAAAg", "partition": 0}"#;
+    vec![
+        http("GET /v1/backup").needs("Describe C").fails_with(409),
+        http("POST /v1/backup/verify").body(partition).needs("Alter C").fails_with(409),
+        http("POST /v1/restore").body(r#"{"from": "file:///missing"}"#).needs("Alter C").audits("restore_backup").fails_with(409),
     ]
 }
