@@ -4,6 +4,7 @@ import { html } from "./core/html.js";
 import { pathSegments, ROOT } from "./core/router.js";
 import { AclsPage } from "./pages/acls.js";
 import { ActivityPage } from "./pages/activity.js";
+import { BackupPage } from "./pages/backup.js";
 import { BrokerPage, BrokersPage } from "./pages/brokers.js";
 import { GroupPage } from "./pages/group.js";
 import { GroupsPage } from "./pages/groups.js";
@@ -50,6 +51,7 @@ const ROUTES = [
   ["rebalance", RebalancePage],
   ["mirrors", MirrorsPage],
   ["mirrors/*", MirrorPage],
+  ["backup", BackupPage],
   ["quorum", QuorumPage],
   ["metadata-log", MetadataLogPage],
   ["users", UsersPage],

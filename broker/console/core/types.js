@@ -30,12 +30,12 @@
  *
  * @typedef {{name: string, topic_id: string, is_internal: boolean, partitions: number, replication_factor: number,
  *   cleanup_policy: string, leaderless: number, under_replicated: number, records: Int | null,
- *   end_offsets: Int | null, bytes: Int | null}} TopicSummary
+ *   end_offsets: Int | null, bytes: Int | null, is_tiered: boolean}} TopicSummary
  * @typedef {{measured_at: number, topics: TopicSummary[], unreachable_brokers: number[]}} TopicsSummary
  * @typedef {{partition: number, leader: number | null, replicas: number[], isr: number[], adding_replicas: number[],
  *   removing_replicas: number[], start_offset: Int | null, end_offset: Int | null, bytes: Int | null}} Partition
  * @typedef {{measured_at: number, name: string, topic_id: string, is_internal: boolean, min_insync_replicas: number,
- *   partitions: Partition[]}} Topic
+ *   is_tiered: boolean, partitions: Partition[]}} Topic
  * @typedef {{name: string, value: string | null, source: string, is_read_only: boolean, is_sensitive: boolean,
  *   synonyms: {name: string, value: string | null, source: string}[]}} Setting
  *
@@ -95,6 +95,14 @@
  * @typedef {MirrorProgress & {name: string, source: string, options: {throttle_bytes_per_second: Int | null},
  *   synced_at: Int | null, errors: string[], topics: MirroredTopic[],
  *   skipped_topics: {name: string, reason: string}[]}} Mirror
+ *
+ * @typedef {{partition: number, end_offset: Int, bytes: Int, complete_at: Int | null,
+ *   error: string | null}} BackupPartition
+ * @typedef {{name: string, topic_id: string, state: string, records: string, partitions: BackupPartition[]}} BackupTopic
+ * @typedef {{url: string, is_own: boolean, contents: {cluster: string, metadata_at: Int, offsets_at: Int | null},
+ *   topics: BackupTopic[]}} Backup
+ * @typedef {{broker_id: number, problems: {kind: string, severity: "note" | "degraded" | "critical", summary: string,
+ *   cause: string, remedy: string}[]}} BrokerProblems
  *
  * @typedef {{name: string, credentials: {mechanism: string, iterations: number}[]}} User
  * @typedef {{principal: string, permission: string, operation: string, resource_type: string, resource_name: string,

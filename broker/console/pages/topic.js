@@ -50,8 +50,16 @@ function replicaChips({ replicas, isr, adding_replicas, removing_replicas }) {
   return html`<span class="replicas">${replicas.map(chip)}</span>`;
 }
 
+/**
+ * The bucket has the older records of a tiered topic, which the size of its logs does not include.
+ * @param {boolean} isTiered
+ */
+function sizeLabel(isTiered) {
+  return isTiered ? "Local size" : "Size";
+}
+
 /** @param {Topic} topic */
-function partitionTable({ name, partitions }) {
+function partitionTable({ name, is_tiered, partitions }) {
   const actions = (/** @type {Partition} */ partition) =>
     Object.entries({ Explain: ExplainDialog, Move: MoveDialog }).map(
       ([
@@ -83,19 +91,19 @@ function partitionTable({ name, partitions }) {
       { label: "ISR", sort: (row) => row.isr.length, cell: (row) => `${row.isr.length} of ${row.replicas.length}` },
       figures("Start offset", (row) => row.start_offset, integer),
       figures("End offset", (row) => row.end_offset, integer),
-      figures("Size", (row) => row.bytes, bytes),
+      figures(sizeLabel(is_tiered), (row) => row.bytes, bytes),
       { label: "", cell: actions },
     ],
   });
 }
 
 /** @param {Topic} topic */
-function figuresOf({ topic_id, measured_at, partitions, min_insync_replicas }) {
+function figuresOf({ topic_id, measured_at, is_tiered, partitions, min_insync_replicas }) {
   const endOffsets = sum(partitions.map((partition) => partition.end_offset));
   const series = history.record(topic_id, measured_at, endOffsets);
   return [
     ["Records", integer(sum(partitions.map(recordCount)))],
-    ["Size", bytes(sum(partitions.map((partition) => partition.bytes)))],
+    [sizeLabel(is_tiered), bytes(sum(partitions.map((partition) => partition.bytes)))],
     ["Rate", rate(endOffsets === null ? null : ratePerSecond(series))],
     ["Partitions", integer(partitions.length)],
     ["Replicas", integer(partitions[0].replicas.length - partitions[0].adding_replicas.length)],

@@ -33,6 +33,7 @@ const COLUMNS = [
     cell: (topic) => html`<div class="row">
       <a href=${href("topics", topic.name, "records")}>${topic.name}</a>
       ${topic.cleanup_policy.includes("compact") && html`<${Badge}>Compacted<//>`}
+      ${topic.is_tiered && html`<${Badge}>Tiered<//>`}
       ${topic.is_internal && html`<${Badge}>Internal<//>`}
     </div>`,
   },
@@ -44,7 +45,10 @@ const COLUMNS = [
   figures("Partitions", (topic) => topic.partitions, integer),
   figures("Replicas", (topic) => topic.replication_factor, integer),
   figures("Records", (topic) => topic.records, integer),
-  figures("Size", (topic) => topic.bytes, bytes),
+  {
+    ...figures("Size", (topic) => topic.bytes, bytes),
+    cell: (topic) => bytes(topic.bytes) + (topic.is_tiered ? " local" : ""),
+  },
   figures("Rate", (topic) => topic.rate, rate),
 ];
 
@@ -61,10 +65,11 @@ function listedTopics({ topics, measured_at }) {
 /** @param {Row[]} topics */
 function totals(topics) {
   const rates = topics.flatMap((topic) => topic.rate ?? []);
+  const size = topics.some((topic) => topic.is_tiered) ? "Local size" : "Size";
   return [
     ["Topics", integer(topics.length)],
     ["Partitions", integer(sum(topics.map((topic) => topic.partitions)))],
-    ["Size without replicas", bytes(sum(topics.map((topic) => topic.bytes)))],
+    [`${size} without replicas`, bytes(sum(topics.map((topic) => topic.bytes)))],
     ["Records produced", rate(rates.length > 0 ? rates.reduce((a, b) => a + b) : null)],
   ];
 }

@@ -21,6 +21,7 @@ const PATHS = {
   plus: "M12 5v14M5 12h14",
   close: "M6 6l12 12M18 6 6 18",
   copy: "M9 9h11v11H9zM5 15H4V4h11v1",
+  archive: "M3 4h18v5H3zM5 9v11h14V9M10 13h4",
   download: "M12 4v11M7 11l5 5 5-5M5 20h14",
   ok: `${CIRCLE}M8 12l3 3 5-6`,
   info: `${CIRCLE}M12 11v5M12 8v.1`,

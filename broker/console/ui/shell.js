@@ -37,6 +37,7 @@ const NAVIGATION = [
       ["Reassignments", "reassignments", "move"],
       ["Rebalance", "rebalance", "balance"],
       ["Mirrors", "mirrors", "copy"],
+      ["Backup", "backup", "archive"],
       ["Quorum", "quorum", "quorum"],
       ["Metadata log", "metadata-log", "log"],
     ],

@@ -61,6 +61,7 @@ const SOURCES: &[(&str, &str)] = embed![
     "icon.svg",
     "main.js",
     "pages/acls.js",
+    "pages/backup.js",
     "pages/brokers.js",
     "pages/group.js",
     "pages/groups.js",

@@ -7,6 +7,7 @@ use trimaran_api::rest::summary::{
     PartitionSummary, PartitionSummaryList, TopicSummary, TopicSummaryList,
 };
 use trimaran_data_plane::blocking::run_with_permit;
+use trimaran_metadata::settings::RemoteMode;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_security::acl::Operation;
 use trimaran_types::{BrokerId, TopicName};
@@ -77,6 +78,7 @@ impl SummaryOps {
                 name: topic.name.clone(),
                 topic_id,
                 is_internal: is_internal_topic(topic.name.as_str()),
+                is_tiered: RemoteMode::of(image, &topic.name) == RemoteMode::Tiered,
                 min_insync_replicas,
                 partitions: partition_summaries(topic, &logs),
             }
@@ -96,6 +98,7 @@ fn topic_summary(image: &MetadataImage, topic: &TopicImage, logs: &LeaderLogs) -
         name: topic.name.clone(),
         topic_id: topic.topic_id,
         is_internal: is_internal_topic(topic.name.as_str()),
+        is_tiered: RemoteMode::of(image, &topic.name) == RemoteMode::Tiered,
         partitions: topic.partition_count(),
         replication_factor: 0,
         cleanup_policy: cleanup_policy.unwrap_or(CLEANUP_POLICY_DEFAULT).to_owned(),

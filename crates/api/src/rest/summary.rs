@@ -28,6 +28,9 @@ pub struct TopicSummary {
     pub topic_id: TopicId,
     /// Whether the topic stores the state of coordinators.
     pub is_internal: bool,
+    /// Whether the topic uses tiered storage, so that its sizes omit the records that are only in the bucket.
+    #[serde(default)]
+    pub is_tiered: bool,
     /// The number of partitions.
     pub partitions: usize,
     /// The largest number of replicas of a partition, without the surplus of a reassignment.
@@ -58,6 +61,9 @@ pub struct PartitionSummaryList {
     pub topic_id: TopicId,
     /// Whether the topic stores the state of coordinators.
     pub is_internal: bool,
+    /// Whether the topic uses tiered storage, so that its sizes omit the records that are only in the bucket.
+    #[serde(default)]
+    pub is_tiered: bool,
     /// The effective value of `min.insync.replicas`, which is at most the replication factor.
     pub min_insync_replicas: usize,
     /// The partitions, sorted by index.
