@@ -44,6 +44,15 @@ def test_existing_topic_enters_and_leaves_the_bucket(cluster: TieredCluster) -> 
     assert read_values(cluster.endpoints, PAYMENTS) == values[local_start:]
 
 
+def test_many_small_segments_are_read_through_the_smallest_cache(tmp_path: Path, store: Store) -> None:
+    # The segments of one full fetch response need more entries than this cache has.
+    with run_cluster(tmp_path / "cluster", store, settings={"remote.log.cache.bytes": 4 << 20}) as cluster:
+        cluster.create_topic(ORDERS, TIERED)
+        values = cluster.fill(ORDERS, 3000)
+        cluster.wait_until_trimmed(ORDERS)
+        assert read_values(cluster.endpoints, ORDERS) == values
+
+
 def test_new_replica_copies_only_the_local_tail(tmp_path: Path, store: Store) -> None:
     with run_cluster(tmp_path / "cluster", store, brokers=2) as cluster:
         cluster.create_topic(ORDERS, TIERED, replicas=1)

@@ -12,6 +12,7 @@ use trimaran_data_plane::partition::{PartitionError, last_batch};
 use trimaran_records::BatchHeader;
 use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
 
+use super::unless_stalled;
 use crate::records::{PartitionRecords, RecordOps};
 
 /// How the records of a fetch may reach the client.
@@ -74,8 +75,9 @@ impl FetchedPartition {
         fetched.take_bytes();
         while let Some(next) = fetched.next_query(&query) {
             let bytes_max = next.bytes_max;
-            match local.read_replica(id, &next).await {
-                Ok(more) if fetched.can_append(&more, bytes_max) => fetched.append(more),
+            // The caller abandons a read that stalls, which would also discard the earlier records.
+            match unless_stalled(ops, id, query.offset, local.read_replica(id, &next)).await {
+                Some(Ok(more)) if fetched.can_append(&more, bytes_max) => fetched.append(more),
                 // If this read failed, the client gets the error when it fetches from that offset.
                 _ => break,
             }
