@@ -22,6 +22,8 @@ const LIMIT: Duration = Duration::from_secs(300);
 /// How long a partition may wait for the markers of transactions that have been decided.
 const MARKER_LIMIT: Duration = Duration::from_secs(60);
 const SCAN_BYTES: i32 = 1024 * 1024;
+/// How many fetches in a row may end before a healthy store has delivered their records.
+const EMPTY_REMOTE_FETCHES_MAX: u32 = 5;
 
 /// Ends all transactions, and then reads all partitions, offsets, schemas and topics, and drains
 /// the queue.
@@ -182,7 +184,8 @@ async fn scan(
     range: Range<Offset>,
 ) -> CallResult<Vec<ObservedRecord>> {
     let mut position = client.position(partition.clone(), range.start);
-    let mut records = Vec::new();
+    let (mut records, mut empty_fetches) = (Vec::new(), 0);
+    let empty_fetches_max = u32::from(client.shared.plan.is_tiered) * EMPTY_REMOTE_FETCHES_MAX;
     while position.next < range.end {
         let from = position.next;
         match client.fetch(replica, &mut position, SCAN_BYTES).await {
@@ -190,7 +193,12 @@ async fn scan(
             Err(CallError::Kafka(KafkaError::OffsetOutOfRange)) => {}
             result => records.extend(result?),
         }
-        if position.next == from {
+        empty_fetches = if position.next == from {
+            empty_fetches + 1
+        } else {
+            0
+        };
+        if empty_fetches > empty_fetches_max {
             let (address, end) = (&replica.address, range.end);
             let cause = format!("{address} serves nothing at {from}, although the end is {end}");
             return Err(CallError::Unavailable(cause));
