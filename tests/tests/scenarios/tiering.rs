@@ -216,7 +216,7 @@ fn only_replica_that_lost_its_disk_continues_from_the_bucket() {
         cluster.kill(NodeName::Broker(1))?;
         cluster.node_mut(NodeName::Broker(1))?.wipe()?;
         cluster.restart(NodeName::Broker(1)).await?;
-        run(cluster, "elect events-0 table-0 --unclean --yes").await?;
+        run(cluster, "elect events-0 table-0 --unclean").await?;
         for (topic, end) in [(TOPIC, 100), ("table", 20)] {
             write(cluster, topic, end..end + 10).await?;
             expect_records(cluster, topic, 0..end + 10).await?;
