@@ -6,6 +6,7 @@ use trimaran_metadata::record::{
 };
 use trimaran_metadata::settings::{
     COORDINATOR_TOPICS, REMOTE_COPY_DISABLE, REMOTE_DELETE_ON_DISABLE, RemoteMode, is_compacted,
+    topic_setting,
 };
 use trimaran_metadata::{
     ChangeReason, MetadataImage, MetadataRecord, MetadataVersion, is_portable,
@@ -171,8 +172,12 @@ pub(in crate::decide) fn check_tiering(
             "a compacted topic cannot use remote.storage.enable; the bucket gets a copy of it anyway",
         );
     }
+    let number = |key: &str| {
+        let value = after.effective_config(topic, key);
+        let value = value.or_else(|| topic_setting(key)?.default);
+        value?.parse::<i64>().ok()
+    };
     for key in ["retention.bytes", "retention.ms"] {
-        let number = |key: &str| after.effective_config(topic, key)?.parse::<i64>().ok();
         let total = number(key).unwrap_or(-1).max(-1);
         let local = number(&format!("local.{key}")).unwrap_or(-2);
         if local == -2 || local == total {
