@@ -83,16 +83,10 @@ pub(super) async fn open(
     })?;
     let replicas = Replicas::new(context.clone(), dirs);
     let tiering = config.remote.as_ref().zip(store).map(|(remote, store)| {
-        let tiering = LogTiering::new(
-            Arc::clone(&replicas),
-            tiering_config(remote, store),
-            network,
-        );
-        tasks.run_forever(
-            "tiered storage",
-            &stop,
-            Arc::clone(&tiering).run(member.cluster_id),
-        );
+        let config = tiering_config(remote, store);
+        let tiering = LogTiering::new(Arc::clone(&replicas), config, network);
+        let run = Arc::clone(&tiering).run(member.cluster_id);
+        tasks.run_forever("tiered storage", &stop, run);
         tiering
     });
     let (removed, recovery_threads) = (member.removed.topic_ids(), config.logs.recovery_threads);

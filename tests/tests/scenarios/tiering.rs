@@ -15,10 +15,11 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const TOPIC: &str = "events";
 const TIERED: [(&str, &str); 3] = [
     ("remote.storage.enable", "true"),
-    ("internal.segment.bytes", "400"),
+    ("internal.segment.bytes", "1024"),
     ("local.retention.bytes", "0"),
 ];
 
@@ -80,7 +81,10 @@ async fn write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result<()>
 
 async fn read(cluster: &Cluster, topic: &str, offset: &str) -> Result<JsonResponse> {
     let path = format!("/topics/{topic}/partitions/0/records?offset={offset}&timeout=0");
-    cluster.clients()?.0.get(&path).await
+    // The broker retries a failed read for longer than the test client waits.
+    let rest = cluster.clients()?.0;
+    let request = rest.http().get(rest.url(rest.any_broker(), &path));
+    Ok(JsonResponse::read(request.timeout(READ_TIMEOUT).send().await?).await?)
 }
 
 /// Waits until the partition has exactly these offsets, with equal values.

@@ -17,7 +17,7 @@ use trimaran_api::rest::backup::{
 use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::record::RemoteState;
 use trimaran_metadata::{MetadataImage, MetadataRecord, portable_records};
-use trimaran_remote_log::store::StoreUrl;
+use trimaran_remote_log::store::{StoreUrl, Version};
 use trimaran_remote_log::{
     Bucket, ClusterIdentity, Manifest, ManifestKind, ManifestWriter, Owner, Restore, RestoreStage,
     Stored,
@@ -87,27 +87,7 @@ impl BackupOps {
         if is_whole {
             check_registry(&backup, &image)?;
         }
-        // A single topic does not interrupt the backups of a cluster that has finished a restore.
-        let is_own = owner.cluster == *bucket.cluster();
-        let was_running = owner
-            .restore
-            .as_ref()
-            .is_some_and(|it| it.stage == RestoreStage::Running);
-        let owner_at = |stage| Owner {
-            cluster: bucket.cluster().clone(),
-            restore: Some(Restore {
-                from: source.clone(),
-                stage,
-            }),
-        };
-        let mut version = Some(version).filter(|_| !is_own || was_running || is_whole);
-        if version.is_some() && !(is_own && was_running) {
-            version = Some(
-                bucket
-                    .save_owner(&owner_at(RestoreStage::Running), version)
-                    .await?,
-            );
-        }
+        let version = take_prefix(bucket, (&owner, version), &source, is_whole).await?;
         let mut result = Restoration {
             contents: backup.contents(&source),
             topics: Vec::new(),
@@ -143,7 +123,8 @@ impl BackupOps {
             } else {
                 RestoreStage::Partial
             };
-            bucket.save_owner(&owner_at(stage), version).await?;
+            let owner = restoring_owner(bucket, &source, stage);
+            bucket.save_owner(&owner, version).await?;
         }
         Ok(result)
     }
@@ -249,6 +230,36 @@ impl BackupOps {
         }
         result.is_complete = true;
         Ok(())
+    }
+}
+
+/// Records that this cluster owns the prefix and is restoring. Returns the version of that record, or
+/// `None` for a single topic, which does not interrupt the backups of a cluster that has finished a restore.
+async fn take_prefix(
+    bucket: &Bucket,
+    (owner, version): (&Owner, Version),
+    source: &ClusterIdentity,
+    is_whole: bool,
+) -> OpResult<Option<Version>> {
+    let is_own = owner.cluster == *bucket.cluster();
+    let stage = owner.restore.as_ref().map(|it| it.stage);
+    if is_own && stage == Some(RestoreStage::Running) {
+        return Ok(Some(version));
+    }
+    if is_own && !is_whole {
+        return Ok(None);
+    }
+    let owner = restoring_owner(bucket, source, RestoreStage::Running);
+    Ok(Some(bucket.save_owner(&owner, Some(version)).await?))
+}
+
+fn restoring_owner(bucket: &Bucket, source: &ClusterIdentity, stage: RestoreStage) -> Owner {
+    Owner {
+        cluster: bucket.cluster().clone(),
+        restore: Some(Restore {
+            from: source.clone(),
+            stage,
+        }),
     }
 }
 

@@ -95,6 +95,11 @@ impl Owner {
         self.assign_remote(remote, cut, is_new_epoch && may_be_short);
         self.execute_actions(actions);
         self.deferred_markers = deferred_markers;
+        self.resume_in_role(settings_unchanged);
+    }
+
+    /// Continues the work that has waited for an assignment, and publishes the new state.
+    fn resume_in_role(&mut self, settings_unchanged: bool) {
         self.write_deferred_markers();
         self.complete_deletions();
         self.publish();
