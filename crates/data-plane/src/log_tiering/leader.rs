@@ -405,10 +405,11 @@ impl LeaderTask {
     async fn leave_bucket(&mut self) -> Result<Next, StepError> {
         let (handle, epoch) = (self.handle().clone(), self.leadership.epoch);
         handle.tell_remote(RemoteEvent::Written(None), epoch).await;
-        if let Some(stored) = self.bucket.manifest(handle.id()).await? {
-            let empty = self.empty_manifest(stored.value.kind);
-            self.claim(Some(&stored), empty).await?.sweep(&[]).await?;
-        }
+        // Segments may remain even if the manifest is lost.
+        let stored = self.bucket.manifest(handle.id()).await?;
+        let kind = (stored.as_ref()).map_or(ManifestKind::Tiered, |it| it.value.kind);
+        let empty = self.empty_manifest(kind);
+        self.claim(stored.as_ref(), empty).await?.sweep(&[]).await?;
         (self.writer, self.generation) = (None, None);
         self.register(None).await.map(|()| Next::OnRequest)
     }
