@@ -237,19 +237,18 @@ impl Run<'_> {
         source: &Site,
         clients: &Generation,
     ) -> Outcome<Cutover> {
-        let lag = async {
-            if self.has_faults && !random::one_in(3) {
-                let _blocked = standby.faults.cut_off(1, &source.cluster);
-                sleep(random::seconds(5, 15)).await;
-            }
+        let lags = self.has_faults && !random::one_in(3);
+        let blocked = lags.then(|| standby.faults.cut_off(1, &source.cluster));
+        sleep(Duration::from_secs(2)).await;
+        clients.stop().await?;
+        // The lag must outlast the clients' open transactions, which delay a promotion anyway.
+        let reconnect = async {
+            sleep(random::seconds(20, 45)).await;
+            drop(blocked);
             Ok(())
         };
-        let promotion = async {
-            sleep(Duration::from_secs(2)).await;
-            clients.stop().await?;
-            Cutover::new(standby.promote().await?)
-        };
-        let (cutover, ()) = try_join(Box::pin(promotion), lag).await?;
+        let (topics, ()) = try_join(Box::pin(standby.promote()), reconnect).await?;
+        let cutover = Cutover::new(topics)?;
         cutover.check_complete(&clients.history())?;
         offsets::check_not_behind(standby, source, &clients.history()).await?;
         Ok(cutover)
