@@ -272,7 +272,7 @@ fn missing_objects_are_errors_until_the_operator_gives_them_up() {
         .await?;
         expect_records(cluster, TOPIC, 100..110).await?;
         expect_no_objects(bucket, ".segment").await?;
-        cluster.wait_for_health(1, "healthy", &[]).await.map(drop)
+        cluster.wait_for_health(1, "HEALTHY", &[]).await.map(drop)
     });
 }
 
