@@ -14,7 +14,7 @@ use trimaran_coordinator::{
 };
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::{Mirror, MirrorPhase};
-use trimaran_mirror::rules::group_offsets::{LocalOffset, replaces};
+use trimaran_mirror::rules::group_offsets::{LocalOffset, may_be_removed, replaces};
 use trimaran_mirror::source::SourceGroup;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
@@ -200,24 +200,25 @@ impl GroupOperation for CopyOffsets {
             offsets.extend(rewound(&image, partition, local).map(|it| (partition.clone(), it)));
         }
         for (partition, offset) in &self.offsets {
-            let link = &match image
+            let topic = match image
                 .mirrors
                 .topic(ops.metadata.partition_id(partition)?.topic_id)
             {
                 Some(topic) if self.is_final || topic.link.phase == MirrorPhase::Mirroring => topic,
                 // A late round must not replace the final offsets.
                 _ => continue,
-            }
-            .link;
+            };
+            let cut = topic.partition(partition.partition).cut;
             let local = snapshot
                 .as_ref()
                 .and_then(|it| it.offsets.get(partition))
                 .map(|it| LocalOffset {
                     offset: it.next_offset,
                     committed_at: it.committed_at,
-                    has_consumers: had_members || it.leader_epoch >= Some(0),
+                    has_consumers: (had_members || it.leader_epoch >= Some(0))
+                        && !may_be_removed(it.next_offset, it.leader_epoch, cut),
                 });
-            if replaces(offset.next_offset, local, link.joined_at) {
+            if replaces(offset.next_offset, local, topic.link.joined_at) {
                 offsets.insert(partition.clone(), offset.clone());
             }
         }
@@ -238,7 +239,7 @@ impl GroupOperation for CopyOffsets {
     }
 }
 
-/// Returns the replacement of an offset that was committed before a reversal, beyond the common records.
+/// Returns the replacement of an offset in the records that a reversal removes.
 fn rewound(
     image: &MetadataImage,
     partition: &TopicPartition,
@@ -247,16 +248,15 @@ fn rewound(
     let topic = image
         .mirrors
         .topic(image.topics.by_name(&partition.topic)?.topic_id)?;
-    let common_end = topic
-        .partition(partition.partition)
-        .reversed_from
-        .as_ref()?
-        .offset;
-    (local.committed_at < topic.link.joined_at && local.next_offset > common_end).then(|| {
-        OffsetToCommit {
-            next_offset: common_end,
-            leader_epoch: None,
-            metadata: local.metadata.clone(),
-        }
+    let state = topic.partition(partition.partition);
+    let common_end = state.reversed_from.as_ref()?.offset;
+    // Copied offsets have no leader epoch, so only an epoch proves that a later commit is outdated.
+    let is_outdated = local.committed_at < topic.link.joined_at
+        || (local.leader_epoch >= Some(0)
+            && may_be_removed(local.next_offset, local.leader_epoch, state.cut));
+    (is_outdated && local.next_offset > common_end).then(|| OffsetToCommit {
+        next_offset: common_end,
+        leader_epoch: None,
+        metadata: local.metadata.clone(),
     })
 }

@@ -1,5 +1,6 @@
 //! [`replaces`]: decides whether a source's committed offset replaces a group's offset here.
 
+use trimaran_metadata::record::MirrorCut;
 use trimaran_types::{Offset, Timestamp};
 
 /// The offset that a group without members has in this cluster.
@@ -26,9 +27,33 @@ pub fn replaces(source: Offset, local: Option<LocalOffset>, joined_at: Timestamp
     }
 }
 
+/// Returns whether a commit may refer to records that a reversal has removed at `cut`. A consumer can
+/// outlive them and commit afterwards, so only a later `leader_epoch` rules that out.
+pub fn may_be_removed(offset: Offset, leader_epoch: Option<i32>, cut: Option<MirrorCut>) -> bool {
+    cut.is_some_and(|cut| {
+        offset > cut.offset && leader_epoch.map(i64::from) < Some(i64::from(cut.leader_epoch.0))
+    })
+}
+
 #[cfg(test)]
 mod tests {
+    use trimaran_types::LeaderEpoch;
+
     use super::*;
+
+    #[test]
+    fn commit_beyond_a_cut_needs_a_later_epoch() {
+        let cut = Some(MirrorCut {
+            offset: Offset(11),
+            leader_epoch: LeaderEpoch(2),
+            saved_records: 29,
+        });
+        assert!(may_be_removed(Offset(40), Some(1), cut));
+        assert!(may_be_removed(Offset(12), None, cut));
+        assert!(!may_be_removed(Offset(40), Some(2), cut));
+        assert!(!may_be_removed(Offset(11), Some(1), cut));
+        assert!(!may_be_removed(Offset(40), None, None));
+    }
 
     #[test]
     fn only_a_group_that_has_not_moved_here_goes_back() {
