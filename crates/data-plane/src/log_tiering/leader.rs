@@ -257,7 +257,7 @@ impl LeaderTask {
             manifest.truncate(cut.offset);
         }
         let is_ahead = manifest.end > local.offsets.end && !manifest.segments.is_empty();
-        if is_ahead && self.handle().tell_remote(RemoteEvent::Hold, epoch).await {
+        if is_ahead && self.handle().notify_owner(RemoteEvent::Hold, epoch).await {
             let writer = self.claim(stored.as_ref(), manifest).await?;
             writer.abort_open_transactions(Clock::wall()).await?;
             let end = writer.manifest().end;
@@ -324,7 +324,7 @@ impl LeaderTask {
         let event = RemoteEvent::Written(Some(self.manifest()?));
         match self
             .handle()
-            .tell_remote(event, self.leadership.epoch)
+            .notify_owner(event, self.leadership.epoch)
             .await
         {
             true => Ok(()),
@@ -404,7 +404,7 @@ impl LeaderTask {
     /// fence against earlier leaders.
     async fn leave_bucket(&mut self) -> Result<Next, StepError> {
         let (handle, epoch) = (self.handle().clone(), self.leadership.epoch);
-        handle.tell_remote(RemoteEvent::Written(None), epoch).await;
+        handle.notify_owner(RemoteEvent::Written(None), epoch).await;
         // Segments may remain even if the manifest is lost.
         let stored = self.bucket.manifest(handle.id()).await?;
         let kind = (stored.as_ref()).map_or(ManifestKind::Tiered, |it| it.value.kind);

@@ -24,7 +24,7 @@ use crate::replicas::leads_in;
 /// The most segments of a partition that are uploaded at once, and recorded with one write.
 const ROUND_SEGMENTS: usize = 4;
 
-/// A copy is uploaded anew once it is this many times as large as the compacted log.
+/// A copy is uploaded again once it is this many times as large as the compacted log.
 const COPY_GROWTH_MAX: u64 = 2;
 
 /// A smaller copy is not worth a new generation.

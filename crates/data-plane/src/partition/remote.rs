@@ -169,7 +169,7 @@ pub(crate) fn remote_error(partition: &Arc<str>, cause: impl ToString) -> Partit
     }
 }
 
-/// What the upload task tells or asks the owner, which ignores it unless it leads in the task's epoch.
+/// The upload task's message to the owner, which ignores it unless it leads in the task's epoch.
 #[derive(Debug)]
 pub(crate) enum RemoteEvent {
     /// The manifest was written, or was emptied because the topic left the bucket.
@@ -192,7 +192,7 @@ impl PartitionHandle {
         })
     }
 
-    pub(crate) async fn tell_remote(&self, event: RemoteEvent, epoch: LeaderEpoch) -> bool {
+    pub(crate) async fn notify_owner(&self, event: RemoteEvent, epoch: LeaderEpoch) -> bool {
         let (reply, applied) = oneshot::channel();
         self.send(Event::Remote(Box::new((event, epoch, reply))))
             .await;
