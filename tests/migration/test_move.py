@@ -100,8 +100,7 @@ class Move:
             for node, broker in zip(kafka.brokers, trimaran.brokers, strict=False):
                 self._kill(node, broker)
                 if len(kafka.brokers) > 1:
-                    # librdkafka can block a transaction's offsets until the group's previous coordinator is back.
-                    application.wait_for_writes()
+                    application.wait_for_progress()
                     wait_until_caught_up(trimaran, application)
                 self._restart(node, broker)
                 application.wait_for_progress()

@@ -4,8 +4,10 @@ import itertools
 import json
 import logging
 import re
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import Future
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Any
@@ -330,6 +332,29 @@ def copy_next_records(client: Client, consumer: RecordingConsumer, producer: Rec
             return
 
 
+def send_offsets(producer: Producer, consumer: Consumer, offsets: list[TopicPartition]) -> None:
+    """Adds a group's offsets to the transaction. After a `KafkaException`, the caller must replace the producer.
+
+    If the group's coordinator leaves the cluster, librdkafka can ignore the timeout and never return (its issues 5456
+    and 5511). The call therefore runs in a thread that can be abandoned.
+    """
+    group = consumer.consumer_group_metadata()
+    result: Future[None] = Future()
+
+    def call() -> None:
+        try:
+            producer.send_offsets_to_transaction(offsets, group, TRANSACTION_SECONDS)
+            result.set_result(None)
+        except KafkaException as error:
+            result.set_exception(error)
+
+    threading.Thread(target=call, daemon=True).start()
+    try:
+        result.result(TRANSACTION_SECONDS + REQUEST_SECONDS)
+    except TimeoutError:
+        raise KafkaException(KafkaError(KafkaError._TIMED_OUT, "librdkafka ignored the timeout of TxnOffsetCommit")) from None
+
+
 def run_transaction(
     client: Client, consumer: RecordingConsumer, producer: RecordingProducer, records: list[tuple[int, int]], commit: bool
 ) -> None:
@@ -338,10 +363,6 @@ def run_transaction(
     transaction, began = history.new_id(), history.now()
     kafka = producer.producer
     outcome, invoked, succeeded = "aborted", began, False
-
-    def send_offsets(offsets: list[TopicPartition]) -> None:
-        kafka.send_offsets_to_transaction(offsets, consumer.consumer.consumer_group_metadata(), TRANSACTION_SECONDS)
-
     try:
         kafka.begin_transaction()
         for partition, offset in records:
@@ -353,7 +374,8 @@ def run_transaction(
         # Without this flush, an abort would discard the records in the client.
         if not producer.flush(TRANSACTION_SECONDS):
             raise Unavailable("the records of the transaction were not acknowledged in time")
-        record_commit(history, COPY_GROUP, consumer.positions, send_offsets, transaction=transaction)
+        send = partial(send_offsets, kafka, consumer.consumer)
+        record_commit(history, COPY_GROUP, consumer.positions, send, transaction=transaction)
         invoked = history.now()
         if commit:
             outcome = "unknown"

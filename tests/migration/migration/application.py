@@ -55,10 +55,6 @@ class Application:
         """Waits until every client has completed a new operation."""
         self._workloads.wait_for_progress(self._clients.values())
 
-    def wait_for_writes(self) -> None:
-        """Waits until the idempotent producers have written new records."""
-        self._workloads.wait_for_progress([Operation.KAFKA_PRODUCE, Operation.COMPACTED_PRODUCE])
-
     def client(self, endpoints: Endpoints) -> Client:
         """Returns the context for a further client."""
         return Client(endpoints, self.history, self._rng, threading.Event())
