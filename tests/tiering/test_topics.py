@@ -44,6 +44,16 @@ def test_existing_topic_enters_and_leaves_the_bucket(cluster: TieredCluster) -> 
     assert read_values(cluster.endpoints, PAYMENTS) == values[local_start:]
 
 
+def test_only_objects_that_are_read_back_have_no_signed_digest(cluster: TieredCluster, store: Store) -> None:
+    cluster.create_topic(ORDERS, TIERED)
+    cluster.fill(ORDERS, 100)
+    cluster.wait_for_backup([ORDERS])
+    exchanges = list(store.proxy.exchanges)
+    writes = [it for it in exchanges if it.method == "PUT"]
+    assert {(it.path.endswith(".segment"), it.is_content_signed) for it in writes} == {(True, False), (False, True)}
+    assert {it.path for it in writes if not it.is_content_signed} <= {it.path for it in exchanges if it.method == "GET"}
+
+
 def test_many_small_segments_are_read_through_the_smallest_cache(tmp_path: Path, store: Store) -> None:
     # The segments of one full fetch response need more entries than this cache has.
     with run_cluster(tmp_path / "cluster", store, settings={"remote.log.cache.bytes": 4 << 20}) as cluster:

@@ -23,6 +23,7 @@ class Exchange(NamedTuple):
     path: str
     status: int
     response_bytes: int
+    is_content_signed: bool
 
 
 class Proxy(ThreadingHTTPServer):
@@ -80,7 +81,8 @@ class Handler(BaseHTTPRequestHandler):
         self._respond(response.status, response.getheaders(), content, int(response.getheader("Content-Length", len(content))))
 
     def _respond(self, status: int, headers: list[tuple[str, str]], content: bytes, length: int) -> None:
-        self.server.exchanges.append(Exchange(self.command, self.path, status, len(content)))
+        is_signed = self.headers.get("x-amz-content-sha256") != "UNSIGNED-PAYLOAD"
+        self.server.exchanges.append(Exchange(self.command, self.path, status, len(content), is_signed))
         self.send_response_only(status)
         for name, value in headers:
             if name.lower() not in FRAMING_HEADERS:

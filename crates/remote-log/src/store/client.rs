@@ -47,6 +47,9 @@ const CAUSE_CHARACTERS_MAX: usize = 400;
 #[derive(Clone)]
 pub struct StoreClient {
     objects: Arc<dyn ObjectStore>,
+    /// The client for unconditional writes to S3, which omits the content's SHA-256 digest. That digest
+    /// would take half of a broker's CPU time, on the thread that serves producers.
+    unsigned_objects: Option<Arc<dyn ObjectStore>>,
     /// The file whose lock serialises conditional writes to a directory, which has none of its own.
     lock_file: Option<PathBuf>,
 }
@@ -60,9 +63,8 @@ impl fmt::Debug for StoreClient {
 
 /// Applies the environment, the defaults and the URL's options to one of the library's builders.
 macro_rules! build {
-    ($builder:ty, $url:expr) => {{
-        let builder = <$builder>::from_env().with_url(&$url.location);
-        let mut builder = builder.with_retry(RETRIES);
+    ($builder:expr, $url:expr) => {{
+        let mut builder = $builder.with_url(&$url.location).with_retry(RETRIES);
         for (name, value) in options($url) {
             builder = builder.with_config(name.parse()?, value);
         }
@@ -98,6 +100,7 @@ impl StoreClient {
     pub fn in_memory() -> Self {
         Self {
             objects: Arc::new(InMemory::new()),
+            unsigned_objects: None,
             lock_file: None,
         }
     }
@@ -107,6 +110,7 @@ impl StoreClient {
         let files = LocalFileSystem::new_with_prefix(path).map_err(|error| describe(&error))?;
         Ok(Self {
             objects: Arc::new(files.with_fsync(true).with_automatic_cleanup(true)),
+            unsigned_objects: None,
             lock_file: Some(path.join(".lock")),
         })
     }
@@ -118,15 +122,24 @@ impl StoreClient {
     fn in_cloud(url: &StoreUrl) -> Result<Self, Error> {
         // reqwest is built without a cryptography provider. This fails only if the process has one.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let objects: Box<dyn ObjectStore> = match url.provider {
-            Provider::Google => build!(GoogleCloudStorageBuilder, url),
-            Provider::Azure => build!(MicrosoftAzureBuilder, url),
-            _ => build!(AmazonS3Builder, url),
-        };
         let path = Url::parse(&url.location).map(|url| url.path().to_owned());
         let prefix = Path::from_url_path(path.unwrap_or_default())?;
+        let prefixed = |objects: Box<dyn ObjectStore>| -> Arc<dyn ObjectStore> {
+            Arc::new(PrefixStore::new(objects, prefix.clone()))
+        };
+        let mut unsigned_objects = None;
+        let objects = match url.provider {
+            Provider::Google => prefixed(build!(GoogleCloudStorageBuilder::from_env(), url)),
+            Provider::Azure => prefixed(build!(MicrosoftAzureBuilder::from_env(), url)),
+            _ => {
+                let unsigned = AmazonS3Builder::from_env().with_unsigned_payload(true);
+                unsigned_objects = Some(prefixed(build!(unsigned, url)));
+                prefixed(build!(AmazonS3Builder::from_env(), url))
+            }
+        };
         Ok(Self {
-            objects: Arc::new(PrefixStore::new(objects, prefix)),
+            objects,
+            unsigned_objects,
             lock_file: None,
         })
     }
@@ -190,9 +203,13 @@ impl Store for StoreClient {
                 version: version.generation,
             }),
         };
+        let objects = match (&mode, &self.unsigned_objects) {
+            (PutMode::Overwrite, Some(unsigned)) => unsigned,
+            _ => &self.objects,
+        };
         Box::pin(async move {
             let path = Path::from(key);
-            match self.objects.put_opts(&path, payload, mode.into()).await {
+            match objects.put_opts(&path, payload, mode.into()).await {
                 Ok(written) => Ok(Version {
                     tag: written.e_tag,
                     generation: written.version,

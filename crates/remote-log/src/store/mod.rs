@@ -51,7 +51,8 @@ pub type StoreFuture<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 /// An object store. Keys are relative to the cluster's prefix, and `/` separates their parts.
 pub trait Store: Debug + Send + Sync + 'static {
     /// Writes the concatenated `parts` as one object, atomically and durably. The version is
-    /// meaningful only after a conditional write.
+    /// meaningful only after a conditional write. The store need not check the content of an
+    /// unconditional write, so the caller must read that back.
     fn put<'a>(
         &'a self,
         key: &'a str,
