@@ -126,6 +126,11 @@ class Process:
         """Returns the resident memory of the started process, without the files that it maps."""
         return int(re.findall(r"RssAnon:\s+(\d+)", Path(f"/proc/{self.pid}/status").read_text())[0]) * 1024 / 1e6
 
+    def cpu_seconds(self) -> float:
+        """Returns the user and system time of the started process."""
+        fields = Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
     def read_log(self) -> str:
         """Returns the output of all runs of the process."""
         return self.log.read_text(errors="replace")

@@ -60,12 +60,6 @@ def mirror_maker(kafka: KafkaCluster, trimaran: TrimaranCluster, pattern: str) -
         yield [process]
 
 
-def cpu_seconds(processes: Sequence[Process]) -> float:
-    """Returns the user and system time of the processes so far."""
-    fields = [Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split() for process in processes]
-    return sum(int(it[11]) + int(it[12]) for it in fields) / os.sysconf("SC_CLK_TCK")
-
-
 def fill(kafka: KafkaCluster, topic: str, megabytes: int) -> None:
     """Writes records that LZ4 compresses to about half their size."""
     rng = random.Random(1)
@@ -114,10 +108,10 @@ def measure_copy(directory: Path, kafka: KafkaCluster, name: str, copier: Copier
         fill(kafka, bulk, megabytes)
         wait_for_end(trimaran, bulk, megabytes * RECORDS_PER_MEGABYTE)
         processes = [*trimaran.nodes, *own_processes]
-        before = cpu_seconds(processes)
+        before = sum(it.cpu_seconds() for it in processes)
         fill(kafka, bulk, megabytes)
         wait_for_end(trimaran, bulk, 2 * megabytes * RECORDS_PER_MEGABYTE)
-        rate = megabytes / (cpu_seconds(processes) - before)
+        rate = megabytes / (sum(it.cpu_seconds() for it in processes) - before)
         percentiles = statistics.quantiles(lag_milliseconds(kafka, trimaran, trickle), n=100)
     print(f"{name}: {rate:.1f} MB of values per CPU-second, including the destination's", flush=True)
     print(f"{name}: lag {percentiles[49]:.1f} ms at the median, {percentiles[98]:.1f} ms at the 99th percentile", flush=True)

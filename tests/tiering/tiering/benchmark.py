@@ -12,6 +12,7 @@ import statistics
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from chaos import records
 from chaos.waiting import RECOVERY_SECONDS
@@ -19,7 +20,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from launcher import bin_directory, exit_on_sigterm, scratch_directory
 
 from tiering.cluster import Store, TieredCluster, base_offset, local_segments, new_store, run_cluster
-from tiering.s3 import Bucket
+from tiering.s3 import BUCKET, REGION, Bucket
 from tiering.servers import seaweedfs
 
 MIB = 1 << 20
@@ -29,16 +30,22 @@ FIRST_BYTE_SECONDS = 0.1
 # The baseline downloads as many ranges of 1 MiB at once as a broker prefetches.
 PARALLEL_DOWNLOADS = 32
 # Unlike in the tests, only complete segments are uploaded.
-SETTINGS = {"remote.log.upload.interval.ms": 300_000, "remote.log.backup.interval.ms": 60_000}
+SETTINGS: dict[str, object] = {"remote.log.upload.interval.ms": 300_000, "remote.log.backup.interval.ms": 60_000}
+# The proxy shares an interpreter with the producer, so it would slow the producer down.
+PRODUCE_URLS = {
+    "SeaweedFS": f"s3://{BUCKET}/direct?endpoint=http://{{address}}&region={REGION}",
+    "a directory": "file://{directory}/bucket",
+}
 
 
 @contextlib.contextmanager
-def deployment(brokers: int = 1) -> Iterator[tuple[TieredCluster, Store]]:
-    """Runs a new store and a new cluster, and deletes their data afterwards."""
+def deployment(brokers: int = 1, url: str = "") -> Iterator[tuple[TieredCluster, Store]]:
+    """Runs a new store and a new cluster, and deletes their data afterwards. A `url` bypasses the proxy."""
     with scratch_directory() as directory, seaweedfs(directory / "store") as bucket, new_store(bucket) as store:
         # This write waits for the end of the server's warm-up.
         bucket.put("warm", b"warm")
-        with run_cluster(directory / "cluster", store, brokers, settings=SETTINGS) as cluster:
+        own_url = {"remote.log.storage.url": url.format(address=bucket.address, directory=directory)} if url else {}
+        with run_cluster(directory / "cluster", store, brokers, settings=SETTINGS | own_url) as cluster:
             yield cluster, store
 
 
@@ -67,8 +74,10 @@ def consume(cluster: TieredCluster, topic: str, end: int) -> float:
         consumer.list_topics(topic, RECOVERY_SECONDS)
         started = time.monotonic()
         consumer.assign([TopicPartition(topic, 0, 0)])
-        for _ in range(end):
-            records.poll(consumer, time.monotonic() + RECOVERY_SECONDS)
+        # Each call competes with the proxy's threads for the interpreter, so it takes many records.
+        for first in range(0, end, RECORDS_PER_MIB):
+            count = min(RECORDS_PER_MIB, end - first)
+            assert [it.error() for it in consumer.consume(count, RECOVERY_SECONDS)] == [None] * count
         return end / RECORDS_PER_MIB / (time.monotonic() - started)
 
 
@@ -83,18 +92,30 @@ def report(name: str, value: float, baseline: float, unit: str, target: str) -> 
     print(f"{name}: {value / baseline:.2f} ({figures})", flush=True)
 
 
-def measure_produce(mib: int, segment_mib: int, rounds: int) -> None:
-    """Compares the median produce throughput with and without tiering, in alternating rounds."""
-    rates: dict[str, list[float]] = {"plain": [], "tiered": []}
-    with deployment() as (cluster, _):
-        for topic in rates:
+def machine_cpu_seconds() -> float:
+    """Returns the time that all cores have been busy."""
+    user, nice, system, _idle, _io_wait, interrupts, soft_interrupts = map(int, Path("/proc/stat").read_text().split()[1:8])
+    return (user + nice + system + interrupts + soft_interrupts) / os.sysconf("SC_CLK_TCK")
+
+
+def measure_produce(store: str, mib: int, segment_mib: int, rounds: int) -> None:
+    """Compares the median produce throughput with and without tiering, in alternating rounds, and prints their costs."""
+    samples: dict[str, list[tuple[float, float, float]]] = {"tiered": [], "plain": []}
+    with deployment(url=PRODUCE_URLS[store]) as (cluster, _):
+        (broker,) = cluster.brokers
+        for topic in samples:
             create_topic(cluster, topic, segment_mib, is_tiered=topic == "tiered")
         for _ in range(rounds):
-            for topic, samples in rates.items():
-                samples.append(produce(cluster, topic, mib))
+            for topic, results in samples.items():
+                broker_before, machine_before = broker.cpu_seconds(), machine_cpu_seconds()
+                rate = produce(cluster, topic, mib)
                 wait_until_trimmed(cluster, topic, segment_mib)
-    tiered, plain = statistics.median(rates["tiered"]), statistics.median(rates["plain"])
-    report("produce, with tiering to without", tiered, plain, "MiB/s", "at least 0.90")
+                own, total = broker.cpu_seconds() - broker_before, machine_cpu_seconds() - machine_before
+                results.append((rate, own * 1024 / mib, (total - own) * 1024 / mib))
+    tiered, plain = ([statistics.median(column) for column in zip(*it, strict=True)] for it in samples.values())
+    report(f"produce, with tiering in {store} to without", tiered[0], plain[0], "MiB/s", "at least 0.90")
+    print(f"  CPU-seconds per GiB: the broker {tiered[1]:.1f} against {plain[1]:.1f}", end="")
+    print(f", the client and the store {tiered[2]:.1f} against {plain[2]:.1f}", flush=True)
 
 
 def measure_read(mib: int, segment_mib: int) -> None:
@@ -143,16 +164,17 @@ def measure_replacement(mib: int, segment_mib: int, rounds: int) -> tuple[float,
 
 def main() -> None:
     parser = argparse.ArgumentParser("tests/tiering/bench", description=__doc__)
-    parser.add_argument("--mib", type=int, default=128, help="the MiB of each write and read; default: %(default)s")
-    parser.add_argument("--history-mib", type=int, default=32, help="the smaller history; default: %(default)s")
-    parser.add_argument("--segment-mib", type=int, default=8, help="segment.bytes and local retention; default: %(default)s")
+    parser.add_argument("--mib", type=int, default=512, help="the MiB of each write and read; default: %(default)s")
+    parser.add_argument("--history-mib", type=int, default=128, help="the smaller history; default: %(default)s")
+    parser.add_argument("--segment-mib", type=int, default=32, help="segment.bytes and local retention; default: %(default)s")
     parser.add_argument("--rounds", type=int, default=3, help="the samples of each median; default: %(default)s")
     options = parser.parse_args()
     if min(options.mib, options.history_mib) <= 2 * options.segment_mib:
         parser.error("--mib and --history-mib must exceed two segments")
     exit_on_sigterm()
     print(f"Programs in {bin_directory()}, {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}", flush=True)
-    measure_produce(options.mib, options.segment_mib, options.rounds)
+    for store in PRODUCE_URLS:
+        measure_produce(store, options.mib, options.segment_mib, options.rounds)
     measure_read(options.mib, options.segment_mib)
     small, large = (measure_replacement(it * options.history_mib, options.segment_mib, options.rounds) for it in (1, 10))
     report("memory, ten times the history to once", large[0], small[0], "MB", "at most 1.20")
