@@ -32,25 +32,25 @@ COPY programs /programs
 # The empty value must select the default: buildah 1.28 ignores default values when it decides which stages to skip.
 FROM ${PREBUILT:+prebuilt-}programs AS selected-programs
 
-# Adds root certificates, which verify an OAuth provider, and `nc`, which many Compose files use as a health check.
-# Removes what a container does not use: OpenSSL's program, the tools for disks and hardware, character set converters, vector maths and caches.
+# Adds the user, root certificates, which verify an OAuth provider or a store, and `nc`, which many Compose files use as a health check.
+# Removes what a container does not use: apt, Perl, OpenSSL's program, the tools for accounts, disks and hardware, character set
+# converters, vector maths and caches. Perl goes last, because the other packages' scripts need it. dpkg's list stays for scanners.
 FROM ${BASE} AS system
 RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certificates.crt \
     && if ! command -v nc >/dev/null || [ ! -e "$certificates" ]; then \
         apt-get update && apt-get install -y --no-install-recommends ca-certificates netcat-openbsd; \
     fi \
-    && apt-mark manual '?installed ?name(^libssl3)' \
+    && groupadd --gid 1000 trimaran \
+    && useradd --uid 1000 --gid 1000 --no-create-home --home-dir /var/lib/kafka trimaran \
+    && apt-mark auto '?installed' >/dev/null \
+    && apt-mark manual '?installed ?name("^(libssl3.*|libstdc[+][+]6|netcat-openbsd|tzdata)$")' \
     && mv "$certificates" /tmp/certificates \
-    && apt-get purge -y --auto-remove --allow-remove-essential ca-certificates openssl \
-        '?installed ?name("^(e2fsprogs|libext2fs.*|libss2|logsave|mount)$")' \
+    && apt-get purge -y --auto-remove --allow-remove-essential apt ca-certificates openssl \
+        '?installed ?name("^(bsdutils|e2fsprogs|libpam.*|login|mount|passwd|util-linux.*)$")' \
+    && dpkg --purge --force-depends --force-remove-essential debconf perl-base \
     && install -D -m 644 /tmp/certificates "$certificates" \
-    && rm -rf /tmp/certificates /usr/lib/*/gconv /usr/lib/*/libmvec.so.* /var/cache/apt/* /var/cache/debconf/* /var/lib/apt/lists/* \
-        /var/lib/dpkg/*-old /var/lib/dpkg/info/*.symbols /var/log/*.log /var/log/apt/* \
-        /usr/share/bash-completion /usr/share/lintian /usr/share/zoneinfo/right \
-    && for unused in addpart agetty 'blk*' chcpu chmem delpart 'fsck*' fstrim hwclock isosize ldattach localedef lsblk 'mkfs*' \
-        mkswap partx readprofile resizepart rtcwake sulogin swaplabel wdctl wipefs zic zramctl cdrom ftp rsh; do \
-        find /usr/bin /usr/sbin /usr/lib/apt/methods -name "$unused" -delete; \
-    done
+    && rm -rf /tmp/certificates /usr/bin/localedef /usr/lib/*/gconv /usr/lib/*/libmvec.so.* /var/cache/* /var/lib/apt \
+        /var/lib/dpkg/*-old /var/lib/dpkg/info/*.symbols /var/log/* /usr/share/bash-completion /usr/share/lintian /usr/share/zoneinfo/right
 
 # Removed files would still take space in the base's layer, so the system is copied into a new one.
 FROM scratch
@@ -60,9 +60,7 @@ ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bitna
 # /bitnami/kafka/data is the default data directory if it is on a volume.
 # Testcontainers' modules for Confluent's images call the files in /etc/confluent. The empty ones have nothing to do,
 # because the server reads the variables itself. As in Kafka's images, start scripts may change the configuration directories.
-RUN groupadd --gid 1000 trimaran \
-    && useradd --uid 1000 --gid 1000 --no-create-home --home-dir /var/lib/kafka trimaran \
-    && install -d -o 1000 -g 0 -m 775 /var/lib/kafka /var/lib/kafka/data /bitnami/kafka /bitnami/kafka/data \
+RUN install -d -o 1000 -g 0 -m 775 /var/lib/kafka /var/lib/kafka/data /bitnami/kafka /bitnami/kafka/data \
     && install -d /etc/kafka/docker /etc/kafka/secrets /mnt/shared/config \
     && install -d -o 1000 -g 0 -m 775 /etc/kafka /etc/kafka/kraft /etc/confluent/docker \
         /opt/kafka/config /opt/kafka/config/kraft /opt/bitnami/kafka/config /opt/bitnami/kafka/config/kraft \
