@@ -12,7 +12,17 @@ from chaos.waiting import RECOVERY_SECONDS, retry
 from confluent_kafka import Producer
 from launcher.programs import TIMEOUT_SECONDS
 
-from tiering.cluster import SEGMENT_BYTES, TIERED, Store, TieredCluster, base_offset, local_segments, restore, run_cluster
+from tiering.cluster import (
+    SEGMENT_BYTES,
+    TIERED,
+    Store,
+    TieredCluster,
+    base_offset,
+    local_segments,
+    new_store,
+    restore,
+    run_cluster,
+)
 from tiering.guide import PAGE, Guide, Section
 
 # The topics of the guide.
@@ -117,6 +127,30 @@ def test_objects_of_a_deleted_topic_stay_until_it_is_purged(cluster: TieredClust
     cluster.cli("topic", "delete", ORDERS, "--purge")
     wait_for("the deletion of all objects", partial(store.bucket.sizes, folder), {})
     assert cluster.wait_for_backup([])["topics"] == []
+
+
+def test_mirror_copies_a_tiered_topic_into_another_bucket(tmp_path: Path, cluster: TieredCluster, store: Store) -> None:
+    cluster.create_topic(ORDERS, TIERED)
+    cluster.create_topic(PAYMENTS, {"remote.storage.enable": "false"})
+    values = cluster.fill(ORDERS, 200)
+    cluster.fill(PAYMENTS, 10)
+    cluster.wait_until_trimmed(ORDERS)
+    source = ("--source", cluster.endpoints.bootstrap_servers)
+    with new_store(store.bucket) as other, run_cluster(tmp_path / "standby", other) as standby:
+        # The source reports only the size of its local segments.
+        report = standby.json("mirror", "check", *source)
+        orders, payments = report["topics"]
+        assert (orders["bytes"], report["required_bytes"]) == (None, None)
+        assert payments["bytes"] > 10_000
+        assert [it.split(",")[0] for it in report["warnings"] if "tiered" in it] == [f"topic {ORDERS} is tiered"]
+
+        standby.cli("mirror", "create", "standby", *source)
+        wait_for("the copy", partial(standby.offsets, ORDERS), range(len(values)))
+        standby.cli("config", "set", "--topic", ORDERS, "remote.storage.enable=true", f"local.retention.bytes={SEGMENT_BYTES}")
+        standby.wait_until_trimmed(ORDERS)
+        standby.cli("mirror", "verify", "standby")
+        standby.cli("mirror", "promote", "standby", "--yes")
+        assert read_values(standby.endpoints, ORDERS) == values
 
 
 def test_java_client_reads_and_searches_the_bucket(cluster: TieredCluster) -> None:

@@ -167,6 +167,12 @@ async fn check_topics(
                 "topic {name} has a partition that does not report its offsets"
             ));
         }
+        if settings.is_source_tiered {
+            check.warnings.push(format!(
+                "topic {name} is tiered, and the source does not report the size of its remote records; \
+                 the copy keeps them all on disk until you set remote.storage.enable here"
+            ));
+        }
         check.topics.push(CheckedTopic {
             partitions: ends[&name].len(),
             offsets: lengths
@@ -175,6 +181,7 @@ async fn check_topics(
             bytes: sizes
                 .as_ref()
                 .ok()
+                .filter(|_| !settings.is_source_tiered)
                 .map(|it| it.get(&name).copied().unwrap_or(0)),
             settings: settings.copied,
             skipped_settings: settings.skipped,

@@ -22,6 +22,12 @@ const OBSERVABLE: [&str; 6] = [
     "message.timestamp.before.max.ms",
     "message.timestamp.type",
 ];
+/// The settings with which Kafka and Trimaran, Confluent and Redpanda move records to a bucket.
+const TIERING: [&str; 3] = [
+    "remote.storage.enable",
+    "confluent.tier.enable",
+    "redpanda.remote.write",
+];
 
 /// Where the source's value of a setting comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,13 +58,19 @@ pub struct SettingsPlan {
     pub copied: BTreeMap<String, String>,
     /// The source topic's own settings that it does not get, each with the reason.
     pub skipped: BTreeMap<String, String>,
+    /// Whether the source keeps records in a bucket, beyond those on its brokers' disks.
+    pub is_source_tiered: bool,
     keeps_deleted_records: bool,
 }
 
 impl SettingsPlan {
     /// Sorts the source's settings.
     pub fn new(source: &[SourceSetting], keeps_deleted_records: bool) -> Self {
+        let enables_tiering = |it: &SourceSetting| {
+            TIERING.contains(&it.name.as_str()) && it.value.eq_ignore_ascii_case("true")
+        };
         let mut plan = Self {
+            is_source_tiered: source.iter().any(enables_tiering),
             keeps_deleted_records,
             ..Self::default()
         };
