@@ -139,6 +139,31 @@ async fn only_a_sequential_reader_is_prefetched_for() {
     assert_eq!(cached, Some(Ok(vec![28, 29])));
 }
 
+#[tokio::test(start_paused = true)]
+async fn prefetching_continues_in_the_next_segment_without_waiting_for_its_index() {
+    let bucket = bucket_of(&StoreClient::in_memory(), "a");
+    let mut writer = claim(&bucket, 1).await.unwrap();
+    // Each segment has more chunks than are prefetched.
+    for base in [0, 80] {
+        let upload = segment(base..base + 80, 1);
+        append(&bucket, &mut writer, upload).await.unwrap();
+    }
+    let (reader, manifest) = (RemoteReader::new(bucket, 64 << 20), writer.manifest());
+    let settle = || tokio::time::sleep(std::time::Duration::from_secs(1));
+    for from in [0, 2] {
+        read(&reader, manifest, from).await.unwrap();
+    }
+    settle().await;
+    // No download completes between these reads.
+    for from in (4..40).step_by(2) {
+        let cached = read(&reader, manifest, from).now_or_never();
+        assert_eq!(cached, Some(Ok(vec![from, from + 1])));
+    }
+    settle().await;
+    let cached = read(&reader, manifest, 80).now_or_never();
+    assert_eq!(cached, Some(Ok(vec![80, 81])));
+}
+
 #[tokio::test]
 async fn searches_find_records_by_time() {
     let (bucket, writer) = filled(&StoreClient::in_memory()).await;

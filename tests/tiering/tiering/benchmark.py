@@ -70,7 +70,9 @@ def produce(cluster: TieredCluster, topic: str, mib: int) -> float:
 
 def consume(cluster: TieredCluster, topic: str, end: int) -> float:
     """Reads a topic up to the offset `end`, and returns the MiB per second."""
-    with contextlib.closing(Consumer(records.client_settings(cluster.endpoints, {"group.id": "unused"}))) as consumer:
+    # By default, librdkafka pauses for a second whenever its queue is full.
+    settings = records.client_settings(cluster.endpoints, {"group.id": "unused", "fetch.queue.backoff.ms": 10})
+    with contextlib.closing(Consumer(settings)) as consumer:
         consumer.list_topics(topic, RECOVERY_SECONDS)
         started = time.monotonic()
         consumer.assign([TopicPartition(topic, 0, 0)])

@@ -14,7 +14,7 @@ use trimaran_types::replica::{AbortedRange, TimestampQuery};
 use trimaran_types::{Offset, Timestamp, TopicIdPartition};
 
 use crate::bucket::segment_key;
-use crate::segment::{Chunk, SegmentIndex, batches, record_times};
+use crate::segment::{CHUNK_BYTES, Chunk, SegmentIndex, batches, record_times};
 use crate::{Bucket, Manifest, RemoteError, RemoteSegment};
 use cache::{Cache, Download, Need, Part, Usage};
 
@@ -113,7 +113,8 @@ impl RemoteReader {
                 // The reader's own chunk gets its memory first.
                 self.start_chunk((id, segment), (number, *chunk), Need::Now);
                 if self.is_sequential(id, manifest, segment, number) {
-                    self.prefetch(id, segments, number + 1);
+                    self.prefetch_chunks(id, segments, number + 1);
+                    self.prefetch_indexes(id, segments);
                 }
                 let bytes = self.chunk((id, segment), (number, *chunk)).await?;
                 let range = from..offsets.end.min(segment.end);
@@ -255,21 +256,25 @@ impl RemoteReader {
         })
     }
 
-    /// Starts the downloads that follow chunk `next` of the first of `segments`.
-    fn prefetch(&self, id: TopicIdPartition, segments: &[RemoteSegment], mut next: usize) {
+    /// Starts the downloads of the indexes after the first of `segments`. They run ahead of the chunks,
+    /// which would otherwise wait for an index in every segment.
+    fn prefetch_indexes(&self, id: TopicIdPartition, segments: &[RemoteSegment]) {
+        let mut remaining = 2 * PREFETCH_CHUNKS as u64;
+        for segment in segments.iter().skip(1) {
+            if remaining == 0 || self.start_index((id, segment), Need::Prefetch).is_none() {
+                return;
+            }
+            remaining = remaining.saturating_sub(segment.bytes.div_ceil(CHUNK_BYTES as u64));
+        }
+    }
+
+    /// Starts the downloads from chunk `next` of the first of `segments` on, as far as indexes are loaded.
+    fn prefetch_chunks(&self, id: TopicIdPartition, segments: &[RemoteSegment], mut next: usize) {
         let mut remaining = PREFETCH_CHUNKS;
         for segment in segments {
-            let Some(download) = self.start_index((id, segment), Need::Prefetch) else {
+            let download = self.start_index((id, segment), Need::Prefetch);
+            let Some(index) = download.and_then(loaded_index) else {
                 return;
-            };
-            let Some(index) = loaded_index(download) else {
-                // The indexes of small segments are requested together.
-                let chunks = segment.bytes.div_ceil(crate::segment::CHUNK_BYTES as u64);
-                remaining = remaining.saturating_sub(usize::try_from(chunks).unwrap_or(usize::MAX));
-                match remaining {
-                    0 => return,
-                    _ => continue,
-                }
             };
             for chunk in index.chunks.iter().copied().enumerate().skip(next) {
                 let started = || self.start_chunk((id, segment), chunk, Need::Prefetch);
