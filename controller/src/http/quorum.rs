@@ -16,10 +16,7 @@ use trimaran_types::KafkaError;
 use super::app::App;
 use super::codec::{HandlerResult, decode_body, encode_response, read_body};
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use crate::raft::{
-    LeadershipTransferError, add_voter, current_quorum, quorum_status, remove_voter,
-    transfer_leadership,
-};
+use crate::raft::{add_voter, current_quorum, quorum_status, remove_voter, transfer_leadership};
 
 /// Returns this controller's identity and bootstrap record.
 pub(super) async fn bootstrap_status(
@@ -66,25 +63,12 @@ pub(super) async fn transfer(State(app): State<Arc<App>>, request: Request) -> H
         let request: TransferLeadershipRequest = call.message()?;
         let requested = request.to.map(|id| id.0);
         if requested != Some(call.node.raft.identity().controller_id.0) {
-            transfer_leadership(&call.node.raft, requested)
-                .await
-                .map_err(transfer_error)?;
+            let transfer = transfer_leadership(&call.node.raft, requested);
+            transfer.await.map_err(ApiError::from)?;
         }
         call.respond(&current_quorum(&call.node.raft))
     })
     .await
-}
-
-fn transfer_error(error: LeadershipTransferError) -> ApiError {
-    let kind = match error {
-        LeadershipTransferError::NotLeader | LeadershipTransferError::Stopped(_) => {
-            KafkaError::NotController
-        }
-        LeadershipTransferError::TimedOut(_) => KafkaError::RequestTimedOut,
-        LeadershipTransferError::NoReachableVoter
-        | LeadershipTransferError::TargetUnavailable(_) => KafkaError::InvalidRequest,
-    };
-    ApiError::kafka(kind, error.to_string())
 }
 
 /// Adds a controller to the quorum as a voter.

@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
+use trimaran_api::ApiError;
+use trimaran_types::KafkaError;
 
 use super::node::RaftNode;
+use super::probe::is_refused;
 
 /// How long a leader waits for another to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -33,6 +37,20 @@ pub(crate) enum LeadershipTransferError {
     Stopped(String),
 }
 
+impl From<LeadershipTransferError> for ApiError {
+    fn from(error: LeadershipTransferError) -> Self {
+        let kind = match error {
+            LeadershipTransferError::NotLeader | LeadershipTransferError::Stopped(_) => {
+                KafkaError::NotController
+            }
+            LeadershipTransferError::TimedOut(_) => KafkaError::RequestTimedOut,
+            LeadershipTransferError::NoReachableVoter
+            | LeadershipTransferError::TargetUnavailable(_) => KafkaError::InvalidRequest,
+        };
+        Self::kafka(kind, error.to_string())
+    }
+}
+
 /// Transfers leadership to `requested`, or by default to the recently reachable voter with the
 /// longest log. Returns the target's id.
 ///
@@ -55,7 +73,7 @@ pub(crate) async fn transfer_leadership(
             Ok(_) => Ok(target),
             Err(_) => Err(LeadershipTransferError::TimedOut(target)),
         },
-        () = wait_until_peers_unreachable(node) => Err(LeadershipTransferError::NoReachableVoter),
+        () = wait_until_peers_have_stopped(node) => Err(LeadershipTransferError::NoReachableVoter),
     }
 }
 
@@ -98,13 +116,16 @@ fn choose_successor(
     }
 }
 
-/// Returns once no other voter accepts connections, as when the whole quorum is shutting down.
-async fn wait_until_peers_unreachable(node: &RaftNode) {
+/// Returns once all other voters refuse connections, as when the whole quorum is shutting down. A voter
+/// that is slow to accept one may still take over.
+async fn wait_until_peers_have_stopped(node: &RaftNode) {
     let own_id = node.identity().controller_id.0;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let (reachable, _) = node.reachable_voters().await;
-        if reachable.iter().all(|id| *id == own_id) {
+        let peers = node.voter_ids().into_iter().filter(|id| *id != own_id);
+        let addresses: Vec<_> = peers.filter_map(|id| node.address_of(id)).collect();
+        let probes = addresses.iter().map(|it| is_refused(node.connector(), it));
+        if !join_all(probes).await.contains(&false) {
             return;
         }
     }

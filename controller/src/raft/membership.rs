@@ -126,8 +126,7 @@ pub(crate) async fn remove_voter(
         )));
     }
     if id.0 == node.identity().controller_id.0 {
-        let transfer = transfer_leadership(node, None).await;
-        let successor = transfer.map_err(|error| invalid_request(error.to_string()))?;
+        let successor = transfer_leadership(node, None).await?;
         let message =
             format!("controller {successor} is now the leader and must remove this controller");
         return Err(ApiError::kafka(KafkaError::NotController, message));

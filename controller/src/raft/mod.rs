@@ -36,7 +36,7 @@ pub(crate) use envelope::{
 };
 pub(crate) use failover::watch_leader;
 pub(crate) use feed::{image_at, read_page, replay_to};
-pub(crate) use handover::{LeadershipTransferError, transfer_leadership};
+pub(crate) use handover::transfer_leadership;
 pub(crate) use membership::{
     add_voter, complete_membership_changes, current_quorum, elect_if_sole_voter,
     initialize_membership, quorum_status, remove_voter,

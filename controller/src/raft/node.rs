@@ -313,7 +313,7 @@ impl RaftNode {
 
     /// Returns the ids of the current voters, or of the configured ones while the log holds no
     /// membership.
-    fn voter_ids(&self) -> Vec<u64> {
+    pub(super) fn voter_ids(&self) -> Vec<u64> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();

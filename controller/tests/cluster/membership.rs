@@ -2,7 +2,7 @@
 //! historical snapshots.
 
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use trimaran_controller::Controller;
 
 use super::support::{
@@ -32,6 +32,33 @@ async fn leadership_transfers_to_the_requested_controller() {
         .post(leader, "/v1/quorum/transfer", &unknown_target)
         .await;
     assert_eq!(status, 400, "{rejection}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transfer_to_voters_that_are_slow_to_connect_is_retriable() {
+    let mut cluster = Cluster::start_with_stable_leader("").await;
+    let leader = cluster.leader().await;
+    // Further connections to a listener with a full backlog get no response.
+    let mut full_listeners = Vec::new();
+    for follower in (0..3).filter(|index| *index != leader) {
+        cluster.kill(follower).await;
+        let address = cluster.addresses[follower];
+        let listen = || async {
+            let socket = TcpSocket::new_v4().unwrap();
+            socket.set_reuseaddr(true).unwrap();
+            socket.bind(address).and_then(|()| socket.listen(0)).ok()
+        };
+        let listener = eventually("the port is free", listen).await;
+        full_listeners.push((listener, tokio::spawn(TcpStream::connect(address))));
+    }
+    for (path, request) in [
+        ("/v1/quorum/transfer", json!({})),
+        ("/v1/quorum/remove", json!({ "controller_id": leader + 1 })),
+    ] {
+        let (_, error) = cluster.post(leader, path, &request).await;
+        assert_eq!(error["kafka_error"], "REQUEST_TIMED_OUT", "{path}: {error}");
+        assert_eq!(error["retriable"], true, "{path}: {error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -118,7 +145,7 @@ async fn interrupted_removal_is_completed_without_another_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fourth_controller_joins_and_the_leader_can_leave() {
-    let cluster = Cluster::start(3, "").await;
+    let cluster = Cluster::start_with_stable_leader("").await;
     let fourth = listeners(1).await;
     let mut all = cluster.addresses.clone();
     all.extend(addresses(&fourth));
