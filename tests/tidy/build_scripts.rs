@@ -111,6 +111,17 @@ fn old_clone_does_not_run_the_code_of_a_newer_one() {
 }
 
 #[test]
+fn crates_that_another_clone_does_not_replace_stay_cached() {
+    let target = temporary_directory();
+    let checkout = Checkout::new(&target, "a");
+    checkout.assert_prints("a", BOTH);
+    let other_artifacts = "cargo run --config profile.dev.codegen-units=255";
+    let output = Checkout::new(&target, "b").cached(other_artifacts);
+    assert_eq!(output.stdout, b"b");
+    checkout.assert_prints("a", &[]);
+}
+
+#[test]
 fn changed_file_with_an_old_modification_time_is_compiled() {
     let target = temporary_directory();
     let checkout = Checkout::new(&target, "a");
