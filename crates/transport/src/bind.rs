@@ -3,12 +3,16 @@
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use tokio::net::{TcpListener, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, lookup_host};
 
 use crate::{Listener, simulated};
 
 /// Maximum attempts to find an ephemeral port that is free on all of the host's addresses.
 const BIND_ATTEMPTS_MAX: usize = 32;
+
+/// How many connections may wait to be accepted, unless `net.core.somaxconn` is lower. Beyond that, the
+/// kernel drops packets, which delays clients by seconds when they all reconnect after a failover.
+const BACKLOG: u32 = 4096;
 
 /// An error that prevents a listener from being opened.
 #[derive(Debug, thiserror::Error)]
@@ -93,7 +97,7 @@ pub async fn bind(address: &str, allow_open: bool) -> Result<Listener, BindError
     let mut attempts = 0;
     loop {
         attempts += 1;
-        match bind_all(&socket_addrs).await {
+        match bind_all(&socket_addrs) {
             Err(BindError::Io { cause, .. })
                 if cause.kind() == ErrorKind::AddrInUse
                     && socket_addrs
@@ -158,14 +162,14 @@ fn check_exposure(socket_addrs: &[SocketAddr], allow_open: bool) -> Result<(), B
 
 /// Binds all addresses on the same port. Skips addresses that this machine does not have, provided
 /// that at least one can be bound.
-async fn bind_all(socket_addrs: &[SocketAddr]) -> Result<Vec<TcpListener>, BindError> {
+fn bind_all(socket_addrs: &[SocketAddr]) -> Result<Vec<TcpListener>, BindError> {
     let mut sockets: Vec<TcpListener> = Vec::with_capacity(socket_addrs.len());
     let mut absent = None;
     let mut port = None;
     for socket_addr in socket_addrs {
         let address = SocketAddr::new(socket_addr.ip(), port.unwrap_or(socket_addr.port()));
         let bind_error = |cause| BindError::Io { address, cause };
-        match TcpListener::bind(address).await {
+        match listen(address) {
             Ok(socket) => {
                 port = Some(socket.local_addr().map_err(bind_error)?.port());
                 sockets.push(socket);
@@ -185,6 +189,17 @@ async fn bind_all(socket_addrs: &[SocketAddr]) -> Result<Vec<TcpListener>, BindE
     }
 }
 
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    // Otherwise, the closed connections of a previous process would keep the port in use.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
 /// Returns whether the address or its address family is unavailable on this machine.
 fn is_absent(cause: &io::Error) -> bool {
     let no_family = rustix::io::Errno::AFNOSUPPORT.raw_os_error();
@@ -193,6 +208,8 @@ fn is_absent(cause: &io::Error) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use tokio::net::TcpStream;
 
     use super::*;
@@ -223,6 +240,19 @@ mod tests {
         let error = error.to_string();
         assert!(error.contains(&address), "{error}");
         assert!(error.contains("another process listens there"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn burst_of_connections_waits_to_be_accepted() {
+        let limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn");
+        let limit: usize = limit.map_or(128, |it| it.trim().parse().unwrap());
+        let listener = bind("127.0.0.1:0", false).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        for number in 0..limit.min(500) {
+            let connected =
+                tokio::time::timeout(Duration::from_secs(30), TcpStream::connect(address));
+            assert!(matches!(connected.await, Ok(Ok(_))), "connection {number}");
+        }
     }
 
     #[tokio::test]
