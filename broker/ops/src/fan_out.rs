@@ -47,6 +47,13 @@ where
         .map(|(index, future)| future.map(move |it| (index, it)));
     let results = stream::iter(numbered)
         .buffer_unordered(concurrency)
+        .then(|(index, result)| async move {
+            // Parts that fail without waiting would occupy the thread for the whole of a huge request.
+            if index >= CONCURRENCY {
+                tokio::task::coop::consume_budget().await;
+            }
+            (index, result)
+        })
         .collect();
     Box::pin(results.map(|mut results: Vec<(usize, F::Output)>| {
         // Each swap puts one result in its place.
@@ -79,5 +86,12 @@ mod tests {
             }
         });
         assert!(join_bounded(futures).await.into_iter().eq(0..5_000));
+    }
+
+    #[tokio::test]
+    async fn other_tasks_run_during_many_parts_that_never_wait() {
+        let other = tokio::spawn(async {});
+        let parts = (0..2 * CONCURRENCY).map(|_| async { other.is_finished() });
+        assert_eq!(join_bounded(parts).await.last(), Some(&true));
     }
 }
