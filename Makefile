@@ -1,7 +1,7 @@
 # run            run the failover demo on six processes; ARGS=--once exits when it is done
 # build          build the four optimised programs
 # test           install the build tools, build, and run the Rust tests; ONLY=name selects tests by a part of their name
-# test-all       run every suite in its long form, as root; PROGRAMS=DIR tests the release programs in that directory
+# test-all       run every suite in its long form, as root, on the optimised programs or on those in PROGRAMS=DIR
 # verify         check formatting, lints, documentation and conventions, without changing any file
 # fix            format the code and apply clippy's fixes
 # test-clients   run Kafka clients against a real cluster: docs/build/kafka.md
@@ -57,8 +57,9 @@ run: build-programs
 test: build-tests
 	@.ci/test-report cargo test --locked --workspace --no-fail-fast -- --test-threads $(THREADS) $(ONLY) $(ARGS)
 
-test-all:
-	.ci/run --long
+# The largest requests of the long forms take an unoptimised broker minutes.
+test-all: $(if $(PROGRAMS),,build)
+	PROGRAMS="$(or $(PROGRAMS),$(RELEASE_DIR))" .ci/run --long
 
 test-clients: build-programs
 	tests/clients/check $(ARGS)
