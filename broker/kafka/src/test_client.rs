@@ -113,7 +113,9 @@ impl Client {
         header
             .encode(&mut bytes, R::header_version(version))
             .unwrap();
-        request.encode(&mut bytes, version).unwrap();
+        // The library lacks version 11 of ListOffsets, which has the fields of version 10.
+        let encoding = version.min(R::VERSIONS.max);
+        request.encode(&mut bytes, encoding).unwrap();
         let length = u32::try_from(bytes.len()).unwrap().to_be_bytes();
         // Write the frame in one call, because Nagle's algorithm would delay a second write.
         let frame = [&length, &*bytes].concat();

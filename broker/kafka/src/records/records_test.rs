@@ -297,6 +297,28 @@ async fn list_offsets_resolves_timestamps_and_special_values() {
 }
 
 #[tokio::test]
+async fn tiered_log_without_uploads_awaits_the_upload_of_its_first_offset() {
+    for (is_tiered, expected) in [("false", [-1, -1]), ("true", [-1, 0])] {
+        let mut client = Client::connected().await;
+        let image = image_with("t", &[Some(1)], &[("remote.storage.enable", is_tiered)]);
+        client.broker.set_image(image).await;
+        // The last tiered offset, and the first that awaits its upload.
+        for (timestamp, offset) in [-5, -6].into_iter().zip(expected) {
+            client.send(11, &list_offsets(timestamp)).await;
+            let mut response_frame = client.read_frame().await;
+            ResponseHeader::decode(&mut response_frame, 1).unwrap();
+            let response = ListOffsetsResponse::decode(&mut response_frame, 10).unwrap();
+            let response = &response.topics[0].partitions[0];
+            assert_eq!(
+                (response.error_code, response.offset),
+                (0, offset),
+                "{is_tiered}, {timestamp}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn pipelined_produce_requests_keep_their_order() {
     let mut client = Client::connected().await;
     // Large batches are compressed on other threads and small ones inline, so they could overtake

@@ -174,12 +174,16 @@ impl RecordOps {
                 (local_start.unwrap_or(replica.offsets.log_start), None)
             }
             OffsetSpec::LatestTiered | OffsetSpec::EarliestPendingUpload => {
-                local.log_start(id).await.map_err(local_error)?;
-                let manifest = local.get(id).and_then(|it| it.tiered_manifest());
+                let log_start = local.log_start(id).await.map_err(local_error)?;
+                let Some(handle) = local.get(id).filter(|it| it.status().is_tiered) else {
+                    return Ok(None);
+                };
+                let manifest = handle.tiered_manifest();
                 match (manifest.filter(|it| !it.segments.is_empty()), spec) {
-                    (None, _) => return Ok(None),
+                    (None, OffsetSpec::LatestTiered) => return Ok(None),
                     (Some(it), OffsetSpec::LatestTiered) => (Offset(it.end.0 - 1), None),
-                    (Some(it), _) => (it.end, None),
+                    (None, _) => (log_start, None),
+                    (Some(it), _) => (it.end.max(log_start), None),
                 }
             }
             OffsetSpec::Latest => {
