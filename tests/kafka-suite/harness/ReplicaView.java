@@ -4,9 +4,14 @@ import java.io.File;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
+import java.util.stream.Collectors;
 import kafka.cluster.Partition;
 import kafka.server.ReplicaManager;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.message.DescribeConfigsRequestData;
+import org.apache.kafka.common.message.DescribeConfigsRequestData.DescribeConfigsResource;
+import org.apache.kafka.common.message.DescribeConfigsResponseData.DescribeConfigsResult;
 import org.apache.kafka.common.message.DescribeLogDirsRequestData;
 import org.apache.kafka.common.message.DescribeLogDirsResponseData.DescribeLogDirsResult;
 import org.apache.kafka.common.message.ListOffsetsRequestData.ListOffsetsPartition;
@@ -14,16 +19,19 @@ import org.apache.kafka.common.message.ListOffsetsRequestData.ListOffsetsTopic;
 import org.apache.kafka.common.message.ListOffsetsResponseData.ListOffsetsPartitionResponse;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponsePartition;
 import org.apache.kafka.common.protocol.Errors;
+import org.apache.kafka.common.requests.DescribeConfigsRequest;
+import org.apache.kafka.common.requests.DescribeConfigsResponse;
 import org.apache.kafka.common.requests.DescribeLogDirsRequest;
 import org.apache.kafka.common.requests.DescribeLogDirsResponse;
 import org.apache.kafka.common.requests.ListOffsetsRequest;
 import org.apache.kafka.common.requests.ListOffsetsResponse;
+import org.apache.kafka.storage.internals.log.LogConfig;
 import org.apache.kafka.storage.internals.log.LogManager;
 import org.apache.kafka.storage.internals.log.UnifiedLog;
 import scala.Option;
 import scala.jdk.javaapi.OptionConverters;
 
-/** Answers a test's questions about a broker's replicas with DescribeLogDirs and ListOffsets requests. */
+/** Answers a test's questions about a broker's replicas with DescribeLogDirs, DescribeConfigs and ListOffsets requests. */
 final class ReplicaView {
     private record Replica(String directory, long size) {}
 
@@ -71,8 +79,20 @@ final class ReplicaView {
             .with("parentDir", call -> replica(id, isFuture).orElseThrow().directory())
             .with("size", call -> replica(id, isFuture).orElseThrow().size())
             .with("logStartOffset", call -> offset(id, ListOffsetsRequest.EARLIEST_TIMESTAMP))
+            .with("config", call -> config(id.topic()))
+            .with("localLogStartOffset", call -> offset(id, ListOffsetsRequest.EARLIEST_LOCAL_TIMESTAMP))
             .with("logEndOffset", call -> offset(id, ListOffsetsRequest.LATEST_TIMESTAMP))
             .build());
+    }
+
+    private LogConfig config(String topic) throws IOException {
+        DescribeConfigsResource resource = new DescribeConfigsResource()
+            .setResourceType(ConfigResource.Type.TOPIC.id()).setResourceName(topic).setConfigurationKeys(null);
+        DescribeConfigsRequest request = new DescribeConfigsRequest(new DescribeConfigsRequestData().setResources(List.of(resource)), (short) 4);
+        DescribeConfigsResult result = broker.send(request, DescribeConfigsResponse.class).data().results().get(0);
+        Errors.forCode(result.errorCode()).maybeThrow();
+        return new LogConfig(result.configs().stream().filter(it -> it.value() != null)
+            .collect(Collectors.toMap(it -> it.name(), it -> it.value())));
     }
 
     private List<DescribeLogDirsResult> directories() throws IOException {
@@ -100,9 +120,9 @@ final class ReplicaView {
     /** Uses the replica id with which Kafka's followers respond too. */
     private ListOffsetsPartitionResponse listOffset(TopicPartition id, long timestamp) throws IOException {
         ListOffsetsPartition partition = new ListOffsetsPartition().setPartitionIndex(id.partition()).setTimestamp(timestamp);
-        ListOffsetsRequest request = ListOffsetsRequest.Builder.forReplica((short) 7, ListOffsetsRequest.DEBUGGING_REPLICA_ID)
+        ListOffsetsRequest request = ListOffsetsRequest.Builder.forReplica((short) 8, ListOffsetsRequest.DEBUGGING_REPLICA_ID)
             .setTargetTimes(List.of(new ListOffsetsTopic().setName(id.topic()).setPartitions(List.of(partition))))
-            .build((short) 7);
+            .build((short) 8);
         return broker.send(request, ListOffsetsResponse.class).topics().get(0).partitions().get(0);
     }
 }

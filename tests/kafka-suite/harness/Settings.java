@@ -84,6 +84,9 @@ final class Settings {
     static Settings ofBroker(SharedServer server) throws ReflectiveOperationException {
         Settings settings = new Settings(server, server.brokerConfig(), "broker");
         BROKER_DEFAULTS.forEach(settings.values::putIfAbsent);
+        if (settings.config.remoteLogManagerConfig().isRemoteStorageSystemEnabled()) {
+            settings.values.put("remote.log.storage.url", "file://" + Cluster.directory().resolve(server.clusterId() + ".bucket"));
+        }
         settings.declareListeners();
         return settings;
     }
