@@ -12,6 +12,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.stream.Stream;
 import org.apache.kafka.common.utils.Utils;
+import org.apache.kafka.common.utils.internals.Exit;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
 import org.junit.platform.launcher.Launcher;
@@ -40,6 +41,8 @@ public final class Worker implements TestExecutionListener {
         System.setOut(System.err);
         Runtime.getRuntime().addShutdownHook(new Thread(Cluster::close));
         ProcessHandle.current().parent().ifPresent(suite -> suite.onExit().thenRun(() -> System.exit(1)));
+        // From here on, a tool that exits throws an exception. Some tests rely on an earlier test for this call.
+        Exit.resetExitProcedure();
         Ports.reserve();
         Launcher launcher = LauncherFactory.create();
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
