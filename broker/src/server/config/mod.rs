@@ -35,7 +35,7 @@ pub use listener_names::INTER_NODE;
 pub use listener_security::{ClientSecurityConfig, NodeSecurityConfig};
 pub use logs::LogsConfig;
 pub use remote::RemoteConfig;
-pub use trimaran_metadata::settings::group_setting;
+pub use trimaran_metadata::settings::{descriptions, group_setting};
 
 use trimaran_broker_cluster::session::SessionConfig;
 use trimaran_broker_coordinators::groups::GroupsConfig;

@@ -1,13 +1,10 @@
 //! One-sentence descriptions of the settings, which tools display next to the value.
 
-use super::topic_setting_by_cluster_name;
+use super::{general_name, topic_setting_by_cluster_name};
 
-/// Returns the description of a topic setting, topic default, broker setting or group setting. A
-/// setting for one listener has the description of the general setting.
+/// Returns the description of a topic setting, topic default, broker setting or group setting.
 pub fn description(name: &str) -> Option<&'static str> {
-    let prefixed = name.strip_prefix("listener.name.");
-    let listener_and_name = prefixed.and_then(|rest| rest.split_once('.'));
-    let name = listener_and_name.map_or(name, |(_, name)| name);
+    let name = general_name(name);
     let topic_setting_name = topic_setting_by_cluster_name(name).map(|setting| setting.name);
     let name = topic_setting_name.unwrap_or(name);
     let entry = DESCRIPTIONS.iter().find(|(setting, _)| *setting == name);
@@ -92,6 +89,8 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("broker.rack", "The rack of the broker: replicas are spread over racks."),
     ("broker.session.timeout.ms", "Time without a heartbeat after which the controllers fence the broker."),
     ("consumer.instance.timeout.ms", "Time after which an idle HTTP consumer is deleted."),
+    ("cluster.id", "The id of the only cluster that the broker joins."),
+    ("connections.max.idle.ms", "Time after which an idle Kafka connection is closed; -1 for never."),
     ("controlled.shutdown.timeout.ms", "Maximum time to wait for leadership transfers when the broker shuts down."),
     ("controller.quorum.bootstrap.servers", "Controllers that the broker connects to first."),
     ("delete.topic.enable", "Whether topics can be deleted."),
@@ -175,10 +174,13 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("max.connections.per.ip", "Maximum number of client connections from one IP address."),
     ("max.connections.per.ip.overrides", "Hosts that have their own connection limits, as a list of host:limit."),
     ("sasl.enabled.mechanisms", "The mechanisms that a SASL listener accepts."),
+    ("sasl.jaas.config", "The users that may log in with PLAIN, and their passwords."),
     ("sasl.oauthbearer.clock.skew.seconds", "The tolerance with which the times in a token are checked."),
     ("sasl.oauthbearer.expected.audience", "The audiences of which a token must name at least one."),
     ("sasl.oauthbearer.expected.issuer", "The issuer that a token must name."),
+    ("sasl.oauthbearer.jwks.endpoint.ca.location", "A PEM file with the authorities of the server from which the keys are fetched."),
     ("sasl.oauthbearer.jwks.endpoint.refresh.ms", "Interval between fetches of the keys that sign tokens."),
+    ("sasl.oauthbearer.jwks.endpoint.token.location", "A file with a bearer token for the server from which the keys are fetched."),
     ("sasl.oauthbearer.jwks.endpoint.url", "The URL of the keys that sign tokens."),
     ("sasl.oauthbearer.sub.claim.name", "The claim of a token that contains the user's name."),
     ("sasl.server.max.receive.size", "Maximum size of a request before the login, in bytes."),
@@ -189,12 +191,15 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("ssl.key.password", "The password that decrypts the private key."),
     ("ssl.keystore.certificate.chain", "The broker's certificate chain in PEM, instead of a keystore file."),
     ("ssl.keystore.key", "The broker's private key in PEM, instead of a keystore file."),
-    ("ssl.keystore.location", "A PEM file with the broker's private key and certificate chain."),
-    ("ssl.keystore.type", "The format of the keystore, which must be PEM."),
+    ("ssl.keystore.key.location", "A PEM file with the private key, if the keystore has only the certificate chain."),
+    ("ssl.keystore.location", "A PEM, JKS or PKCS#12 file with the broker's private key and certificate chain."),
+    ("ssl.keystore.password", "The password of a JKS or PKCS#12 keystore."),
+    ("ssl.keystore.type", "The format of the keystore: PEM, JKS or PKCS12."),
     ("ssl.principal.mapping.rules", "The rules that derive a user name from the subject of a certificate."),
     ("ssl.truststore.certificates", "The trusted certificate authorities in PEM, instead of a truststore file."),
-    ("ssl.truststore.location", "A PEM file with the authorities of node and client certificates."),
-    ("ssl.truststore.type", "The format of the truststore, which must be PEM."),
+    ("ssl.truststore.location", "A PEM, JKS or PKCS#12 file with the authorities of node and client certificates."),
+    ("ssl.truststore.password", "The password of a JKS or PKCS#12 truststore."),
+    ("ssl.truststore.type", "The format of the truststore: PEM, JKS or PKCS12."),
     ("super.users", "The principals that may do everything, regardless of ACLs."),
     // Group settings.
     ("consumer.heartbeat.interval.ms", "Heartbeat interval for the group's members that use the consumer protocol."),
@@ -214,7 +219,9 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     // Kafka's names for settings that brokers also report under another name.
     ("advertised.listeners", "The address that Kafka clients are given; see advertised.listeners.kafka."),
     ("broker.id", "Another name for node.id."),
+    ("controller.quorum.voters", "Another name for controller.quorum.bootstrap.servers."),
     ("listeners", "The address on which the broker accepts Kafka clients; see listeners.kafka."),
+    ("log.dir", "Another name for log.dirs."),
     ("log.retention.hours", "The default retention time in hours; log.retention.ms takes precedence."),
     ("log.retention.minutes", "The default retention time in minutes; log.retention.ms takes precedence."),
     ("log.roll.hours", "The default maximum age of a segment in hours; log.roll.ms takes precedence."),

@@ -52,3 +52,16 @@ pub enum SettingScope {
     /// Can only be set cluster-wide, because all nodes must use the same value.
     WholeCluster,
 }
+
+/// Returns the setting whose description and type `name` shares: the general setting of one for a
+/// single listener, or the group setting of a broker's default for it.
+fn general_name(name: &str) -> &str {
+    let prefixed = name.strip_prefix("listener.name.");
+    if let Some((_listener, general)) = prefixed.and_then(|rest| rest.split_once('.')) {
+        return general;
+    }
+    let of_group = name.strip_prefix("group.");
+    of_group
+        .filter(|it| ShareGroupSettings::BROKER_DEFAULTS.contains(it))
+        .unwrap_or(name)
+}

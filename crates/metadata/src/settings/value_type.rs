@@ -1,6 +1,6 @@
 //! [`ValueType`]: the type that Kafka declares for a setting, which tools use to parse and edit its value.
 
-use super::{AllowedValues, broker_setting, group_setting, topic_setting};
+use super::{AllowedValues, broker_setting, general_name, group_setting, topic_setting};
 
 /// Kafka's `ConfigDef.Type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +52,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "offsets.retention.check.interval.ms", "replica.lag.bytes.max", "replica.lag.time.max.ms",
         "remote.log.backup.interval.ms", "remote.log.cache.bytes", "remote.log.manager.task.interval.ms",
         "remote.log.upload.interval.ms",
-        "connections.max.reauth.ms", "sasl.oauthbearer.jwks.endpoint.refresh.ms",
+        "connections.max.idle.ms", "connections.max.reauth.ms", "sasl.oauthbearer.jwks.endpoint.refresh.ms",
     ]),
     (ValueType::List, &[
         "advertised.listeners", "controller.quorum.bootstrap.servers", "listeners", "log.dirs", "process.roles",
@@ -62,6 +62,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
 
 /// The type of the topic, broker or group setting of this name.
 pub fn value_type(name: &str) -> ValueType {
+    let name = general_name(name);
     let values = topic_setting(name).map(|setting| setting.values);
     let values = values.or_else(|| group_setting(name)?.allowed_values());
     match values.or_else(|| broker_setting(name).map(|setting| setting.values)) {
@@ -76,6 +77,22 @@ pub fn value_type(name: &str) -> ValueType {
         None => {
             let row = READ_ONLY.iter().find(|(_, names)| names.contains(&name));
             row.map_or(ValueType::String, |(value_type, _)| *value_type)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn read_only_settings_have_the_types_that_kafka_declares() {
+        for (name, expected) in [
+            ("connections.max.idle.ms", ValueType::Long),
+            ("group.share.session.timeout.ms", ValueType::Int),
+            ("listener.name.a.ssl.enabled.protocols", ValueType::List),
+        ] {
+            assert_eq!(value_type(name), expected, "{name}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use trimaran_broker::server::config::BrokerConfig;
+use trimaran_broker::server::config::{BrokerConfig, descriptions};
 use trimaran_config::{ConfigError, Settings};
 use trimaran_controller::ControllerConfig;
 
@@ -125,6 +125,15 @@ fn settings_go_to_exactly_the_roles_that_read_them() {
         }
     }
     assert!(mismatches.is_empty(), "{mismatches:#?}");
+}
+
+#[test]
+fn every_setting_that_a_broker_reads_has_a_description() {
+    let is_read =
+        |key: &&str| !matches!(parse_broker(key, "1"), Err(ConfigError::UnknownKeys { .. }));
+    let read = names().filter(is_read);
+    let missing = read.filter(|key| descriptions::description(key).is_none());
+    assert_eq!(missing.collect::<Vec<_>>(), [""; 0]);
 }
 
 #[test]
