@@ -230,12 +230,17 @@ impl ProducerWorkload {
         builder.build().unwrap()
     }
 
+    /// Returns `None` only if a truncation removed all epochs and then the directory failed.
+    fn leader_epoch(&self) -> Option<LeaderEpoch> {
+        let epoch = self.log.as_ref().unwrap().latest_epoch();
+        assert!(epoch.is_some() || self.has_failed());
+        epoch
+    }
+
     /// Appends a few client batches or one marker.
     fn send(&mut self) {
         let mut after = self.history.to_vec();
-        let Some(epoch) = self.log.as_ref().unwrap().latest_epoch() else {
-            // A truncation removed all epochs, and then the directory failed.
-            assert!(self.has_failed());
+        let Some(epoch) = self.leader_epoch() else {
             return;
         };
         let mut sent: Vec<RecordBatch> = Vec::new();
@@ -290,6 +295,9 @@ impl ProducerWorkload {
 
     /// Resends each producer's last batch and checks that it is detected as a duplicate.
     fn resend_last_batches(&mut self) {
+        let Some(epoch) = self.leader_epoch() else {
+            return;
+        };
         let oracle = ProducerOracle::from_batches(self.history.iter());
         let log = self.log.as_mut().unwrap();
         for producer in oracle.producers.values() {
@@ -297,7 +305,6 @@ impl ProducerWorkload {
                 continue;
             };
             let batch = find_batch(&self.history, *base).clone();
-            let epoch = log.latest_epoch().unwrap();
             let result = match log.append_as_leader(vec![batch], epoch, NOW) {
                 Err(AppendError::DirFailed(_)) => return,
                 result => result.unwrap().batches[0],
