@@ -220,6 +220,23 @@ impl Probe {
     }
 }
 
+/// Fails if `broker` is still in service although it has been silent for much longer than its session lasts.
+pub(crate) fn check_fenced(
+    cluster: &Cluster,
+    broker: &Node,
+    silence: Duration,
+) -> Result<(), Violation> {
+    let image = cluster.metadata.image();
+    if silence > cluster.settings.fencing_limit() && image.brokers.is_active(BrokerId(broker.id)) {
+        let detail = format!(
+            "{} is in service after {silence:?} of silence",
+            broker.name()
+        );
+        return Err(Violation::new("sessions-expire", detail));
+    }
+    Ok(())
+}
+
 /// Succeeds if all brokers are in service, and all partitions have a leader and a full ISR.
 pub(crate) fn check_in_sync(cluster: &Cluster) -> Result<(), String> {
     let image = cluster.metadata.image();

@@ -14,6 +14,7 @@
 //! | `cluster-starts`, `cluster-recovers` | Without faults, all replicas get in sync and writes succeed. |
 //! | `writes-during-fault` | A fault of a minority stops writes only for a bounded time. |
 //! | `straggler-leaves` | A silent or very slow broker loses its leaderships and leaves the ISRs within seconds. |
+//! | `sessions-expire` | A broker that stays silent is fenced. |
 //! | `health-agrees` | `/v1/health` agrees with what the clients experience. |
 //! | `shutdown-ends`, `quorum-changes` | These operations end in a bounded time. |
 //! | `no-busy-loop`, `no-log-flood`, `no-leak`, `no-growth` | The nodes' use of resources is bounded. |
@@ -29,7 +30,7 @@ pub(crate) mod tiering;
 use std::time::Duration;
 
 use crate::runtime::{Violation, elapsed};
-pub(crate) use liveness::{PROBE_TOPIC, Probe, WRITE_LIMIT, check_in_sync};
+pub(crate) use liveness::{PROBE_TOPIC, Probe, WRITE_LIMIT, check_fenced, check_in_sync};
 pub(crate) use metadata::MetadataModel;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

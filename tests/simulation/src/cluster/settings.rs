@@ -222,17 +222,9 @@ impl Settings {
 
     /// Returns the times in which a silent follower and a silent leader must have left the ISR.
     pub(crate) fn silence_limits(&self) -> (Duration, Duration) {
-        let drawn = |key: &str| {
-            let setting = self.broker.iter().find(|(name, _)| name == key);
-            Duration::from_millis(
-                setting
-                    .and_then(|(_, value)| value.parse().ok())
-                    .expect("every seed draws this setting"),
-            )
-        };
         let (heartbeat, poll) = (
-            drawn("broker.heartbeat.interval.ms"),
-            drawn("replica.fetch.wait.max.ms"),
+            self.broker_duration("broker.heartbeat.interval.ms"),
+            self.broker_duration("replica.fetch.wait.max.ms"),
         );
         let (second, step) = (
             Duration::from_secs(1),
@@ -240,6 +232,17 @@ impl Settings {
         );
         let noticed = (poll + second).max(2 * heartbeat).max(2 * second);
         (second + 50 * step, noticed + heartbeat + 20 * step)
+    }
+
+    /// Returns the time in which a silent broker must have been fenced. It allows for one election, which renews all sessions.
+    pub(crate) fn fencing_limit(&self) -> Duration {
+        2 * self.broker_duration("broker.session.timeout.ms") + Duration::from_secs(5)
+    }
+
+    fn broker_duration(&self, key: &str) -> Duration {
+        let setting = self.broker.iter().find(|(name, _)| name == key);
+        let millis = setting.and_then(|(_, value)| value.parse().ok());
+        Duration::from_millis(millis.expect("every seed draws this setting"))
     }
 
     /// Returns the configuration file of a controller.

@@ -6,7 +6,8 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::{FaultKind, Injector, Mode, Outcome, Role};
-use crate::runtime::{Violation, random};
+use crate::checks::check_fenced;
+use crate::runtime::{Violation, elapsed, random};
 
 /// The largest jump of a wall clock. It is below `message.timestamp.after.max.ms`, beyond which a
 /// broker is right to reject the clients' records.
@@ -63,7 +64,9 @@ impl Injector {
             return Ok(());
         };
         target.node.machine.set_paused(true);
-        if Self::affects_one_broker(&target.node, role, mode) {
+        let paused_at = elapsed();
+        let is_only_fault = Self::affects_one_broker(&target.node, role, mode);
+        if is_only_fault {
             let (follower_limit, leader_limit) = self.cluster.settings.silence_limits();
             self.probe
                 .expect_bypass(&target.node, follower_limit, leader_limit)
@@ -71,6 +74,9 @@ impl Injector {
         }
         self.hold(FaultKind::Pause, target.node.name(), mode)
             .await?;
+        if is_only_fault {
+            check_fenced(&self.cluster, &target.node, elapsed() - paused_at)?;
+        }
         target.node.machine.set_paused(false);
         Ok(())
     }
