@@ -4,12 +4,16 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
+use rand::RngExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use trimaran_kafka_wire::{ApiRequest, RequestHeader, decode_response, encode_request};
 
 use super::{CallError, CallResult, Client, REQUEST_TIMEOUT};
 use crate::runtime::network::{self, Stream};
+
+/// The longest time between two pipelined requests.
+const GAP_MAX_MS: u64 = 1_000;
 
 /// A connection for the Kafka protocol, without a request in flight.
 pub(super) struct Connection {
@@ -30,16 +34,21 @@ pub(super) async fn connect(address: &str) -> CallResult<BufReader<Stream>> {
 }
 
 impl Connection {
-    /// Sends all `requests` at once, and adds each response to `responses` as it arrives.
+    /// Sends `requests` with `gap` between them, and then adds each response to `responses` as it arrives.
     async fn exchange<R: ApiRequest>(
         &mut self,
         version: i16,
         requests: &[R],
+        gap: Duration,
         responses: &mut Vec<CallResult<R::Response>>,
     ) -> io::Result<()> {
         let first_id = self.next_correlation_id;
         let mut frames: Vec<u8> = Vec::new();
         for request in requests {
+            if !frames.is_empty() && !gap.is_zero() {
+                self.write(&std::mem::take(&mut frames)).await?;
+                sleep(gap).await;
+            }
             let header = RequestHeader {
                 api_key: R::KEY,
                 api_version: version,
@@ -50,8 +59,7 @@ impl Connection {
             let frame = encode_request(&header, request);
             frames.put(frame);
         }
-        self.stream.write_all(&frames).await?;
-        self.stream.flush().await?;
+        self.write(&frames).await?;
         for id in first_id..self.next_correlation_id {
             let mut frame = vec![0; self.stream.read_u32().await? as usize];
             self.stream.read_exact(&mut frame).await?;
@@ -63,11 +71,16 @@ impl Connection {
         }
         Ok(())
     }
+
+    async fn write(&mut self, frames: &[u8]) -> io::Result<()> {
+        self.stream.write_all(frames).await?;
+        self.stream.flush().await
+    }
 }
 
 impl Client {
-    /// Sends `requests` without waiting between them, and returns one result for each. If a response
-    /// is still missing after `limit`, the client abandons the connection.
+    /// Sends `requests` without waiting for responses, and returns one result for each. If a response
+    /// is still missing `limit` after the last request was due, the client abandons the connection.
     pub(super) async fn pipeline<R: ApiRequest>(
         &mut self,
         address: &str,
@@ -87,8 +100,15 @@ impl Client {
             },
         };
         let mut responses = Vec::new();
-        let exchange = connection.exchange(version, requests, &mut responses);
-        let exchanged = timeout(limit, exchange).await;
+        // A gap lets a fault start or end between two requests, so that only some of them fail.
+        let gaps = requests.len().saturating_sub(1) as u32;
+        let gap = if gaps > 0 && self.one_in(2) {
+            Duration::from_millis(self.rng.random_range(1..=GAP_MAX_MS))
+        } else {
+            Duration::ZERO
+        };
+        let exchange = connection.exchange(version, requests, gap, &mut responses);
+        let exchanged = timeout(limit + gaps * gap, exchange).await;
         match exchanged.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(()) => {
                 self.connections.insert(address.to_owned(), connection);
