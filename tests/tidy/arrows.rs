@@ -110,7 +110,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "sim-disk",
         internal: &["types", "runtime", "commit-log"],
-        external: ExternalCrates::Only(&["parking_lot", "rustix"]),
+        external: ExternalCrates::Only(&["crc-fast", "parking_lot", "rustix"]),
     },
     Rule {
         name: "remote-log",

@@ -9,6 +9,7 @@
     reason = "undocumented items have self-explanatory names"
 )]
 
+mod fingerprint;
 pub mod logs;
 mod node_disk;
 mod power_cut;

@@ -3,6 +3,7 @@
 //!
 //! Some recovered states are crashed again, both during recovery and after further appends.
 
+use std::collections::HashSet;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,7 +13,8 @@ use trimaran_sim_disk::{Coverage as Subset, Limits, Op, PowerCut, SimDisk, Subse
 use trimaran_types::{LeaderEpoch, Timestamp};
 
 use crate::expectations::{
-    Branch, ExpectationHistory, LogExpectation, check, open_dir_with, open_log,
+    Branch, ExpectationHistory, LogExpectation, Recovered, open_dir_with, open_log, recover,
+    recover_again,
 };
 use crate::workload::Workload;
 
@@ -39,7 +41,7 @@ const LIMITS_NESTED: Limits = Limits {
 struct CrashStats {
     first: Subset,
     nested: Subset,
-    recovered: usize,
+    recovered_again: usize,
     truncations: usize,
     truncations_before_valid_batches: usize,
     preallocated: usize,
@@ -52,6 +54,10 @@ struct Trial<'a> {
     base: &'a Tree,
     ops: &'a [Op],
     expectations: &'a ExpectationHistory,
+    /// The number of states that this trial has recovered.
+    recovered: usize,
+    /// The expectations' number, disk fingerprint and log end offsets of each second recovery.
+    recovered_again: HashSet<(usize, u64, Vec<i64>)>,
     stats: &'a mut CrashStats,
 }
 
@@ -80,23 +86,42 @@ impl Trial<'_> {
         expectations: &[LogExpectation],
         nested: bool,
     ) {
-        let disk = SimDisk::from_tree(tree.clone());
-        let recovered = check(&disk, expectations, true).unwrap_or_else(|error| {
+        self.recovered += 1;
+        let nested_every = NESTED_EVERY[usize::from(self.has_journal)];
+        let nested_tree =
+            (nested && self.recovered.is_multiple_of(nested_every)).then(|| tree.clone());
+        let recovered = self.recover_twice(tree, count, expectations).unwrap_or_else(|error| {
             let last = count.checked_sub(1).map(|last| &self.ops[last]);
             panic!(
                 "seed {}, {count} changes, {surviving:.4000?}: {error}\nafter {last:.200?}\n{expectations:.2000?}",
                 self.seed
             )
         });
-        self.stats.recovered += 1;
         self.stats.truncations += recovered.truncations;
         self.stats.truncations_before_valid_batches += recovered.truncations_before_valid_batches;
         self.stats.preallocated += recovered.preallocated;
         self.stats.replays += recovered.replays;
-        let nested_every = NESTED_EVERY[usize::from(self.has_journal)];
-        if nested && self.stats.recovered.is_multiple_of(nested_every) {
+        if let Some(tree) = nested_tree {
             self.crash_during_recovery(&tree, count, expectations);
         }
+    }
+
+    /// Many crash states recover to identical files, which need only one second recovery.
+    fn recover_twice(
+        &mut self,
+        tree: Tree,
+        count: usize,
+        expectations: &[LogExpectation],
+    ) -> Result<Recovered, String> {
+        let disk = SimDisk::from_tree(tree);
+        let first = recover(&disk, expectations)?;
+        let number = self.expectations.number_after(count);
+        let state = (number, disk.fingerprint(), first.ends.clone());
+        if self.recovered_again.insert(state) {
+            self.stats.recovered_again += 1;
+            recover_again(&disk, expectations, &first)?;
+        }
+        Ok(first)
     }
 
     /// Recovers, appends and flushes, with a power cut after each of those disk operations.
@@ -151,6 +176,8 @@ impl Trial<'_> {
             base: &base,
             ops: &ops,
             expectations: &nested_history,
+            recovered: 0,
+            recovered_again: HashSet::new(),
             stats: &mut CrashStats::default(),
         };
         let subsets = Subsets::new(LIMITS_NESTED, count as u64);
@@ -175,6 +202,8 @@ fn crash_everywhere(seed: u64, has_journal: bool, steps: usize, stats: &mut Cras
         base: &base,
         ops: &ops,
         expectations: &expectations,
+        recovered: 0,
+        recovered_again: HashSet::new(),
         stats,
     };
     let subsets = trial.at_every_change(Subsets::new(LIMITS, !seed), true);
@@ -183,7 +212,7 @@ fn crash_everywhere(seed: u64, has_journal: bool, steps: usize, stats: &mut Cras
 
 #[test]
 fn power_cut_after_any_operation_preserves_synced_records() {
-    let stats = crash_all(&crate::seeds(2, 24).collect::<Vec<_>>(), false);
+    let stats = crash_all(crate::seeds(2, 24), false);
     // The workload must produce a torn batch followed by valid ones, or that case is untested.
     assert!(stats.truncations_before_valid_batches > 0, "{stats:?}");
     assert!(stats.preallocated > 1000, "{stats:?}");
@@ -191,11 +220,11 @@ fn power_cut_after_any_operation_preserves_synced_records() {
 
 #[test]
 fn power_cut_preserves_synced_records_with_a_journal() {
-    let stats = crash_all(&crate::seeds(1, 24).collect::<Vec<_>>(), true);
+    let stats = crash_all(crate::seeds(1, 24), true);
     assert!(stats.replays > 300 && stats.nested.trees > 0, "{stats:?}");
 }
 
-fn crash_all(seeds: &[u64], has_journal: bool) -> CrashStats {
+fn crash_all(seeds: impl Iterator<Item = u64>, has_journal: bool) -> CrashStats {
     let started = Instant::now();
     let steps = if crate::is_long() {
         STEPS
@@ -203,28 +232,9 @@ fn crash_all(seeds: &[u64], has_journal: bool) -> CrashStats {
         STEPS_FEW[usize::from(has_journal)]
     };
     let mut stats = CrashStats::default();
-    std::thread::scope(|scope| {
-        let part = |seeds: Vec<u64>| {
-            move || {
-                let mut stats = CrashStats::default();
-                for seed in seeds {
-                    crash_everywhere(seed, has_journal, steps, &mut stats);
-                }
-                stats
-            }
-        };
-        let (even, odd) = seeds.iter().copied().partition(|seed| seed % 2 == 0);
-        for thread in [scope.spawn(part(even)), scope.spawn(part(odd))] {
-            let part = thread.join().unwrap();
-            stats.first.add(&part.first);
-            stats.nested.add(&part.nested);
-            stats.recovered += part.recovered;
-            stats.truncations += part.truncations;
-            stats.truncations_before_valid_batches += part.truncations_before_valid_batches;
-            stats.preallocated += part.preallocated;
-            stats.replays += part.replays;
-        }
-    });
+    for seed in seeds {
+        crash_everywhere(seed, has_journal, steps, &mut stats);
+    }
     println!(
         "journal: {has_journal}: {stats:#?} in {:.1?}",
         started.elapsed()

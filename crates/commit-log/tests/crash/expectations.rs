@@ -202,44 +202,51 @@ pub(crate) struct Recovered {
     pub(crate) replays: usize,
 }
 
-/// Recovers every log on the disk and checks it against its expectation. With `recover_twice`, also
-/// checks that a second recovery changes nothing.
-pub(crate) fn check(
+/// Recovers and checks the disk twice.
+pub(crate) fn check(disk: &SimDisk, expectations: &[LogExpectation]) -> Result<(), String> {
+    let first = recover(disk, expectations)?;
+    recover_again(disk, expectations, &first)
+}
+
+/// Recovers every log on the disk and checks it against its expectation.
+pub(crate) fn recover(
     disk: &SimDisk,
     expectations: &[LogExpectation],
-    recover_twice: bool,
 ) -> Result<Recovered, String> {
     let mut recovered = Recovered::default();
-    {
-        let written = disk.segment_writes();
-        let dir = open_dir(disk).map_err(|error| format!("directory: {error:?}"))?;
-        recovered.replays = disk.segment_writes() - written;
-        for (number, expectation) in expectations.iter().enumerate() {
-            let (log, report) = match open_log(&dir, number, expectation.generation) {
-                Err(OpenError::Corrupt { .. }) if expectation.is_being_deleted => continue,
-                opened => opened.map_err(|error| format!("log {number}: {error:?}"))?,
-            };
-            check_log(&log, expectation)
-                .and_then(|()| check_nothing_preallocated(disk, &log))
-                .map_err(|error| format!("log {number}: {error} ({report:?})"))?;
-            recovered.ends.push(log.log_end().0);
-            recovered.preallocated += usize::from(report.preallocated_bytes > 0);
-            if let Some(torn_tail) = report.torn_tail {
-                recovered.truncations += 1;
-                recovered.truncations_before_valid_batches +=
-                    usize::from(torn_tail.valid_batches_follow);
-            }
-        }
-    }
-    if recover_twice {
-        let second = check(disk, expectations, false).map_err(|error| format!("again: {error}"))?;
-        if second.ends != recovered.ends
-            || second.truncations + second.preallocated + second.replays > 0
-        {
-            return Err(format!("again: {second:?} after {recovered:?}"));
+    let written = disk.segment_writes();
+    let dir = open_dir(disk).map_err(|error| format!("directory: {error:?}"))?;
+    recovered.replays = disk.segment_writes() - written;
+    for (number, expectation) in expectations.iter().enumerate() {
+        let (log, report) = match open_log(&dir, number, expectation.generation) {
+            Err(OpenError::Corrupt { .. }) if expectation.is_being_deleted => continue,
+            opened => opened.map_err(|error| format!("log {number}: {error:?}"))?,
+        };
+        check_log(&log, expectation)
+            .and_then(|()| check_nothing_preallocated(disk, &log))
+            .map_err(|error| format!("log {number}: {error} ({report:?})"))?;
+        recovered.ends.push(log.log_end().0);
+        recovered.preallocated += usize::from(report.preallocated_bytes > 0);
+        if let Some(torn_tail) = report.torn_tail {
+            recovered.truncations += 1;
+            recovered.truncations_before_valid_batches +=
+                usize::from(torn_tail.valid_batches_follow);
         }
     }
     Ok(recovered)
+}
+
+/// Checks that a second recovery finds what the first one left, and changes nothing.
+pub(crate) fn recover_again(
+    disk: &SimDisk,
+    expectations: &[LogExpectation],
+    first: &Recovered,
+) -> Result<(), String> {
+    let second = recover(disk, expectations).map_err(|error| format!("again: {error}"))?;
+    if second.ends != first.ends || second.truncations + second.preallocated + second.replays > 0 {
+        return Err(format!("again: {second:?} after {first:?}"));
+    }
+    Ok(())
 }
 
 fn check_log(log: &Log, expectation: &LogExpectation) -> Result<(), String> {

@@ -68,7 +68,7 @@ fn fail_call(
     // Restart on a disk that is healthy again.
     let expectations = history.after(disk.ops_count());
     for (surviving, tree) in restart_states(&disk, seed ^ call as u64) {
-        check(&SimDisk::from_tree(tree), &expectations, true)
+        check(&SimDisk::from_tree(tree), &expectations)
             .unwrap_or_else(|error| panic!("{name}, {surviving:?}: {error}\n{expectations:?}"));
     }
     true

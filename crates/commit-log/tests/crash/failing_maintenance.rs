@@ -9,7 +9,7 @@ mod driver;
 
 use trimaran_sim_disk::{Fault, Op, SimDisk};
 
-use crate::maintenance::{check, recover, visible};
+use crate::maintenance::{check, recover_twice, visible};
 use crate::sweep::{EIO, ENOSPC, FaultStats, restart_states};
 use driver::{ACTIONS, Action, ActionError, MaintenanceDriver, read};
 
@@ -133,7 +133,8 @@ fn recover_all_restart_states(
     } = driver;
     let mut replays = 0;
     for (surviving, tree) in restart_states(disk, call as u64) {
-        replays += recover(&SimDisk::from_tree(tree), &written, &expected, false)
+        let restarted = SimDisk::from_tree(tree);
+        replays += recover_twice(&restarted, &written, &expected, false, |_| true)
             .unwrap_or_else(|error| panic!("{name}, {surviving:?}: {error}\n{expected:?}"));
     }
     replays

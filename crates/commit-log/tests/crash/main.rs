@@ -1,6 +1,7 @@
 //! Crash and disk fault tests, which check that synced data survives every simulated failure.
 //!
 //! `TRIMARAN_LONG=1` runs many more seeds and lifts the limits on the cases tried per seed.
+//! `TRIMARAN_CRASH_SEEDS` selects other seeds.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -21,12 +22,14 @@ mod producers;
 mod real_faults;
 mod rolled_back_append;
 mod sealed_during_checkpoint;
+mod seeds;
 mod sweep;
 mod workload;
 
 use trimaran_sim_disk::is_long;
 
-/// Returns `many` seeds in a long run and `few` otherwise.
-fn seeds(few: u64, many: u64) -> std::ops::Range<u64> {
-    0..if is_long() { many } else { few }
-}
+use seeds::seeds;
+
+/// With the system allocator, allocation takes a fifth of these tests' time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

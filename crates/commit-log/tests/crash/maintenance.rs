@@ -8,7 +8,7 @@
 
 mod moves;
 
-use std::ops::Range;
+use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
@@ -85,7 +85,7 @@ struct MaintenanceWorkload {
 #[derive(Debug, Default)]
 struct CrashStats {
     subsets: Coverage,
-    recovered: usize,
+    recovered_again: usize,
     replays: usize,
     swaps: usize,
     /// The number of segments that were merged into their neighbours.
@@ -384,44 +384,65 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// Recovers and checks the log twice, compacting it afterwards if `cleans` is set.
-///
-/// Returns the number of segment writes made by journal replay.
-pub(crate) fn recover(
+/// What one recovery found.
+struct Recovered {
+    /// The log start offset and the log end offset.
+    bounds: (Offset, Offset),
+    /// The number of segment writes made by journal replay.
+    replays: usize,
+}
+
+/// Recovers and checks the log, compacting it afterwards if `cleans` is set.
+fn recover(
     disk: &SimDisk,
     written: &[KeyedRecord],
     expected: &Expectation,
     cleans: bool,
-) -> Result<usize, String> {
-    let mut first_bounds = None;
-    let mut replays = 0;
-    for round in 0..2 {
-        let segment_writes = disk.segment_writes();
-        let dir = open_dir(disk).map_err(|error| format!("{error:?}"))?;
-        replays += disk.segment_writes() - segment_writes;
-        let mut log = open(&dir);
-        // Remove the files whose deletion the crash interrupted.
-        dir.context().remover.remove_pending();
-        check(&log, written, expected)?;
-        let current = (log.log_start(), log.log_end());
-        if *first_bounds.get_or_insert(current) != current {
-            return Err(format!("{first_bounds:?}, then {current:?}"));
-        }
-        if cleans && round == 1 {
-            clean(&mut log);
-            let expected = Expectation {
-                cleaned_before: log.flushed_end().0,
-                ..*expected
-            };
-            check(&log, written, &expected).map_err(|error| format!("cleaned again: {error}"))?;
-        }
-        let names = trimaran_commit_log::Disk::list(disk, Path::new("/data/logs/t-0")).unwrap();
-        let is_leftover = |name: &str| name.ends_with(".swap") || name.ends_with(".cleaned");
-        if names.iter().any(|entry| is_leftover(&entry.name)) {
-            return Err(format!("leftover files: {names:?}"));
-        }
+) -> Result<Recovered, String> {
+    let segment_writes = disk.segment_writes();
+    let dir = open_dir(disk).map_err(|error| format!("{error:?}"))?;
+    let replays = disk.segment_writes() - segment_writes;
+    let mut log = open(&dir);
+    // Remove the files whose deletion the crash interrupted.
+    dir.context().remover.remove_pending();
+    check(&log, written, expected)?;
+    let bounds = (log.log_start(), log.log_end());
+    if cleans {
+        clean(&mut log);
+        let expected = Expectation {
+            cleaned_before: log.flushed_end().0,
+            ..*expected
+        };
+        check(&log, written, &expected).map_err(|error| format!("cleaned again: {error}"))?;
     }
-    Ok(replays)
+    let names = trimaran_commit_log::Disk::list(disk, Path::new("/data/logs/t-0")).unwrap();
+    let is_leftover = |name: &str| name.ends_with(".swap") || name.ends_with(".cleaned");
+    if names.iter().any(|entry| is_leftover(&entry.name)) {
+        return Err(format!("leftover files: {names:?}"));
+    }
+    Ok(Recovered { bounds, replays })
+}
+
+/// Recovers and checks the log twice, compacting it afterwards if `cleans` is set. Otherwise, the
+/// second recovery is omitted if `is_new` reports that the first one's result was checked before.
+///
+/// Returns the number of segment writes made by journal replay.
+pub(crate) fn recover_twice(
+    disk: &SimDisk,
+    written: &[KeyedRecord],
+    expected: &Expectation,
+    cleans: bool,
+    is_new: impl FnOnce((Offset, Offset)) -> bool,
+) -> Result<usize, String> {
+    let first = recover(disk, written, expected, false)?;
+    if !cleans && !is_new(first.bounds) {
+        return Ok(first.replays);
+    }
+    let second = recover(disk, written, expected, cleans)?;
+    if second.bounds != first.bounds {
+        return Err(format!("{:?}, then {:?}", first.bounds, second.bounds));
+    }
+    Ok(first.replays + second.replays)
 }
 
 /// Runs the workload on an empty disk and returns the recorded operations.
@@ -474,6 +495,9 @@ fn crash_everywhere(seed: u64, scenario: Scenario, stats: CrashStats) -> CrashSt
     let (base, ops) = disk.recorded();
     let mut cut = PowerCut::from_synced(&base);
     let mut subsets = Subsets::new(LIMITS, !seed);
+    let mut recovered = 0_usize;
+    // Many crash states recover to identical files, which need only one second recovery.
+    let mut recovered_again = HashSet::new();
     for (count, op) in (1..).zip(&ops) {
         cut.record(op);
         if count < check_from {
@@ -485,20 +509,23 @@ fn crash_everywhere(seed: u64, scenario: Scenario, stats: CrashStats) -> CrashSt
         let current = history[at].1;
         subsets.for_each_tree(&cut, at, |surviving, tree| {
             let after_cut = SimDisk::from_tree(tree);
-            stats.recovered += 1;
-            let cleans = stats.recovered.is_multiple_of(CLEANED_EVERY);
-            stats.replays += recover(&after_cut, &written, &current, cleans).unwrap_or_else(|error| {
+            recovered += 1;
+            let cleans = recovered.is_multiple_of(CLEANED_EVERY);
+            let is_new = |bounds| recovered_again.insert((at, after_cut.fingerprint(), bounds));
+            let replays = recover_twice(&after_cut, &written, &current, cleans, is_new);
+            stats.replays += replays.unwrap_or_else(|error| {
                 panic!(
                     "seed {seed}, {count} changes, {surviving:.4000?}: {error}\n{current:?}\nafter {op:.200?}"
                 )
             });
         });
     }
+    stats.recovered_again += recovered_again.len();
     stats.subsets.add(&subsets.coverage);
     stats
 }
 
-fn crash_with_many_seeds(seeds: Range<u64>, scenario: Scenario) -> CrashStats {
+fn crash_with_many_seeds(seeds: impl Iterator<Item = u64>, scenario: Scenario) -> CrashStats {
     let started = Instant::now();
     let mut all = CrashStats::default();
     for seed in seeds {

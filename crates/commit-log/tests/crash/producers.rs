@@ -8,7 +8,6 @@
 pub(crate) mod oracle;
 mod workload;
 
-use std::ops::Range;
 use std::time::Instant;
 
 use trimaran_commit_log::Log;
@@ -38,7 +37,6 @@ const STOPPED_EVERY: usize = 5;
 #[derive(Debug, Default)]
 struct CrashStats {
     subsets: Coverage,
-    recovered: usize,
     cuts: usize,
     restarts: usize,
     aborted: usize,
@@ -191,14 +189,15 @@ fn crash_everywhere(seed: u64, has_journal: bool, stats: &mut CrashStats) {
     stats.txn_indexes += count_created(".txnindex");
     let mut cut = PowerCut::from_synced(&base);
     let mut subsets = Subsets::new(LIMITS, !seed);
+    let mut recovered = 0_usize;
     for (count, op) in (1..).zip(&ops) {
         cut.record(op);
         let at = expected.partition_point(|(from, _)| *from <= count) - 1;
         let current = &expected[at].1;
         subsets.for_each_tree(&cut, at, |surviving, tree| {
-            stats.recovered += 1;
-            let stops = stats.recovered.is_multiple_of(STOPPED_EVERY);
-            let stop = stops.then_some(stats.recovered.is_multiple_of(2));
+            recovered += 1;
+            let stops = recovered.is_multiple_of(STOPPED_EVERY);
+            let stop = stops.then_some(recovered.is_multiple_of(2));
             let result = check(&SimDisk::from_tree(tree), current, stop);
             let [duplicates, reappended, replays] = result.unwrap_or_else(|error| {
                 panic!(
@@ -213,7 +212,7 @@ fn crash_everywhere(seed: u64, has_journal: bool, stats: &mut CrashStats) {
     stats.subsets.add(&subsets.coverage);
 }
 
-fn crash_all(seeds: Range<u64>, has_journal: bool) -> CrashStats {
+fn crash_all(seeds: impl Iterator<Item = u64>, has_journal: bool) -> CrashStats {
     let started = Instant::now();
     let mut all = CrashStats::default();
     for seed in seeds {
@@ -297,7 +296,12 @@ fn fail_call(
 }
 
 /// Fails one call in every `stride`, each in a separate run.
-fn fail_every_call(fault: Fault, has_journal: bool, seeds: Range<u64>, stride: usize) {
+fn fail_every_call(
+    fault: Fault,
+    has_journal: bool,
+    seeds: impl Iterator<Item = u64>,
+    stride: usize,
+) {
     let mut stats = FaultStats::default();
     for seed in seeds {
         let calls = (1..).step_by(stride);

@@ -71,7 +71,7 @@ fn fail_append(call: usize, appends_more: bool) -> Option<bool> {
     let cut = disk.cut();
     for surviving in cut.outcomes(40, &mut Seeded(call as u64)) {
         let after_cut = SimDisk::from_tree(cut.tree_after(surviving));
-        check(&after_cut, &expectations, true)
+        check(&after_cut, &expectations)
             .unwrap_or_else(|error| panic!("call {call}, {surviving:?}: {error}"));
     }
     let is_rollback = |op: &Op| matches!(op, Op::Unlink { name, .. } if name.ends_with(".log"));

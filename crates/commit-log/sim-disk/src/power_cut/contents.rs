@@ -1,10 +1,10 @@
 //! [`Content`]: enumerates the possible contents of one file after a power cut.
 
-use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use super::{Change, FileState, PAGE_BYTES};
+use crate::fingerprint::fingerprint;
 
 /// One possible content of a file, and the changes that produced it.
 pub(super) struct Content {
@@ -14,12 +14,6 @@ pub(super) struct Content {
     pub(super) pages: Vec<(usize, usize)>,
     pub(super) bytes: Arc<Vec<u8>>,
     pub(super) fingerprint: u64,
-}
-
-pub(super) fn fingerprint(content: &[u8]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    content.hash(&mut hasher);
-    hasher.finish()
 }
 
 /// Increments a mixed-radix counter whose first digit is the least significant. Returns `false` on
@@ -66,6 +60,7 @@ impl FileState {
             return None;
         }
         let mut contents: Vec<Content> = Vec::new();
+        let mut seen = HashSet::new();
         let ends: Vec<usize> = pages.values().map(Vec::len).collect();
         for length in lengths {
             let mut digits = vec![0; ends.len()];
@@ -77,10 +72,7 @@ impl FileState {
                     .collect();
                 let bytes = self.content(&|page, _| counts[&page], length);
                 let fingerprint = fingerprint(&bytes);
-                if contents
-                    .iter()
-                    .all(|other| other.fingerprint != fingerprint)
-                {
+                if seen.insert(fingerprint) {
                     contents.push(Content {
                         length,
                         pages: counts.into_iter().collect(),

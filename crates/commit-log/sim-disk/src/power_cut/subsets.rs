@@ -9,14 +9,14 @@
 //! Trees that differ only in unreachable files are equal. A tree is tested only once for each set
 //! of durability guarantees.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt::Debug;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use super::PowerCut;
-use super::contents::{Content, fingerprint, next_combination, product};
+use super::contents::{Content, next_combination, product};
 use super::pending::Pair;
+use crate::fingerprint::{fingerprint, fingerprint_of};
 use crate::seeded::Seeded;
 use crate::sim_disk::{Names, Node, Tree};
 
@@ -86,7 +86,7 @@ pub struct Subsets {
     seen: HashSet<(usize, u64)>,
     /// Cached fingerprints of synced contents, keyed by address. Holding the `Arc` prevents the
     /// address from being reused.
-    synced: HashMap<usize, (Arc<Vec<u8>>, u64)>,
+    synced: BTreeMap<usize, (Arc<Vec<u8>>, u64)>,
     pub coverage: Coverage,
 }
 
@@ -118,37 +118,13 @@ impl Debug for SubsetDescription<'_> {
     }
 }
 
-/// Returns the fingerprint of the files and directories that are reachable from the root.
-fn fingerprint_of(dirs: &BTreeMap<Node, Names>, of_file: &dyn Fn(Node) -> u64) -> u64 {
-    fn walk(
-        dirs: &BTreeMap<Node, Names>,
-        dir: Node,
-        of_file: &dyn Fn(Node) -> u64,
-        hasher: &mut DefaultHasher,
-    ) {
-        for (name, node) in &dirs[&dir] {
-            name.hash(hasher);
-            if dirs.contains_key(node) {
-                1_u8.hash(hasher);
-                walk(dirs, *node, of_file, hasher);
-            } else {
-                of_file(*node).hash(hasher);
-            }
-        }
-        2_u8.hash(hasher);
-    }
-    let mut hasher = DefaultHasher::new();
-    walk(dirs, 0, of_file, &mut hasher);
-    hasher.finish()
-}
-
 impl Subsets {
     pub fn new(limits: Limits, seed: u64) -> Self {
         Self {
             limits: limits.scaled_for_run(),
             random: Seeded(seed),
             seen: HashSet::new(),
-            synced: HashMap::new(),
+            synced: BTreeMap::new(),
             coverage: Coverage::default(),
         }
     }
@@ -161,6 +137,10 @@ impl Subsets {
         guarantees_id: usize,
         mut on_tree: impl FnMut(&dyn Debug, Tree),
     ) {
+        for state in cut.files.values() {
+            let cached = self.synced.entry(Arc::as_ptr(&state.synced).addr());
+            cached.or_insert_with(|| (Arc::clone(&state.synced), fingerprint(&state.synced)));
+        }
         match self.shapes(cut) {
             Some((shapes, contents)) => {
                 self.coverage.states_exhaustive += 1;
@@ -246,12 +226,13 @@ impl Subsets {
         contents: &Contents,
         on_tree: &mut impl FnMut(&dyn Debug, Tree),
     ) {
-        let clean: BTreeMap<Node, (Arc<Vec<u8>>, u64)> = shape
+        let clean: BTreeMap<Node, (&Arc<Vec<u8>>, u64)> = shape
             .dirs
             .values()
             .flat_map(BTreeMap::values)
             .filter(|node| !shape.dirs.contains_key(*node) && !shape.dirty.contains(*node))
-            .map(|node| (*node, self.synced(&cut.files[node].synced)))
+            .map(|node| (*node, &cut.files[node].synced))
+            .map(|(node, content)| (node, (content, self.fingerprint_in(content))))
             .collect();
         let ends: Vec<usize> = shape
             .dirty
@@ -271,7 +252,7 @@ impl Subsets {
                 None => clean[&node].1,
             };
             if self.is_new(guarantees_id, fingerprint_of(&shape.dirs, &of_file)) {
-                let clean = clean.iter().map(|(node, it)| (*node, Arc::clone(&it.0)));
+                let clean = clean.iter().map(|(node, it)| (*node, Arc::clone(it.0)));
                 let dirty = chosen
                     .iter()
                     .map(|(node, it)| (*node, Arc::clone(&it.bytes)));
@@ -338,12 +319,7 @@ impl Subsets {
         tree: Tree,
         on_tree: &mut impl FnMut(&dyn Debug, Tree),
     ) {
-        let fingerprints: BTreeMap<Node, u64> = tree
-            .files
-            .iter()
-            .map(|(node, content)| (*node, self.fingerprint_in(content)))
-            .collect();
-        let print = fingerprint_of(&tree.dirs, &|node| fingerprints[&node]);
+        let print = fingerprint_of(&tree.dirs, &|node| self.fingerprint_in(&tree.files[&node]));
         if self.is_new(guarantees_id, print) {
             on_tree(outcome, tree);
         }
@@ -364,12 +340,6 @@ impl Subsets {
     fn fingerprint_in(&self, content: &Arc<Vec<u8>>) -> u64 {
         let cached = self.synced.get(&Arc::as_ptr(content).addr());
         cached.map_or_else(|| fingerprint(content), |cached| cached.1)
-    }
-
-    fn synced(&mut self, content: &Arc<Vec<u8>>) -> (Arc<Vec<u8>>, u64) {
-        let cached = self.synced.entry(Arc::as_ptr(content).addr());
-        let cached = cached.or_insert_with(|| (Arc::clone(content), fingerprint(content)));
-        (Arc::clone(&cached.0), cached.1)
     }
 }
 

@@ -8,13 +8,14 @@ mod op;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::{Component, Path};
+use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, mpsc};
 
 use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenMode};
 use trimaran_types::Timestamp;
 
 use crate::errno;
+use crate::fingerprint::{fingerprint, fingerprint_of};
 use crate::power_cut::{CrashOutcome, PowerCut};
 use fault::Gate;
 pub use fault::{Fault, GateGuard, HeldCall};
@@ -68,6 +69,12 @@ const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 const PAGE_BYTES: usize = 4096;
 
+/// Splits a path into its names. [`Path::components`] would take a tenth of a crash test's time.
+fn names_in(path: &Path) -> impl DoubleEndedIterator<Item = &str> {
+    let names = path.to_str().unwrap().split(['/']);
+    names.filter(|name| !name.is_empty())
+}
+
 impl Inner {
     fn cut(&self) -> PowerCut {
         let mut cut = PowerCut::from_synced(&self.base);
@@ -77,23 +84,23 @@ impl Inner {
 
     /// Returns the parent directory and the file name of `path`.
     fn parent<'a>(&self, path: &'a Path) -> io::Result<(Node, &'a str)> {
-        let dir = self.find(path.parent().unwrap())?;
+        let mut names = names_in(path);
+        let file_name = names.next_back().unwrap();
+        let dir = self.resolve(names)?;
         if !self.live.dirs.contains_key(&dir) {
             return Err(errno(20));
         }
-        Ok((dir, path.file_name().unwrap().to_str().unwrap()))
+        Ok((dir, file_name))
     }
 
     fn find(&self, path: &Path) -> io::Result<Node> {
-        let mut at = 0;
-        for part in path.components() {
-            if let Component::Normal(name) = part {
-                let names = self.live.dirs.get(&at).ok_or_else(|| errno(ENOENT))?;
-                let name = name.to_str().unwrap();
-                at = *names.get(name).ok_or_else(|| errno(ENOENT))?;
-            }
-        }
-        Ok(at)
+        self.resolve(names_in(path))
+    }
+
+    fn resolve<'a>(&self, mut names: impl Iterator<Item = &'a str>) -> io::Result<Node> {
+        names
+            .try_fold(0, |dir, name| self.live.dirs.get(&dir)?.get(name).copied())
+            .ok_or_else(|| errno(ENOENT))
     }
 
     fn segments(&self) -> Vec<Node> {
@@ -241,6 +248,12 @@ impl SimDisk {
     /// crash.
     pub fn live(&self) -> Tree {
         self.0.lock().unwrap().live.clone()
+    }
+
+    /// Returns a fingerprint of the names and file contents that the next process would see.
+    pub fn fingerprint(&self) -> u64 {
+        let live = &self.0.lock().unwrap().live;
+        fingerprint_of(&live.dirs, &|file| fingerprint(&live.files[&file]))
     }
 
     pub fn ops_count(&self) -> usize {
@@ -404,14 +417,11 @@ impl Disk for SimDisk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         let mut inner = self.plain_call("create_dir")?;
         let mut at = 0;
-        for part in path.components() {
-            if let Component::Normal(name) = part {
-                let name = name.to_str().unwrap();
-                at = match inner.live.dirs[&at].get(name) {
-                    Some(existing) => *existing,
-                    None => inner.create_node(at, name, true),
-                };
-            }
+        for name in names_in(path) {
+            at = match inner.live.dirs[&at].get(name) {
+                Some(existing) => *existing,
+                None => inner.create_node(at, name, true),
+            };
         }
         Ok(())
     }
