@@ -3,9 +3,8 @@
 //!
 //! Some recovered states are crashed again, both during recovery and after further appends.
 
-use std::collections::HashSet;
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use trimaran_commit_log::Flusher;
@@ -13,9 +12,10 @@ use trimaran_sim_disk::{Coverage as Subset, Limits, Op, PowerCut, SimDisk, Subse
 use trimaran_types::{LeaderEpoch, Timestamp};
 
 use crate::expectations::{
-    Branch, ExpectationHistory, LogExpectation, Recovered, open_dir_with, open_log, recover,
-    recover_again,
+    Branch, ExpectationHistory, LogExpectation, Repairs, open_dir_with, open_log,
 };
+use crate::recovery_cache::RecoveryCache;
+use crate::seeds::Seeds;
 use crate::workload::Workload;
 
 /// One in this many recovered states is also crashed during recovery. The first value applies without a
@@ -41,11 +41,7 @@ const LIMITS_NESTED: Limits = Limits {
 struct CrashStats {
     first: Subset,
     nested: Subset,
-    recovered_again: usize,
-    truncations: usize,
-    truncations_before_valid_batches: usize,
-    preallocated: usize,
-    replays: usize,
+    repairs: Repairs,
 }
 
 struct Trial<'a> {
@@ -56,8 +52,7 @@ struct Trial<'a> {
     expectations: &'a ExpectationHistory,
     /// The number of states that this trial has recovered.
     recovered: usize,
-    /// The expectations' number, disk fingerprint and log end offsets of each second recovery.
-    recovered_again: HashSet<(usize, u64, Vec<i64>)>,
+    cache: &'a mut RecoveryCache,
     stats: &'a mut CrashStats,
 }
 
@@ -69,10 +64,9 @@ impl Trial<'_> {
             if let Some(last) = count.checked_sub(1) {
                 cut.record(&self.ops[last]);
             }
-            let expectations = self.expectations.after(count);
             let number = self.expectations.number_after(count);
-            subsets.for_each_tree(&cut, number, |surviving, tree| {
-                self.check_state(tree, count, surviving, &expectations, nested);
+            subsets.for_each_tree(&cut, number, |surviving, tree, fingerprint| {
+                self.check_state(tree, fingerprint, count, surviving, nested);
             });
         }
         subsets.coverage
@@ -81,47 +75,27 @@ impl Trial<'_> {
     fn check_state(
         &mut self,
         tree: Tree,
+        fingerprint: u64,
         count: usize,
         surviving: &dyn Debug,
-        expectations: &[LogExpectation],
         nested: bool,
     ) {
         self.recovered += 1;
         let nested_every = NESTED_EVERY[usize::from(self.has_journal)];
         let nested_tree =
             (nested && self.recovered.is_multiple_of(nested_every)).then(|| tree.clone());
-        let recovered = self.recover_twice(tree, count, expectations).unwrap_or_else(|error| {
+        let expectations = &self.expectations.after(count);
+        let repairs = self.cache.check(tree, fingerprint, expectations).unwrap_or_else(|error| {
             let last = count.checked_sub(1).map(|last| &self.ops[last]);
             panic!(
                 "seed {}, {count} changes, {surviving:.4000?}: {error}\nafter {last:.200?}\n{expectations:.2000?}",
                 self.seed
             )
         });
-        self.stats.truncations += recovered.truncations;
-        self.stats.truncations_before_valid_batches += recovered.truncations_before_valid_batches;
-        self.stats.preallocated += recovered.preallocated;
-        self.stats.replays += recovered.replays;
+        self.stats.repairs.add(&repairs);
         if let Some(tree) = nested_tree {
             self.crash_during_recovery(&tree, count, expectations);
         }
-    }
-
-    /// Many crash states recover to identical files, which need only one second recovery.
-    fn recover_twice(
-        &mut self,
-        tree: Tree,
-        count: usize,
-        expectations: &[LogExpectation],
-    ) -> Result<Recovered, String> {
-        let disk = SimDisk::from_tree(tree);
-        let first = recover(&disk, expectations)?;
-        let number = self.expectations.number_after(count);
-        let state = (number, disk.fingerprint(), first.ends.clone());
-        if self.recovered_again.insert(state) {
-            self.stats.recovered_again += 1;
-            recover_again(&disk, expectations, &first)?;
-        }
-        Ok(first)
     }
 
     /// Recovers, appends and flushes, with a power cut after each of those disk operations.
@@ -177,7 +151,7 @@ impl Trial<'_> {
             ops: &ops,
             expectations: &nested_history,
             recovered: 0,
-            recovered_again: HashSet::new(),
+            cache: self.cache,
             stats: &mut CrashStats::default(),
         };
         let subsets = Subsets::new(LIMITS_NESTED, count as u64);
@@ -186,7 +160,7 @@ impl Trial<'_> {
     }
 }
 
-fn crash_everywhere(seed: u64, has_journal: bool, steps: usize, stats: &mut CrashStats) {
+fn crash_everywhere(seed: u64, has_journal: bool, steps: usize) -> CrashStats {
     let disk = SimDisk::empty();
     let mut workload = Workload::begin(disk.clone(), seed, has_journal);
     workload.run(steps);
@@ -196,6 +170,7 @@ fn crash_everywhere(seed: u64, has_journal: bool, steps: usize, stats: &mut Cras
     let expectations = workload.history.clone();
     drop(workload);
     let (base, ops) = disk.recorded();
+    let mut stats = CrashStats::default();
     let mut trial = Trial {
         seed,
         has_journal,
@@ -203,38 +178,50 @@ fn crash_everywhere(seed: u64, has_journal: bool, steps: usize, stats: &mut Cras
         ops: &ops,
         expectations: &expectations,
         recovered: 0,
-        recovered_again: HashSet::new(),
-        stats,
+        cache: &mut RecoveryCache::default(),
+        stats: &mut stats,
     };
     let subsets = trial.at_every_change(Subsets::new(LIMITS, !seed), true);
     stats.first.add(&subsets);
+    stats
 }
 
 #[test]
 fn power_cut_after_any_operation_preserves_synced_records() {
     let stats = crash_all(crate::seeds(2, 24), false);
     // The workload must produce a torn batch followed by valid ones, or that case is untested.
-    assert!(stats.truncations_before_valid_batches > 0, "{stats:?}");
-    assert!(stats.preallocated > 1000, "{stats:?}");
+    assert!(
+        stats.repairs.truncations_before_valid_batches > 0,
+        "{stats:?}"
+    );
+    assert!(stats.repairs.preallocated > 1000, "{stats:?}");
 }
 
 #[test]
 fn power_cut_preserves_synced_records_with_a_journal() {
     let stats = crash_all(crate::seeds(1, 24), true);
-    assert!(stats.replays > 300 && stats.nested.trees > 0, "{stats:?}");
+    assert!(
+        stats.repairs.replays > 300 && stats.nested.trees > 0,
+        "{stats:?}"
+    );
 }
 
-fn crash_all(seeds: impl Iterator<Item = u64>, has_journal: bool) -> CrashStats {
+fn crash_all(seeds: Seeds, has_journal: bool) -> CrashStats {
     let started = Instant::now();
     let steps = if crate::is_long() {
         STEPS
     } else {
         STEPS_FEW[usize::from(has_journal)]
     };
-    let mut stats = CrashStats::default();
-    for seed in seeds {
-        crash_everywhere(seed, has_journal, steps, &mut stats);
-    }
+    let stats = Mutex::new(CrashStats::default());
+    seeds.run_in_parallel(|seed| {
+        let part = crash_everywhere(seed, has_journal, steps);
+        let mut stats = stats.lock().unwrap();
+        stats.first.add(&part.first);
+        stats.nested.add(&part.nested);
+        stats.repairs.add(&part.repairs);
+    });
+    let stats = stats.into_inner().unwrap();
     println!(
         "journal: {has_journal}: {stats:#?} in {:.1?}",
         started.elapsed()

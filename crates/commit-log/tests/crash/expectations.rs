@@ -62,7 +62,7 @@ pub(crate) fn partition(number: usize) -> TopicPartition {
 pub(crate) type Record = (i64, i32, Arc<[u8]>);
 
 /// One possible history of a log, from its start offset.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Branch {
     pub(crate) start: i64,
     pub(crate) records: Arc<Vec<Record>>,
@@ -190,16 +190,32 @@ pub(crate) fn read_all(log: &Log) -> Result<Vec<Record>, String> {
     Ok(records)
 }
 
-/// Statistics from recovering a disk.
-#[derive(Debug, Default)]
+/// The result of recovering a disk.
+#[derive(Debug)]
 pub(crate) struct Recovered {
-    pub(crate) ends: Vec<i64>,
+    /// The contents of each log, or `None` if its interrupted deletion left it corrupt.
+    pub(crate) logs: Vec<Option<Branch>>,
+    pub(crate) repairs: Repairs,
+}
+
+/// Counts what recovery changed.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Repairs {
     pub(crate) truncations: usize,
     pub(crate) truncations_before_valid_batches: usize,
     /// Logs that had preallocated space.
     pub(crate) preallocated: usize,
     /// The number of segment writes made by journal replay.
     pub(crate) replays: usize,
+}
+
+impl Repairs {
+    pub(crate) const fn add(&mut self, other: &Self) {
+        self.truncations += other.truncations;
+        self.truncations_before_valid_batches += other.truncations_before_valid_batches;
+        self.preallocated += other.preallocated;
+        self.replays += other.replays;
+    }
 }
 
 /// Recovers and checks the disk twice.
@@ -213,27 +229,28 @@ pub(crate) fn recover(
     disk: &SimDisk,
     expectations: &[LogExpectation],
 ) -> Result<Recovered, String> {
-    let mut recovered = Recovered::default();
+    let (mut logs, mut repairs) = (Vec::new(), Repairs::default());
     let written = disk.segment_writes();
     let dir = open_dir(disk).map_err(|error| format!("directory: {error:?}"))?;
-    recovered.replays = disk.segment_writes() - written;
+    repairs.replays = disk.segment_writes() - written;
     for (number, expectation) in expectations.iter().enumerate() {
         let (log, report) = match open_log(&dir, number, expectation.generation) {
-            Err(OpenError::Corrupt { .. }) if expectation.is_being_deleted => continue,
+            Err(OpenError::Corrupt { .. }) if expectation.is_being_deleted => {
+                logs.push(None);
+                continue;
+            }
             opened => opened.map_err(|error| format!("log {number}: {error:?}"))?,
         };
-        check_log(&log, expectation)
-            .and_then(|()| check_nothing_preallocated(disk, &log))
+        let contents = check_log(disk, &log, expectation)
             .map_err(|error| format!("log {number}: {error} ({report:?})"))?;
-        recovered.ends.push(log.log_end().0);
-        recovered.preallocated += usize::from(report.preallocated_bytes > 0);
+        logs.push(Some(contents));
+        repairs.preallocated += usize::from(report.preallocated_bytes > 0);
         if let Some(torn_tail) = report.torn_tail {
-            recovered.truncations += 1;
-            recovered.truncations_before_valid_batches +=
-                usize::from(torn_tail.valid_batches_follow);
+            repairs.truncations += 1;
+            repairs.truncations_before_valid_batches += usize::from(torn_tail.valid_batches_follow);
         }
     }
-    Ok(recovered)
+    Ok(Recovered { logs, repairs })
 }
 
 /// Checks that a second recovery finds what the first one left, and changes nothing.
@@ -243,19 +260,33 @@ pub(crate) fn recover_again(
     first: &Recovered,
 ) -> Result<(), String> {
     let second = recover(disk, expectations).map_err(|error| format!("again: {error}"))?;
-    if second.ends != first.ends || second.truncations + second.preallocated + second.replays > 0 {
+    if second.logs != first.logs || second.repairs != Repairs::default() {
         return Err(format!("again: {second:?} after {first:?}"));
     }
     Ok(())
 }
 
-fn check_log(log: &Log, expectation: &LogExpectation) -> Result<(), String> {
+/// Checks a newly opened log, and returns its contents.
+fn check_log(disk: &SimDisk, log: &Log, expectation: &LogExpectation) -> Result<Branch, String> {
     let (start, end) = (log.log_start().0, log.log_end().0);
     let records = read_all(log)?;
     let offsets = records.iter().map(|record| record.0);
-    if !offsets.eq(start..end) {
+    if end < start || !offsets.eq(start..end) {
         return Err(format!("offsets from {start} to {end} have a hole"));
     }
+    let records = Arc::new(records);
+    let contents = Branch { start, records };
+    check_contents(&contents, expectation)?;
+    check_epochs(log, &contents.records)?;
+    check_nothing_preallocated(disk, log)?;
+    Ok(contents)
+}
+
+pub(crate) fn check_contents(
+    contents: &Branch,
+    expectation: &LogExpectation,
+) -> Result<(), String> {
+    let (start, end, records) = (contents.start, contents.end(), &contents.records);
     if expectation.flushed_end.is_some_and(|flushed| end < flushed) {
         return Err(format!(
             "ends at {end}, promised {:?}",
@@ -267,7 +298,7 @@ fn check_log(log: &Log, expectation: &LogExpectation) -> Result<(), String> {
         let skipped = usize::try_from(start - branch.start).unwrap_or(usize::MAX);
         let rest = branch.records.get(skipped..);
         (skipped == 0 || expectation.may_be_empty)
-            && rest.is_some_and(|rest| rest.starts_with(&records))
+            && rest.is_some_and(|rest| rest.starts_with(records))
     };
     let is_empty =
         records.is_empty() && (expectation.may_be_empty || expectation.flushed_end.is_none());
@@ -281,7 +312,7 @@ fn check_log(log: &Log, expectation: &LogExpectation) -> Result<(), String> {
             "offsets {start} to {end} contain records that were never written: {ends:?}"
         ));
     }
-    check_epochs(log, &records)
+    Ok(())
 }
 
 /// Checks that a newly opened log has no preallocated space, so its files are as long as its data.

@@ -82,10 +82,10 @@ fn fail_every_call(fault: Fault) {
 
 fn fail_every_call_of(fault: Fault, has_journal: bool) {
     let mut stats = FaultStats::default();
-    for seed in crate::seeds(if has_journal { 2 } else { 5 }, 200) {
+    crate::seeds(if has_journal { 2 } else { 5 }, 200).run(|seed| {
         let calls = (1..).take_while(|call| fail_call(seed, *call, fault, has_journal, &mut stats));
         assert!(calls.count() > 150, "{stats:?}");
-    }
+    });
     println!("{fault:?}, journal: {has_journal}: {stats:?}");
     assert!(
         stats.offline + stats.rejected + stats.redundant > 100,

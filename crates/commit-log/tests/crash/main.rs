@@ -20,6 +20,7 @@ mod maintenance;
 mod offline_verification;
 mod producers;
 mod real_faults;
+mod recovery_cache;
 mod rolled_back_append;
 mod sealed_during_checkpoint;
 mod seeds;

@@ -22,6 +22,7 @@ use trimaran_sim_disk::{Coverage, Limits, Op, PowerCut, Seeded, SimDisk, Subsets
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::expectations::{open_dir, open_dir_with, partition, topic_id};
+use crate::seeds::Seeds;
 
 pub(crate) const EPOCH: LeaderEpoch = LeaderEpoch(0);
 pub(crate) const NOW: Timestamp = Timestamp(1_700_000_000_000);
@@ -507,7 +508,7 @@ fn crash_everywhere(seed: u64, scenario: Scenario, stats: CrashStats) -> CrashSt
         // An operation in progress may already show its effect, so expectations are relaxed before
         // it and tightened after it.
         let current = history[at].1;
-        subsets.for_each_tree(&cut, at, |surviving, tree| {
+        subsets.for_each_tree(&cut, at, |surviving, tree, _| {
             let after_cut = SimDisk::from_tree(tree);
             recovered += 1;
             let cleans = recovered.is_multiple_of(CLEANED_EVERY);
@@ -525,12 +526,10 @@ fn crash_everywhere(seed: u64, scenario: Scenario, stats: CrashStats) -> CrashSt
     stats
 }
 
-fn crash_with_many_seeds(seeds: impl Iterator<Item = u64>, scenario: Scenario) -> CrashStats {
+fn crash_with_many_seeds(seeds: Seeds, scenario: Scenario) -> CrashStats {
     let started = Instant::now();
     let mut all = CrashStats::default();
-    for seed in seeds {
-        all = crash_everywhere(seed, scenario, all);
-    }
+    seeds.run(|seed| all = crash_everywhere(seed, scenario, std::mem::take(&mut all)));
     println!("{scenario:?}: {all:#?} in {:.1?}", started.elapsed());
     all
 }

@@ -15,6 +15,7 @@ use trimaran_records::RecordBatch;
 use trimaran_sim_disk::{Coverage, Fault, Limits, Op, PowerCut, SimDisk, Subsets};
 
 use crate::expectations::open_dir;
+use crate::seeds::Seeds;
 use crate::sweep::{EIO, ENOSPC, FaultStats, restart_states};
 use oracle::{DEDUP_WINDOW, ProducerOracle};
 use workload::{
@@ -194,7 +195,7 @@ fn crash_everywhere(seed: u64, has_journal: bool, stats: &mut CrashStats) {
         cut.record(op);
         let at = expected.partition_point(|(from, _)| *from <= count) - 1;
         let current = &expected[at].1;
-        subsets.for_each_tree(&cut, at, |surviving, tree| {
+        subsets.for_each_tree(&cut, at, |surviving, tree, _| {
             recovered += 1;
             let stops = recovered.is_multiple_of(STOPPED_EVERY);
             let stop = stops.then_some(recovered.is_multiple_of(2));
@@ -212,12 +213,10 @@ fn crash_everywhere(seed: u64, has_journal: bool, stats: &mut CrashStats) {
     stats.subsets.add(&subsets.coverage);
 }
 
-fn crash_all(seeds: impl Iterator<Item = u64>, has_journal: bool) -> CrashStats {
+fn crash_all(seeds: Seeds, has_journal: bool) -> CrashStats {
     let started = Instant::now();
     let mut all = CrashStats::default();
-    for seed in seeds {
-        crash_everywhere(seed, has_journal, &mut all);
-    }
+    seeds.run(|seed| crash_everywhere(seed, has_journal, &mut all));
     println!(
         "journal: {has_journal}: {all:#?} in {:.1?}",
         started.elapsed()
@@ -296,18 +295,13 @@ fn fail_call(
 }
 
 /// Fails one call in every `stride`, each in a separate run.
-fn fail_every_call(
-    fault: Fault,
-    has_journal: bool,
-    seeds: impl Iterator<Item = u64>,
-    stride: usize,
-) {
+fn fail_every_call(fault: Fault, has_journal: bool, seeds: Seeds, stride: usize) {
     let mut stats = FaultStats::default();
-    for seed in seeds {
+    seeds.run(|seed| {
         let calls = (1..).step_by(stride);
         let calls = calls.take_while(|call| fail_call(seed, *call, fault, has_journal, &mut stats));
         assert!(calls.count() * stride > 100, "{stats:?}");
-    }
+    });
     println!("{fault:?}, journal: {has_journal}: {stats:?}");
     assert!(
         (stats.offline + stats.rejected + stats.redundant) * stride > 100,

@@ -129,13 +129,13 @@ impl Subsets {
         }
     }
 
-    /// Calls `on_tree` with a description and the contents of each selected tree that has not been
-    /// tested under the guarantee set `guarantees_id`.
+    /// Calls `on_tree` with the description, contents and fingerprint of each selected tree that
+    /// has not been tested under the guarantee set `guarantees_id`.
     pub fn for_each_tree(
         &mut self,
         cut: &PowerCut,
         guarantees_id: usize,
-        mut on_tree: impl FnMut(&dyn Debug, Tree),
+        mut on_tree: impl FnMut(&dyn Debug, Tree, u64),
     ) {
         for state in cut.files.values() {
             let cached = self.synced.entry(Arc::as_ptr(&state.synced).addr());
@@ -224,7 +224,7 @@ impl Subsets {
         guarantees_id: usize,
         shape: &Shape,
         contents: &Contents,
-        on_tree: &mut impl FnMut(&dyn Debug, Tree),
+        on_tree: &mut impl FnMut(&dyn Debug, Tree, u64),
     ) {
         let clean: BTreeMap<Node, (&Arc<Vec<u8>>, u64)> = shape
             .dirs
@@ -251,7 +251,8 @@ impl Subsets {
                 Some(content) => content.fingerprint,
                 None => clean[&node].1,
             };
-            if self.is_new(guarantees_id, fingerprint_of(&shape.dirs, &of_file)) {
+            let print = fingerprint_of(&shape.dirs, &of_file);
+            if self.is_new(guarantees_id, print) {
                 let clean = clean.iter().map(|(node, it)| (*node, Arc::clone(it.0)));
                 let dirty = chosen
                     .iter()
@@ -264,7 +265,7 @@ impl Subsets {
                     dirs: &shape.dirs,
                     files: &chosen,
                 };
-                on_tree(&description, tree);
+                on_tree(&description, tree, print);
             }
             if !next_combination(&mut digits, &ends) {
                 return;
@@ -276,7 +277,7 @@ impl Subsets {
         &mut self,
         cut: &PowerCut,
         guarantees_id: usize,
-        on_tree: &mut impl FnMut(&dyn Debug, Tree),
+        on_tree: &mut impl FnMut(&dyn Debug, Tree, u64),
     ) {
         let pending = cut.pending();
         let count = pending.len() * pending.len().saturating_sub(1) / 2;
@@ -317,11 +318,11 @@ impl Subsets {
         guarantees_id: usize,
         outcome: &dyn Debug,
         tree: Tree,
-        on_tree: &mut impl FnMut(&dyn Debug, Tree),
+        on_tree: &mut impl FnMut(&dyn Debug, Tree, u64),
     ) {
         let print = fingerprint_of(&tree.dirs, &|node| self.fingerprint_in(&tree.files[&node]));
         if self.is_new(guarantees_id, print) {
-            on_tree(outcome, tree);
+            on_tree(outcome, tree, print);
         }
     }
 

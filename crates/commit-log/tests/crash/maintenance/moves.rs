@@ -36,7 +36,7 @@ fn check_copies(
 
 #[test]
 fn every_usable_copy_is_complete_after_a_power_cut_during_a_move() {
-    for seed in crate::seeds(6, 100) {
+    crate::seeds(6, 100).run(|seed| {
         let mut workload = MaintenanceWorkload::begin(
             seed,
             Scenario {
@@ -75,7 +75,7 @@ fn every_usable_copy_is_complete_after_a_power_cut_during_a_move() {
                 continue;
             }
             let copies_min = if count == ops.len() { 2 } else { 1 };
-            subsets.for_each_tree(&cut, copies_min, |_, tree| {
+            subsets.for_each_tree(&cut, copies_min, |_, tree, _| {
                 let copies = check_copies(&SimDisk::from_tree(tree), &written, &expected);
                 assert!(
                     copies.as_ref().is_ok_and(|it| *it >= copies_min),
@@ -83,5 +83,5 @@ fn every_usable_copy_is_complete_after_a_power_cut_during_a_move() {
                 );
             });
         }
-    }
+    });
 }
