@@ -44,6 +44,8 @@ fn every_usable_copy_is_complete_after_a_power_cut_during_a_move() {
                 ..Scenario::default()
             },
         );
+        // A broker registers every log before its first append, and looks only for registered logs.
+        workload.dir.register_logs(&[partition(0)]).unwrap();
         let target = open_target(&workload.disk);
         target.register_logs(&[parked_name(id())]).unwrap();
         let mut copy = LogCopy::begin(id(), workload.log.reader(), &target).unwrap();
@@ -75,11 +77,11 @@ fn every_usable_copy_is_complete_after_a_power_cut_during_a_move() {
                 continue;
             }
             let copies_min = if count == ops.len() { 2 } else { 1 };
-            subsets.for_each_tree(&cut, copies_min, |_, tree, _| {
+            subsets.for_each_tree(&cut, copies_min, |surviving, tree, _| {
                 let copies = check_copies(&SimDisk::from_tree(tree), &written, &expected);
                 assert!(
                     copies.as_ref().is_ok_and(|it| *it >= copies_min),
-                    "seed {seed}, after {op:.200?}: {copies:?}"
+                    "seed {seed}, {surviving:.4000?} after {op:.200?}: {copies:?}"
                 );
             });
         }
