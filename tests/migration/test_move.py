@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 )
 def test_application_moves_while_brokers_are_killed(tmp_path: Path, version: str, size: int, secured: bool) -> None:
     with (
-        KafkaCluster(tmp_path / "kafka", version, size, secured) as kafka,
+        KafkaCluster(tmp_path / "kafka", version, size, secured, separate_controller=size == 1) as kafka,
         run_trimaran(tmp_path / "trimaran", controllers=size, brokers=3, secured=secured) as trimaran,
     ):
         kafka.wait_until_ready()

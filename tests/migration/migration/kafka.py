@@ -18,6 +18,7 @@ from confluent_kafka.cimpl import NewTopic
 from launcher import ClusterError, PortBlock, Process, cli, properties
 
 REQUEST_SECONDS = 30
+SEPARATE_CONTROLLER_ID = 100
 # Short runs on few cores start sooner without the optimising compiler and the concurrent collector.
 SMALL_JVM = ("-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 # The intervals make Kafka notice a killed broker, abort an expired transaction and compact a segment promptly.
@@ -62,6 +63,10 @@ class KafkaCluster:
 
     `bootstrap_servers` names the listener for clients and mirrors, which requires TLS and SCRAM if the cluster is `secured`.
     `admin` and `endpoints` use another listener, which allows everything.
+
+    With KRaft, every broker is also a controller, unless there is a `separate_controller`. A single broker needs one if it is
+    killed during transactions. Otherwise it restarts as their coordinator before it has been fenced, and when the fencing
+    takes its partitions offline, it drops their pending markers, which loses committed records.
     """
 
     def __init__(
@@ -72,6 +77,7 @@ class KafkaCluster:
         secured: bool = False,
         settings: Mapping[str, object] | None = None,
         jvm: Sequence[str] = SMALL_JVM,
+        separate_controller: bool = False,
     ) -> None:
         self.directory = directory
         self.version = version
@@ -80,6 +86,7 @@ class KafkaCluster:
         self.brokers: dict[int, Process] = {}
         self._settings = {**SETTINGS, **(settings or {})}
         self._ids = range(1, size + 1)
+        self._separate_controller = separate_controller
         self._java = partial(java, version, options=jvm)
 
     def __enter__(self) -> Self:
@@ -94,7 +101,9 @@ class KafkaCluster:
                 cli(self.directory, "certs", "create-node", "broker-1", "--host", "127.0.0.1")
             configs = self._prepare_zookeeper(stack, ports) if self.version == "2.8" else self._prepare_kraft(stack, ports)
             for node, config in configs.items():
-                self.brokers[node] = stack.enter_context(Process(self._java("kafka.Kafka", config), config.with_suffix(".log")))
+                process = stack.enter_context(Process(self._java("kafka.Kafka", config), config.with_suffix(".log")))
+                if node in self._ids:
+                    self.brokers[node] = process
             self.admin = AdminClient({"bootstrap.servers": self.endpoints.bootstrap_servers, "log_level": 0})
             self._stack = stack.pop_all()
         return self
@@ -123,14 +132,11 @@ class KafkaCluster:
         """Starts a killed broker, without waiting for it to become ready."""
         if self.version == "2.8":
             # The broker exits if ZooKeeper still has the session of the killed process.
-            zookeeper_log = self.directory / "zookeeper.log"
             session = re.findall(r"session ?id = (0x\w+)", self.brokers[node].read_log())[-1]
-
-            def probe() -> None:
-                if f"Expiring session {session}" not in zookeeper_log.read_text():
-                    raise Unavailable(f"session {session} is alive")
-
-            retry("ZooKeeper to notice the kill", RECOVERY_SECONDS, probe)
+            self._wait_for_message("zookeeper.log", f"Expiring session {session}")
+        elif self._separate_controller:
+            epoch = re.findall(r"registered broker \d+ with broker epoch (\d+)", self.brokers[node].read_log())[-1]
+            self._wait_for_message(f"kafka-{SEPARATE_CONTROLLER_ID}.log", f"Fencing broker {node} at epoch {epoch} ")
         self.brokers[node].start()
 
     def create_topic(
@@ -182,6 +188,13 @@ class KafkaCluster:
         except KafkaException as error:
             raise Unavailable(str(error)) from error
 
+    def _wait_for_message(self, log: str, message: str) -> None:
+        def probe() -> None:
+            if message not in (self.directory / log).read_text():
+                raise Unavailable("it has not been logged")
+
+        retry(f"{message!r} in {log}", RECOVERY_SECONDS, probe)
+
     def _prepare_zookeeper(self, stack: contextlib.ExitStack, ports: PortBlock) -> dict[int, Path]:
         address, config = ports.next_address(), self.directory / "zookeeper.properties"
         host, port = address.split(":")
@@ -199,13 +212,17 @@ class KafkaCluster:
         return {node: self._write_config(node, {"broker.id": node, **own}) for node in self._ids}
 
     def _prepare_kraft(self, stack: contextlib.ExitStack, ports: PortBlock) -> dict[int, Path]:
-        controllers = {node: ports.next_address() for node in self._ids}
+        controller_ids = [SEPARATE_CONTROLLER_ID] if self._separate_controller else self._ids
+        controllers = {node: ports.next_address() for node in controller_ids}
         own = {
-            "process.roles": "broker,controller",
             "controller.listener.names": "CONTROLLER",
             "controller.quorum.voters": ",".join(f"{node}@{address}" for node, address in controllers.items()),
         }
-        configs = {it: self._write_config(it, {"node.id": it, **own}, CONTROLLER=controllers[it]) for it in self._ids}
+        configs = {}
+        for node in sorted({*self._ids, *controllers}):
+            roles = [role for role, nodes in (("broker", self._ids), ("controller", controller_ids)) if node in nodes]
+            listeners = {"CONTROLLER": controllers[node]} if node in controllers else {}
+            configs[node] = self._write_config(node, {"node.id": node, "process.roles": ",".join(roles), **own}, **listeners)
         # These 22 digits are a valid id in Kafka's Base64 notation.
         format_storage = self._java("kafka.tools.StorageTool", "format", "-t", uuid.uuid4().hex[:21] + "A", "-c")
         tools = [stack.enter_context(Process([*format_storage, it], it.with_suffix(".log"))) for it in configs.values()]
@@ -218,10 +235,11 @@ class KafkaCluster:
             return ",".join(f"{name}://{address}" for name, address in listeners.items())
 
         size, protocol = len(self._ids), "SASL_SSL" if self.secured else "PLAINTEXT"
+        broker_listeners = self._listeners.get(node, {})
         settings = {
             "log.dirs": self.directory / f"data-{node}",
-            "listeners": names(self._listeners[node] | private_listeners),
-            "advertised.listeners": names(self._listeners[node]),
+            "listeners": names(broker_listeners | private_listeners),
+            "advertised.listeners": names(broker_listeners or private_listeners),
             "listener.security.protocol.map": f"CLIENT:{protocol},INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
             "inter.broker.listener.name": "INTERNAL",
             "offsets.topic.replication.factor": size,
