@@ -1,6 +1,6 @@
 # run            run the failover demo on six processes; ARGS=--once exits when it is done
 # build          build the four optimised programs
-# test           install the build tools, build, and run the Rust tests; ONLY=name selects tests by a part of their name
+# test           install the build tools, build, and run the Rust tests; ONLY=name selects tests by a part of their name, and SKIP=name omits them
 # test-all       run every suite in its long form, as root, on the optimised programs or on those in PROGRAMS=DIR
 # verify         check formatting, lints, documentation and conventions, without changing any file
 # fix            format the code and apply clippy's fixes
@@ -55,7 +55,7 @@ run: build-programs
 	"$(TRIMARAN_BIN_DIR)/trimaran" demo --data tests/data/flights.ndjson --dir $(DEMO_DIR) $(ARGS)
 
 test: build-tests
-	@.ci/test-report cargo test --locked --workspace --no-fail-fast -- --test-threads $(THREADS) $(ONLY) $(ARGS)
+	@.ci/test-report cargo test --locked --workspace --no-fail-fast -- --test-threads $(THREADS) $(ONLY) $(addprefix --skip ,$(SKIP)) $(ARGS)
 
 # The largest requests of the long forms take an unoptimised broker minutes.
 test-all: $(if $(PROGRAMS),,build)

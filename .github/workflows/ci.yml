@@ -71,7 +71,9 @@ jobs:
           checks=(.ci/run)
           if [ -d "$RUNNER_TEMP/programs" ]; then
               tar -xzf "$RUNNER_TEMP"/programs/*.tar.gz -C "$RUNNER_TEMP/programs" --strip-components=1
-              checks=(make test-all PROGRAMS="$RUNNER_TEMP/programs")
+              # The release workflow runs these tests in its job `crashes`.
+              slow='every_crash:: maintenance::power_cut producers::producer_state_matches_batches'
+              checks=(make test-all PROGRAMS="$RUNNER_TEMP/programs" SKIP="$slow")
           fi
           sudo env HOME="$HOME" PATH="$PATH" MAVEN_OPTS="-Duser.home=$HOME" "${checks[@]}" 2>&1 | tee "$RUNNER_TEMP/ci.log"
 

@@ -42,6 +42,22 @@ jobs:
     with:
       archive: archive-amd64
 
+  # These tests take hours, and a job may take at most six.
+  crashes:
+    needs: names
+    runs-on: ubuntu-24.04
+    container: docker.io/library/rust:1-bookworm
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: Run the commit log's long crash tests
+        run: |
+          rustup toolchain install
+          make tools
+          TRIMARAN_LONG=1 cargo test --locked --release --package trimaran-commit-log --test crash
+
   archive:
     needs: names
     strategy:
@@ -74,7 +90,7 @@ jobs:
           if-no-files-found: error
 
   image:
-    needs: [names, check, archive]
+    needs: [names, check, crashes, archive]
     strategy:
       matrix:
         include:
