@@ -12,7 +12,7 @@ from chaos import records
 from chaos.history import History, Json
 from chaos.loopback import password
 from chaos.read_back import read_offsets, read_replica, read_replicas
-from chaos.topics import COPIES, EVENTS, PARTITIONS, TOPICS
+from chaos.topics import CLASSIC_GROUP, COPIES, EVENTS, PARTITIONS, TOPICS
 from chaos.verdict import anomalies
 from chaos.waiting import RECOVERY_SECONDS
 from confluent_kafka import Consumer, KafkaException, TopicPartition
@@ -59,6 +59,8 @@ def test_checker_detects_the_loss_in_a_failover_of_a_lagging_mirror(tmp_path: Pa
         with application.running(kafka.endpoints):
             trimaran.cli("mirror", "create", MIRROR, "--source", kafka.bootstrap_servers)
             wait_until_caught_up(trimaran, application)
+            # The first round lowers the offsets to the end of the empty logs, which the checker would call phantom commits.
+            records.wait_for("a copied commit", lambda: records.committed(trimaran.endpoints, CLASSIC_GROUP, EVENTS) > 0, True)
             trimaran.cli("mirror", "pause", MIRROR)
             trimaran.wait_for_state("paused")
             # The first of these operations may still be copied by a fetch that began before the pause.
