@@ -56,7 +56,7 @@ jobs:
         run: |
           rustup toolchain install
           make tools
-          TRIMARAN_LONG=1 cargo test --locked --release --package trimaran-commit-log --test crash
+          TRIMARAN_LONG=1 cargo test --locked --profile simulation --package trimaran-commit-log --test crash
 
   archive:
     needs: names
