@@ -58,6 +58,14 @@ pub mod kinds {
     pub const UNREACHABLE: &str = "unreachable";
     /// The configuration has settings without an effect.
     pub const IGNORED_SETTINGS: &str = "ignored-settings";
+    /// A thread or task of the node has panicked, which is a bug in Trimaran.
+    pub const PANIC: &str = "panic";
+    /// Replicas wait for a broker or a log directory that can take them.
+    pub const PLACEMENT: &str = "placement";
+    /// Partitions have their replicas in fewer racks than they could.
+    pub const RACKS: &str = "racks";
+    /// A replica keeps committed records that its leader lacks.
+    pub const COMMITTED_RECORDS: &str = "committed-records";
 }
 
 /// How much a problem affects clients.
