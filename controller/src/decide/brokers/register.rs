@@ -93,8 +93,14 @@ pub(super) fn register_with_budget(
     budget.try_reserve(&record.clone().into());
     let updated_view = view_after(view, &record.clone().into())?;
     let (loss, reason) = possible_loss(request, existing);
-    let (changes, is_complete) =
-        departure_changes(&updated_view, request.broker_id, loss, reason, &mut budget);
+    let (changes, is_complete) = departure_changes(
+        view,
+        &updated_view,
+        request.broker_id,
+        loss,
+        reason,
+        &mut budget,
+    );
     let mut records: Vec<MetadataRecord> = changes.into_iter().map(Into::into).collect();
     if !is_complete {
         let response = RegisterOutcome {

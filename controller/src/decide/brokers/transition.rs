@@ -112,8 +112,14 @@ pub(super) fn leave_service(
     let change = MetadataRecord::from(change);
     budget.try_reserve(&change);
     let after = view_after(view, &change)?;
-    let (changes, is_complete) =
-        departure_changes(&after, broker, RestartLoss::Nothing, reason, &mut budget);
+    let (changes, is_complete) = departure_changes(
+        view,
+        &after,
+        broker,
+        RestartLoss::Nothing,
+        reason,
+        &mut budget,
+    );
     let mut records: Vec<MetadataRecord> = changes.into_iter().map(Into::into).collect();
     if !is_complete {
         return Ok((records, FollowUp::DecideAgain));

@@ -20,22 +20,66 @@ pub(in crate::decide) enum RestartLoss {
 }
 
 /// Returns the changes for the partitions that `broker` can no longer serve, and whether all of
-/// them fit into `budget`. `view` must already show the broker's new state.
+/// them fit into `budget`. `after` is `before` with the broker's new state.
 ///
 /// The broker leaves every ISR unless it is active and still has the replica's directory. A replica
 /// whose directory is missing counts as lost, regardless of `loss`.
 pub(in crate::decide) fn departure_changes(
-    view: &MetadataImage,
+    before: &MetadataImage,
+    after: &MetadataImage,
     broker: BrokerId,
     loss: RestartLoss,
     reason: ChangeReason,
     budget: &mut RecordBudget,
 ) -> (Vec<PartitionChange>, bool) {
-    let hosted = view.partitions_hosted_on(broker);
-    collect_within_budget(
-        hosted.filter_map(|partition| departure_change(view, partition, broker, loss, reason)),
-        budget,
-    )
+    let hosted = after.partitions_hosted_on(broker);
+    let departures =
+        hosted.filter_map(|partition| departure_change(after, partition, broker, loss, reason));
+    let (mut changes, is_complete) = collect_within_budget(departures, budget);
+    if !is_complete {
+        return (changes, false);
+    }
+    let (new_epochs, is_complete) = lost_position_changes(before, after, broker, budget);
+    changes.extend(new_epochs);
+    (changes, is_complete)
+}
+
+/// Returns a new leader epoch for each partition in which `broker` is not electable and may have
+/// lost its log with a directory, and whether all of them fit into `budget`.
+///
+/// The broker keeps its epoch, so only a new leader epoch fences a request to add it to the ISR, and
+/// makes the leader discard the lost log's position.
+fn lost_position_changes(
+    before: &MetadataImage,
+    after: &MetadataImage,
+    broker: BrokerId,
+    budget: &mut RecordBudget,
+) -> (Vec<PartitionChange>, bool) {
+    let (Some(old), Some(new)) = (before.brokers.get(broker), after.brokers.get(broker)) else {
+        return (Vec::new(), true);
+    };
+    if old.incarnation_id != new.incarnation_id || old.directories == new.directories {
+        return (Vec::new(), true);
+    }
+    let reason = ChangeReason::DirectoryFailed;
+    let needs_new_epoch = |partition: &PartitionRef<'_>| {
+        let state = partition.state;
+        // A decision that takes several entries must not repeat its earlier changes.
+        let is_fenced = state.last_change.reason == reason
+            && state.last_change.broker == Some(broker)
+            && state.last_change.origin.offset > old.last_change.origin.offset;
+        !is_fenced
+            && !state.isr.contains(&broker)
+            && !state.eligible_leader_replicas.contains(&broker)
+            && !has_assigned_directory(&after.brokers, state, broker)
+    };
+    let affected = after.partitions_hosted_on(broker).filter(needs_new_epoch);
+    let changes = affected.filter_map(|partition| {
+        ChangeBuilder::new(after, partition, reason, Some(broker))
+            .with_new_epoch()
+            .build()
+    });
+    collect_within_budget(changes, budget)
 }
 
 /// Returns the departure changes for the partitions that `broker` leads or, if `only` is given, for

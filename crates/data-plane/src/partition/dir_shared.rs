@@ -28,6 +28,13 @@ pub struct DirShared {
     pub retention: RetentionTrigger,
 }
 
+impl DirShared {
+    /// Returns whether the directory has failed.
+    pub(super) fn has_failed(&self) -> bool {
+        self.log_starts.0.context.health.failure().is_some()
+    }
+}
+
 /// Writes a directory's log start offsets on a blocking thread. Requests that arrive during a write
 /// share the next one. Cheap to clone.
 #[derive(Debug, Clone)]

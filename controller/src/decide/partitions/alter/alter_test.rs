@@ -306,3 +306,39 @@ fn alterations_are_validated_independently_and_in_order() {
     assert_eq!(limited.records.len(), 1);
     cluster.commit(decision);
 }
+
+#[test]
+fn failed_directory_fences_the_request_to_add_its_replica() {
+    for is_moving in [false, true] {
+        let mut cluster = TestCluster::with_brokers(2);
+        let mut registration = cluster.register_request(3);
+        registration.directories = vec![id(9_001), id(9_002)];
+        cluster.register(&registration);
+        cluster.unfence(3);
+        cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+        cluster.set_isr("t", 0, &[1, 2]);
+        if is_moving {
+            let partition = cluster.partition_id("t", 0);
+            let reason = ChangeReason::Reassigned;
+            let change = PartitionChange {
+                adding_replicas: Some(ids(&[3])),
+                removing_replicas: Some(ids(&[2])),
+                ..PartitionChange::new(partition.topic_id, partition.partition, reason)
+            };
+            cluster.commit(Decision {
+                records: vec![change.into()],
+                response: (),
+            });
+        }
+        let delayed = cluster.alteration("t", 0, &[1, 2, 3]);
+
+        let mut heartbeat = cluster.heartbeat_request(3);
+        let directory = cluster.state("t", 0).directory_of(BrokerId(3));
+        heartbeat.offline_directories.extend(directory);
+        cluster.heartbeat(&heartbeat);
+
+        let error = alteration_error(&mut cluster, 1, delayed);
+        assert_eq!(error, KafkaError::FencedLeaderEpoch);
+        assert_eq!(cluster.state("t", 0).is_reassigning(), is_moving);
+    }
+}

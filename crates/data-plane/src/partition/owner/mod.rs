@@ -41,6 +41,8 @@ use remote::RemoteView;
 /// combined into one write.
 const EVENTS_MAX: usize = 256;
 
+const DIR_FAILED: &str = "the log directory has failed";
+
 /// The close mode and the sender for the result.
 type CloseRequest = (CloseMode, oneshot::Sender<Result<(), String>>);
 
@@ -240,6 +242,8 @@ impl Owner {
                 // Wait for the sync, or the leader would park a fetch with a stale flushed end
                 // offset.
                 Event::GetFetchPosition(reply) => self.reply_when_synced(reply, false, true),
+                // The new leader epoch that fences a lost log's position can overtake `DirFailed`.
+                Event::Assign(_) if self.context.dir.has_failed() => self.fail(DIR_FAILED),
                 Event::Assign(assignment) => self.assign(*assignment),
                 Event::IsrResponded(response) => self.on_isr_response(*response),
                 Event::Checkpoint(done) => {
@@ -266,7 +270,7 @@ impl Owner {
                     self.clear_out_of_space();
                     self.publish();
                 }
-                Event::DirFailed => self.fail("the log directory has failed"),
+                Event::DirFailed => self.fail(DIR_FAILED),
                 Event::Close(mode, reply) => closing = Some((mode, reply)),
             }
         }
