@@ -1,4 +1,4 @@
-//! `trimaran elect`: runs a preferred or unclean leader election and reports possible data loss.
+//! `trimaran elect`: runs a leader election and reports possible data loss.
 
 use clap::Args;
 use reqwest::Method;
@@ -22,12 +22,32 @@ pub(crate) struct ElectArguments {
     /// which loses nothing.
     #[arg(long)]
     unclean: bool,
+    /// Elect the replica that keeps committed records which the leader lacks, as `trimaran health`
+    /// reports. No committed record is deleted.
+    #[arg(long, conflicts_with = "unclean")]
+    recover: bool,
+    /// Keep the leader although it lacks committed records. The replicas that keep those records
+    /// delete them, so they are LOST.
+    #[arg(long, conflicts_with_all = ["unclean", "recover"])]
+    discard: bool,
     /// Show which replica would be elected and what would be lost.
     #[arg(long)]
     dry_run: bool,
 }
 
 impl ElectArguments {
+    const fn election_type(&self) -> ElectionType {
+        if self.unclean {
+            ElectionType::Unclean
+        } else if self.recover {
+            ElectionType::Recover
+        } else if self.discard {
+            ElectionType::Discard
+        } else {
+            ElectionType::Preferred
+        }
+    }
+
     /// Runs the election for each partition and prints the new leaders.
     ///
     /// # Errors
@@ -35,10 +55,7 @@ impl ElectArguments {
     /// respond, the remaining partitions are skipped.
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let body = ElectionBody {
-            election_type: match self.unclean {
-                true => ElectionType::Unclean,
-                false => ElectionType::Preferred,
-            },
+            election_type: self.election_type(),
             validate_only: self.dry_run,
         };
         let (elected, mut failed) =

@@ -2,14 +2,11 @@
 
 use trimaran_metadata::record::{ProducerIds, RetiredSchemaId};
 use trimaran_metadata::{
-    ImagePosition, MetadataImage, MetadataRecord, MetadataVersion, NO_FINGERPRINT, Snapshot,
+    ImagePosition, MetadataImage, MetadataRecord, MetadataVersion, NO_FINGERPRINT, RECOVERY_GAP,
+    Snapshot,
 };
 use trimaran_types::schemas::SchemaId;
 use trimaran_types::{BrokerEpoch, BrokerId, Timestamp};
-
-/// The amount added to offsets, epochs and ids: more than the lost part of the log can
-/// have used, but small compared with the range of an epoch.
-const RECOVERY_GAP: u32 = 1_000_000;
 
 /// The time added to the grace period of deleted topics: ten years.
 const EXTENDED_GRACE_MS: i64 = 3_650 * 24 * 3_600_000;
@@ -37,6 +34,8 @@ pub(crate) fn build_recovery_snapshot(image: &MetadataImage, index: u64, term: u
             );
             *leader_epoch = leader_epoch.saturating_add(gap);
             *partition_epoch = partition_epoch.saturating_add(gap);
+            // The lost log may have moved the partition back to these brokers.
+            partition.history.removed.clear();
         }
     }
     // Skip producer ids even if no block is known to have been allocated.
@@ -93,6 +92,7 @@ mod tests {
             (&after.brokers, &after.configs),
             (&before.brokers, &before.configs)
         );
+        assert!(after.may_be_recovered_since(before));
         assert_eq!(after.features, before.features);
         let ids = |image: &MetadataImage| image.producer_ids.next_producer_id;
         assert_eq!(ids(&after), ids(before) + gap);

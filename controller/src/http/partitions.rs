@@ -13,13 +13,14 @@ use trimaran_api::controller::{
 };
 use trimaran_api::replica::ReplicaEnd;
 use trimaran_api::{ApiError, headers, paths, rpc};
+use trimaran_metadata::{MetadataImage, PartitionRef};
 use trimaran_types::{BrokerId, TopicIdPartition};
 
 use super::app::{App, Node};
 use super::codec::{HandlerResult, HttpError};
 use super::forward::{ADMIN_WAIT, LeaderCall, ensure_active, on_leader};
-use crate::decide::partitions::{self, ReplicaEnds, UncleanElectionOutcome};
-use crate::decide::{FollowUp, rebalance};
+use crate::decide::partitions::{self, ReplicaEnds, ReportedLogs, UncleanElectionOutcome};
+use crate::decide::{Decision, DecisionError, FollowUp, rebalance};
 use crate::proposer::Confirm;
 
 /// The timeout for fetching a broker's log ends.
@@ -52,6 +53,14 @@ pub(super) async fn elect(State(app): State<Arc<App>>, request: Request) -> Hand
                 Vec::new()
             }
             ElectionType::Unclean => elect_unclean(&call, &only, request.validate_only).await?,
+            ElectionType::Recover => {
+                let decide = partitions::recover_kept_records;
+                resolve_kept_records(&call, &only, decide, request.validate_only).await?
+            }
+            ElectionType::Discard => {
+                let decide = partitions::discard_kept_records;
+                resolve_kept_records(&call, &only, decide, request.validate_only).await?
+            }
         };
         let metadata_end = call.node.raft.published().image().position.next_offset;
         call.respond(&ElectLeadersResponse {
@@ -92,7 +101,9 @@ async fn elect_unclean(
     is_dry: bool,
 ) -> Result<Vec<UncleanElection>, HttpError> {
     ensure_active(&call.node)?;
-    let ends = Arc::new(fetch_replica_ends(&call.node, only).await);
+    let image = call.node.raft.published().image();
+    let leaderless = partitions::select_leaderless(&image, only.as_ref().as_ref()).collect();
+    let ends = Arc::new(fetch_replica_ends(&call.node, &image, leaderless).await);
     let mut elected = Vec::new();
     loop {
         let (only, ends) = (Arc::clone(only), Arc::clone(&ends));
@@ -111,11 +122,43 @@ async fn elect_unclean(
     }
 }
 
-/// Fetches the log ends of leaderless partitions from their active brokers.
-async fn fetch_replica_ends(node: &Node, only: &PartitionFilter) -> ReplicaEnds {
-    let image = node.raft.published().image();
+/// Recovers or discards the kept records of the one requested partition.
+async fn resolve_kept_records(
+    call: &LeaderCall,
+    only: &PartitionFilter,
+    decide: fn(&MetadataImage, &ReportedLogs) -> Result<Decision<UncleanElection>, DecisionError>,
+    is_dry: bool,
+) -> Result<Vec<UncleanElection>, HttpError> {
+    ensure_active(&call.node)?;
+    let requested: Vec<TopicIdPartition> = only.iter().flatten().copied().collect();
+    let [partition] = requested[..] else {
+        return Err(ApiError::new(400, "this type of election needs exactly one partition").into());
+    };
+    let image = call.node.raft.published().image();
+    let existing = image.partition_ref(partition).into_iter().collect();
+    let logs = ReportedLogs {
+        partition,
+        leader_epoch: image.partition(partition).map(|state| state.leader_epoch),
+        ends: fetch_replica_ends(&call.node, &image, existing).await,
+    };
+    let election = call.propose(Confirm::Quorum, move |view| {
+        let mut decision = decide(view, &logs)?;
+        if is_dry {
+            decision.records.clear();
+        }
+        Ok(decision)
+    });
+    Ok(vec![election.await?])
+}
+
+/// Fetches the log ends of `partitions` from their active brokers.
+async fn fetch_replica_ends(
+    node: &Node,
+    image: &MetadataImage,
+    partitions: Vec<PartitionRef<'_>>,
+) -> ReplicaEnds {
     let mut by_broker: BTreeMap<BrokerId, Vec<TopicIdPartition>> = BTreeMap::new();
-    for partition in partitions::select_leaderless(&image, only.as_ref().as_ref()) {
+    for partition in partitions {
         for replica in &partition.state.replicas {
             by_broker.entry(*replica).or_default().push(partition.id());
         }

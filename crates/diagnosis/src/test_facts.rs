@@ -69,6 +69,7 @@ fn orders(leader: Option<u32>, isr: &[u32], reason: ChangeReason) -> [MetadataRe
         leader_epoch: LeaderEpoch(4),
         partition_epoch: PartitionEpoch(9),
         leader_recovery: LeaderRecovery::Recovered,
+        history: trimaran_metadata::record::ReplicaHistory::default(),
         adding_replicas: Vec::new(),
         removing_replicas: Vec::new(),
         eligible_leader_replicas: Vec::new(),

@@ -22,7 +22,18 @@ pub enum History {
     Since(ChangeOrigin),
 }
 
+/// The amount that a recovery of the quorum adds to offsets, epochs and ids: far more than the lost
+/// part of the log can have used, but small compared with the range of an epoch.
+pub const RECOVERY_GAP: u32 = 1_000_000;
+
 impl MetadataImage {
+    /// Returns whether the quorum may have been recovered since `earlier`. If so, a replica that
+    /// this image lacks was not necessarily removed: its creation may have been lost.
+    pub fn may_be_recovered_since(&self, earlier: &Self) -> bool {
+        let half_gap = u64::from(RECOVERY_GAP / 2);
+        self.position.next_offset >= earlier.position.next_offset.plus(half_gap)
+    }
+
     /// Returns the identity of the log that this image was replayed from.
     pub fn history(&self) -> History {
         match self.features.history_origin() {

@@ -42,8 +42,10 @@ impl MetadataVersion {
     pub const V9: Self = Self(9);
     /// Adds mirrors and tiered storage.
     pub const V10: Self = Self(10);
+    /// Adds each partition's replica history, without which no replica discards committed records.
+    pub const V11: Self = Self(11);
     /// The newest level that this release supports.
-    pub const LATEST: Self = Self::V10;
+    pub const LATEST: Self = Self::V11;
 
     /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {

@@ -54,6 +54,7 @@ fn partition(topic_id: TopicId, count: usize, (_, b, c, d): Choice) -> Partition
         leader_epoch: LeaderEpoch::FIRST,
         partition_epoch: PartitionEpoch::FIRST,
         leader_recovery: LeaderRecovery::Recovered,
+        history: crate::record::ReplicaHistory::default(),
         adding_replicas: Vec::new(),
         removing_replicas: Vec::new(),
         reason: ChangeReason::Created,

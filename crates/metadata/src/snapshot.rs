@@ -266,6 +266,7 @@ fn partition_record(partition_ref: PartitionRef<'_>) -> Partition {
         removing_replicas: state.removing_replicas.clone(),
         eligible_leader_replicas: state.eligible_leader_replicas.clone(),
         last_known_eligible: state.last_known_eligible.clone(),
+        history: state.history.clone(),
         reason: state.last_change.reason,
         reason_broker: state.last_change.broker,
         origin: Some(state.last_change.origin),

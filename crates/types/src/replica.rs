@@ -255,6 +255,12 @@ pub struct ReplicaEnd {
     pub log_end: Offset,
     /// The timestamp in the last record.
     pub last_timestamp: Option<Timestamp>,
+    /// The replica's high watermark. Earlier releases omit it.
+    #[serde(default)]
+    pub high_watermark: Option<Offset>,
+    /// The offset from which the replica keeps committed records that its leader lacks.
+    #[serde(default)]
+    pub kept_from: Option<Offset>,
 }
 
 /// A follower's full fetch request: one long poll for many partitions of one leader (KIP-595).

@@ -46,6 +46,7 @@ mod missed_tombstones;
 mod nearest_replica;
 mod negative_offsets;
 mod no_fault;
+mod outdated_disk;
 mod partition_leader_killed;
 mod pause_then_kill;
 mod paused_nodes;

@@ -79,7 +79,7 @@ impl ClusterOps {
             election_type: request.election_type,
             validate_only: request.validate_only,
         };
-        if request.election_type == ElectionType::Unclean {
+        if request.election_type != ElectionType::Preferred {
             return unclean_leader(self.run_election(context, &election).await?, id, name);
         }
         // The controllers cannot validate a preferred election without applying it.
@@ -241,6 +241,8 @@ fn is_needed(election_type: ElectionType, state: &PartitionState) -> bool {
     match election_type {
         ElectionType::Preferred => state.leader != state.replicas.first().copied(),
         ElectionType::Unclean => state.leader.is_none(),
+        // Only `elect_leader` runs these elections, because the metadata does not show their need.
+        ElectionType::Recover | ElectionType::Discard => false,
     }
 }
 
@@ -256,7 +258,7 @@ fn check_needed(
     }
     let message = match election_type {
         ElectionType::Preferred => format!("{partition} is led by its preferred replica"),
-        ElectionType::Unclean => format!("{partition} has a leader"),
+        _ => format!("{partition} has a leader"),
     };
     Err(OpError::new(KafkaError::ElectionNotNeeded, message))
 }
@@ -275,7 +277,7 @@ fn check_outcome(
             KafkaError::PreferredLeaderNotAvailable,
             format!("the preferred replica of {partition} is not in sync"),
         ),
-        ElectionType::Unclean => OpError::new(
+        _ => OpError::new(
             KafkaError::EligibleLeadersNotAvailable,
             format!("no broker with a replica of {partition} is in service"),
         ),

@@ -270,7 +270,7 @@ impl<'a> ChangeBuilder<'a> {
 
     /// Returns the new directory list if a replica is marked as lost or enters the ISR from a
     /// different directory.
-    fn directories_for(&self, isr: &[BrokerId]) -> Option<Vec<DirectoryId>> {
+    pub(super) fn directories_for(&self, isr: &[BrokerId]) -> Option<Vec<DirectoryId>> {
         let state = self.partition.state;
         let directories: Vec<DirectoryId> = state
             .replicas

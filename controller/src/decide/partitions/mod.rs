@@ -8,8 +8,9 @@
 //! - `reassign` starts and cancels reassignments.
 //! - `elect_leaders` runs the elections for leaderless partitions, and the preferred and unclean
 //!   elections.
+//! - `kept_records` lets an operator choose between two logs with different committed records.
 //!
-//! All of them use `change_builder`, the only module that turns a target ISR into a record. It
+//! All but the last use `change_builder` to turn a target ISR into a record. It
 //! calls `election` to choose the leader.
 
 mod alter;
@@ -20,6 +21,7 @@ mod elect_leaders;
 mod election;
 mod free_space;
 mod isolation;
+mod kept_records;
 mod reassign;
 mod stragglers;
 
@@ -37,6 +39,7 @@ pub(crate) use free_space::FullReplicas;
 pub(super) use free_space::full_disk_changes;
 pub(crate) use isolation::Connectivity;
 pub(super) use isolation::changes_for_isolation;
+pub(crate) use kept_records::{ReportedLogs, discard_kept_records, recover_kept_records};
 pub(crate) use reassign::reassign;
 pub(crate) use stragglers::SilentBrokers;
 pub(super) use stragglers::straggler_changes;

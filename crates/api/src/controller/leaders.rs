@@ -15,6 +15,11 @@ pub enum ElectionType {
     /// The replica with the most records, for a partition without a leader. Acknowledged records
     /// may be lost.
     Unclean,
+    /// The replica that keeps committed records which the leader lacks.
+    Recover,
+    /// The current leader, although it lacks committed records. The replicas that keep those
+    /// records delete them.
+    Discard,
 }
 
 /// Body of `POST /v1/leaders`.
@@ -26,7 +31,7 @@ pub struct ElectLeadersRequest {
     /// The type of the election.
     #[serde(default)]
     pub election_type: ElectionType,
-    /// Whether to report the result without applying it. It applies only to unclean elections.
+    /// Whether to report the result without applying it. Preferred elections ignore it.
     #[serde(default)]
     pub validate_only: bool,
 }

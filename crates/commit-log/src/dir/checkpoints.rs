@@ -29,6 +29,18 @@ impl LogContext {
             .map_err(|error| self.handle_write_error(starts.path(), error))
     }
 
+    /// See [`LogDir::write_high_watermarks`].
+    pub fn write_high_watermarks(
+        &self,
+        offsets: &BTreeMap<TopicPartition, Offset>,
+    ) -> Result<(), LogDirError> {
+        self.health.check()?;
+        let path = self.log_starts.path().with_file_name(HIGH_WATERMARKS);
+        let content = checkpoint_file::format(offsets);
+        atomic_file::replace(self.disk.as_ref(), &path, content.as_bytes())
+            .map_err(|error| self.handle_write_error(&path, error))
+    }
+
     fn handle_write_error(&self, path: &Path, error: impl Into<ChangeError>) -> LogDirError {
         let error = error.into();
         match self.health.record_error("write", path, &error) {
@@ -74,11 +86,7 @@ impl LogDir {
         &self,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), LogDirError> {
-        self.context.health.check()?;
-        let path = self.logs_dir.join(HIGH_WATERMARKS);
-        let content = checkpoint_file::format(offsets);
-        atomic_file::replace(self.context.disk.as_ref(), &path, content.as_bytes())
-            .map_err(|error| self.handle_write_error(&path, error))
+        self.context.write_high_watermarks(offsets)
     }
 
     /// Writes the logs' current start offsets. Called every few seconds, before segments are

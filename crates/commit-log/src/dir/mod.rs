@@ -279,6 +279,11 @@ impl LogDir {
         }
     }
 
+    /// Returns the high watermarks that the checkpoint had when the directory was opened.
+    pub const fn high_watermarks(&self) -> &BTreeMap<TopicPartition, Offset> {
+        &self.high_watermarks
+    }
+
     /// Returns the partition's checkpointed high watermark.
     pub fn high_watermark(&self, partition: &TopicPartition) -> Option<Offset> {
         self.high_watermarks.get(partition).copied()

@@ -21,6 +21,17 @@ const CONCURRENT_OPENS_MAX: usize = 128;
 /// The log directory that holds or will hold a log, or `None` if it is unknown.
 type LogDirId = Option<DirectoryId>;
 
+/// What happens to the log of a replica that the metadata no longer assigns to this broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Removal {
+    /// A committed record has purged its topic or completed its move.
+    Delete,
+    /// Its topic can be restored.
+    Park,
+    /// It may have the only copy of committed records, so it becomes a stray log.
+    SetAside,
+}
+
 /// The result of a finished task.
 enum Completion {
     /// An attempt to open the replica finished, successfully or not.
@@ -36,9 +47,7 @@ pub(super) struct ReplicaLifecycle {
     /// same directory names, so it must wait for them.
     topic_ids: BTreeMap<TopicPartition, BTreeSet<TopicId>>,
     /// Removed replicas whose deletion has not started.
-    to_delete: BTreeSet<(TopicPartition, TopicId)>,
-    /// Those of `to_delete` whose logs are parked instead, because their topic can be restored.
-    to_park: BTreeSet<TopicIdPartition>,
+    to_delete: BTreeMap<(TopicPartition, TopicId), Removal>,
     /// The log directories with a deletion in progress.
     deleting: BTreeSet<LogDirId>,
     /// The replicas to open, sorted by partition index first, so that a small topic does not wait for all
@@ -53,8 +62,7 @@ impl ReplicaLifecycle {
         Self {
             replicas,
             topic_ids: BTreeMap::new(),
-            to_delete: BTreeSet::new(),
-            to_park: BTreeSet::new(),
+            to_delete: BTreeMap::new(),
             deleting: BTreeSet::new(),
             to_open: BTreeSet::new(),
             opening: BTreeMap::new(),
@@ -67,8 +75,8 @@ impl ReplicaLifecycle {
         self.to_open.insert((id.partition, id.topic_id));
     }
 
-    /// Queues the replica for deletion. Call this only if a committed metadata record removed it.
-    pub(super) fn delete(&mut self, name: TopicPartition, topic_id: TopicId, is_restorable: bool) {
+    /// Queues the replica for removal.
+    pub(super) fn delete(&mut self, name: TopicPartition, topic_id: TopicId, removal: Removal) {
         self.to_open.remove(&(name.partition, topic_id));
         // The replica may be added and removed again during its deletion, without being opened. A
         // second deletion would finish early and let a successor use the directory that the first
@@ -79,9 +87,7 @@ impl ReplicaLifecycle {
             .or_default()
             .insert(topic_id)
         {
-            self.to_park
-                .extend(is_restorable.then(|| id_of(&name, topic_id)));
-            self.to_delete.insert((name, topic_id));
+            self.to_delete.insert((name, topic_id), removal);
         }
     }
 
@@ -155,7 +161,7 @@ impl ReplicaLifecycle {
     /// Starts at most one deletion per directory, so that a hung disk blocks only one thread.
     fn start_deletions(&mut self) {
         let mut batch: BTreeMap<LogDirId, Vec<(TopicPartition, TopicId)>> = BTreeMap::new();
-        for (name, topic_id) in &self.to_delete {
+        for (name, topic_id) in self.to_delete.keys() {
             let id = id_of(name, *topic_id);
             let log_dir = self.replicas.table().directory_of(id);
             if !self.is_opening(id) && !self.deleting.contains(&log_dir) {
@@ -166,17 +172,22 @@ impl ReplicaLifecycle {
             }
         }
         for (log_dir, replica) in batch {
-            for replica in &replica {
-                self.to_delete.remove(replica);
+            let mut deleted = Vec::new();
+            let mut parked = Vec::new();
+            let mut strays = Vec::new();
+            for key @ (name, topic_id) in &replica {
+                let id = id_of(name, *topic_id);
+                match self.to_delete.remove(key) {
+                    Some(Removal::Delete) => deleted.push(id),
+                    Some(Removal::Park) => parked.push(id),
+                    Some(Removal::SetAside) | None => strays.push(id),
+                }
             }
             self.deleting.insert(log_dir);
-            let (parked, deleted): (Vec<_>, Vec<_>) = replica
-                .iter()
-                .map(|(name, id)| id_of(name, *id))
-                .partition(|id| self.to_park.remove(id));
             let replicas = Arc::clone(&self.replicas);
             self.running.push(Box::pin(async move {
                 replicas.delete(&deleted).await;
+                replicas.keep_as_strays(&strays).await;
                 replicas.park(&parked).await;
                 Completion::Deleted(log_dir, replica)
             }));

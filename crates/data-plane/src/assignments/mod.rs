@@ -20,7 +20,7 @@ use crate::context::BrokerContext;
 use crate::fetcher::Fetchers;
 use crate::partition::{AssignedRole, Assignment, PartitionHandle, PartitionRole, TopicSettings};
 use crate::replicas::Replicas;
-use lifecycle::ReplicaLifecycle;
+use lifecycle::{Removal, ReplicaLifecycle};
 
 /// The interval between attempts to open replicas that failed to open.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -130,10 +130,8 @@ impl Assignments {
                     topic: topic.name.clone(),
                     partition: id.partition,
                 };
-                let deleted = self.applied.deleted_topics.get(id.topic_id);
-                let state = deleted.and_then(|it| it.topic.partition(id.partition));
-                let is_restorable = state.is_some_and(|it| it.replicas.contains(&local_id));
-                self.lifecycle.delete(name, id.topic_id, is_restorable);
+                let removal = self.removal_of(id, &previous);
+                self.lifecycle.delete(name, id.topic_id, removal);
             }
         }
         if delta.deleted_topics || !delta.topics_removed.is_empty() {
@@ -174,6 +172,23 @@ impl Assignments {
             let due = Instant::now() + REPORT_DELAY;
             self.report_at.get_or_insert(due);
         }
+    }
+
+    /// Decides what happens to the log of a replica that only the `previous` image assigns here.
+    fn removal_of(&self, id: TopicIdPartition, previous: &MetadataImage) -> Removal {
+        let local_id = self.replicas.context().broker_id;
+        let topic = self.applied.live_or_deleted_topic(id.topic_id);
+        let state = topic.and_then(|topic| topic.partition(id.partition));
+        if state.is_some_and(|state| state.replicas.contains(&local_id)) {
+            return Removal::Park;
+        }
+        // A move copies the leader's log, which lacks the records that this replica keeps.
+        let handle = self.replicas.table().get(id);
+        let keeps_records = handle.is_some_and(|handle| handle.status().kept_from.is_some());
+        if (keeps_records && state.is_some()) || self.applied.may_be_recovered_since(previous) {
+            return Removal::SetAside;
+        }
+        Removal::Delete
     }
 
     /// Switches a replica to its copy in another log directory, if the new image has recorded that

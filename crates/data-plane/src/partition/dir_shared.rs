@@ -9,6 +9,7 @@ use tokio::sync::{Notify, oneshot};
 use trimaran_commit_log::{Flusher, LogContext};
 use trimaran_types::{DirectoryId, MonotonicTime, TopicIdPartition};
 
+use super::high_watermarks::HighWatermarkCheckpoint;
 use super::read::DiskReads;
 
 /// The state shared by the replicas in one log directory. Cheap to clone.
@@ -22,6 +23,8 @@ pub struct DirShared {
     pub disk_reads: DiskReads,
     /// Persists the log start offsets.
     pub log_starts: LogStartWriter,
+    /// Persists the high watermarks.
+    pub high_watermarks: Arc<HighWatermarkCheckpoint>,
     /// Rejects appends while the disk is full.
     pub full_disk_gate: FullDiskGate,
     /// Lets replicas trigger retention early.

@@ -35,6 +35,9 @@ pub(super) struct Following {
     reported_stall: ReportedStall,
     /// Whether the leader rejected the latest fetch of this leader epoch.
     is_rejected: bool,
+    /// The offset from which a leader lacked this replica's committed records. It outlives the
+    /// leader epoch, until the replica leads or agrees with a leader.
+    kept_from: Option<Offset>,
 }
 
 impl Following {
@@ -46,11 +49,20 @@ impl Following {
             durable_start: DurableStart::new(writer, log_start),
             reported_stall: ReportedStall::default(),
             is_rejected: false,
+            kept_from: None,
         }
     }
 
     pub(super) const fn is_rejected(&self) -> bool {
-        self.is_rejected
+        self.is_rejected || self.kept_from.is_some()
+    }
+
+    pub(super) const fn kept_from(&self) -> Option<Offset> {
+        self.kept_from
+    }
+
+    pub(super) const fn set_kept_from(&mut self, kept_from: Option<Offset>) {
+        self.kept_from = kept_from;
     }
 
     pub(super) const fn set_rejected(&mut self, is_rejected: bool) {

@@ -110,6 +110,7 @@ impl PartitionStart {
             high_watermark,
             lag: 0,
             is_fetch_rejected: false,
+            kept_from: None,
             first_unstable: self.log.first_unstable_offset(),
             flushed_end: self.log.flushed_end(),
             log_end,

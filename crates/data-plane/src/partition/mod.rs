@@ -19,6 +19,7 @@ mod error;
 mod flushes;
 mod following;
 mod handle;
+mod high_watermarks;
 mod mailbox;
 mod owner;
 mod parked_fetches;
@@ -34,6 +35,7 @@ pub use broker_shared::{Alarms, AppendObserver, AppendTimes, BrokerShared, Clock
 pub use dir_shared::{DirShared, FullDiskGate, LogStartWriter, RetentionTrigger};
 pub use error::{PartitionError, not_serving};
 pub use handle::{PartitionHandle, PartitionStart};
+pub use high_watermarks::HighWatermarkCheckpoint;
 pub use mailbox::{CloseMode, EpochEnd, NextFetch};
 pub use read::{DiskReads, PartitionRecords, ReadBounds, last_batch};
 pub use remote::{RemoteSettings, RemoteShared, RemoteStorage};

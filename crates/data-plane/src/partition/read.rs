@@ -210,7 +210,10 @@ impl PartitionHandle {
         let last = Offset(log_end.0.saturating_sub(1)).max(reader.log_start());
         let batch = reader.read(last, log_end, 1).ok();
         let header = batch.and_then(|bytes| BatchHeader::parse(&bytes).ok());
+        let status = self.status();
         ReplicaEnd {
+            high_watermark: Some(status.high_watermark),
+            kept_from: status.kept_from,
             partition: self.id(),
             last_epoch: reader.last_epoch(),
             log_end,

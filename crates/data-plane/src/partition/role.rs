@@ -4,7 +4,9 @@
 use std::sync::Arc;
 
 use trimaran_metadata::record::{DeferredMarker, MirrorCut, RemoteState};
-use trimaran_metadata::{ChangeReason, LeaderRecovery, MetadataImage, PartitionState};
+use trimaran_metadata::{
+    ChangeReason, LeaderRecovery, MetadataImage, MetadataVersion, PartitionState,
+};
 use trimaran_replication::follower::Follower;
 use trimaran_replication::leader::{Action, Leader, Suspended};
 use trimaran_replication::{CommittedState, ReplicaBroker, ReplicaBrokers};
@@ -43,6 +45,8 @@ pub struct Assignment {
     pub is_new: bool,
     /// Whether the leader was elected uncleanly and may be missing acknowledged records.
     pub may_lack_records: bool,
+    /// The last leader epoch that may have begun without all committed records.
+    pub unclean_epoch: Option<LeaderEpoch>,
     /// The transaction markers that the partition missed while its topic was deleted.
     pub deferred_markers: Vec<DeferredMarker>,
     /// The truncation with which the partition became the mirror of another cluster.
@@ -75,8 +79,15 @@ impl Assignment {
                 },
             ))
         };
+        let unclean_epoch = if image.metadata_version() >= MetadataVersion::V11 {
+            state.history.unclean_epoch
+        } else {
+            // Without a history, any election may have been unclean.
+            Some(state.leader_epoch)
+        };
         Self {
             role,
+            unclean_epoch,
             state: CommittedState {
                 replicas: state.replicas.clone(),
                 removing_replicas: state.removing_replicas.clone(),

@@ -49,6 +49,8 @@ pub struct LocalReplicaStatus {
     pub lag: u64,
     /// Whether the leader rejected this follower's latest fetch.
     pub is_fetch_rejected: bool,
+    /// The offset from which this replica keeps committed records that its leader lacks.
+    pub kept_from: Option<Offset>,
     /// The first offset of the earliest transaction that is open or whose marker is not yet
     /// committed.
     pub first_unstable: Option<Offset>,

@@ -242,6 +242,7 @@ mod tests {
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),
             leader_recovery: LeaderRecovery::Recovered,
+            history: trimaran_metadata::record::ReplicaHistory::default(),
             adding_replicas: Vec::new(),
             removing_replicas: Vec::new(),
             eligible_leader_replicas: Vec::new(),

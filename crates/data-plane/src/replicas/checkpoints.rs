@@ -3,15 +3,14 @@
 //!
 //! They speed up a restart. No durability guarantee depends on them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior};
-use trimaran_commit_log::LogDirError;
-use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
+use trimaran_types::{DirectoryId, TopicIdPartition};
 
 use super::{DataDir, Replicas};
 use crate::partition::{Event, LocalReplicaStatus, PartitionHandle, PartitionRole};
@@ -161,17 +160,24 @@ impl Replicas {
         }
     }
 
+    /// Writes a directory's high watermarks if they have changed. Blocks.
+    pub(super) fn write_high_watermarks(&self, dir: &DataDir) {
+        let is_in_directory = |handle: &PartitionHandle| handle.directory_id() == dir.id();
+        let open_replicas = || self.table.open_where(is_in_directory);
+        if let Err(error) = dir.shared.high_watermarks.update(open_replicas) {
+            tracing::error!(%error, "cannot write the high watermarks");
+        }
+    }
+
     /// Writes a directory's changed checkpoints. Blocks. Errors are logged and retried in the next
     /// round, and failed directories are skipped.
     pub(super) fn checkpoint_dir_now(&self, dir: &DataDir, with_recovery_points: bool) {
         if dir.has_failed() {
             return;
         }
-        let handles = self
-            .table
-            .open_where(|handle| handle.directory_id() == dir.id());
-        if let Err(error) = dir.write_offsets(&handles) {
-            tracing::error!(%error, "cannot write the high watermarks");
+        match dir.dir.write_log_starts() {
+            Ok(()) => self.write_high_watermarks(dir),
+            Err(error) => tracing::error!(%error, "cannot write the log start offsets"),
         }
         if with_recovery_points && let Err(error) = dir.dir.write_recovery_points() {
             tracing::error!(%error, "cannot write the recovery points");
@@ -196,25 +202,5 @@ async fn checkpoint_log(handle: &PartitionHandle) -> CheckpointOutcome {
         Ok(true) => CheckpointOutcome::Idle,
         Ok(false) => CheckpointOutcome::Written,
         Err(_) => CheckpointOutcome::TooSlow,
-    }
-}
-
-impl DataDir {
-    fn write_offsets(&self, handles: &[PartitionHandle]) -> Result<(), LogDirError> {
-        self.dir.write_log_starts()?;
-        let mut checkpointed = self.checkpointed.lock();
-        let is_unchanged = |handle: &PartitionHandle| {
-            checkpointed.get(handle.topic()) == Some(&handle.status().high_watermark)
-        };
-        if checkpointed.len() == handles.len() && handles.iter().all(is_unchanged) {
-            return Ok(());
-        }
-        let current: BTreeMap<TopicPartition, Offset> = handles
-            .iter()
-            .map(|handle| (handle.topic().clone(), handle.status().high_watermark))
-            .collect();
-        self.dir.write_high_watermarks(&current)?;
-        *checkpointed = current;
-        Ok(())
     }
 }

@@ -14,7 +14,7 @@ use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
 use super::damage::Damage;
 use super::open_all::damage_of;
-use super::startup_scan::is_spare;
+use super::startup_scan::{is_relied_on, is_spare};
 use super::table::{OpenFailure, Replica};
 use super::{DataDir, Replicas};
 use crate::error_chain::error_chain;
@@ -175,6 +175,7 @@ impl Replicas {
             return Err(CreateError::DirectoryOffline { partition: topic });
         }
         let is_spare = is_spare(state, local_id);
+        let must_exist = self.must_have_log(state);
         let settings =
             TopicSettings::from_image(image, &topic.topic, state, &self.context.log_defaults);
         let replicas = Arc::clone(self);
@@ -195,6 +196,9 @@ impl Replicas {
                 replicas.table.remove(id);
             }
             let log_dir = replicas.prepare_log(log_dir, &name, id)?;
+            if must_exist {
+                require_log(&log_dir.dir, &name)?;
+            }
             let log = replicas.open_and_record(log_dir, &name, id, &settings, origin, is_spare)?;
             Ok((log, settings, log_dir.id()))
         });
@@ -218,6 +222,17 @@ impl Replicas {
             partition: topic.clone(),
         })?;
         Ok(self.start_replica(dir, topic, id, log, settings, false))
+    }
+
+    /// Returns whether the partition relies on a log that this broker is known to have created. The
+    /// directory's own creation record cannot show that if the log was in another directory.
+    fn must_have_log(&self, state: &PartitionState) -> bool {
+        let local_id = self.context.broker_id;
+        // The controllers already know that a replaced directory has no logs.
+        let has_directory = state
+            .directory_of(local_id)
+            .is_some_and(|recorded| self.dirs.get(recorded).is_some());
+        has_directory && is_relied_on(state, local_id) && state.history.joined.contains(&local_id)
     }
 
     /// Frees the replica's name, returns its log to that name if it is parked, and returns the
@@ -278,6 +293,8 @@ impl Replicas {
             opened => opened,
         };
         let (log, _) = opened?;
+        // The entry of this name may belong to an earlier log.
+        log_dir.shared.high_watermarks.lower(topic, Offset::ZERO);
         // Record the log before any acknowledgement, so that its later absence is detected as data
         // loss.
         let recorded = dir.register_logs(std::slice::from_ref(topic));
@@ -349,6 +366,22 @@ pub(super) fn lacks_space(error: &CreateError) -> bool {
         cause = error.source();
     }
     false
+}
+
+/// Reports the log as missing unless it has segments. Blocks.
+fn require_log(dir: &LogDir, name: &TopicPartition) -> Result<(), CreateError> {
+    let partition = name.clone();
+    match dir.has_segments(name) {
+        Ok(true) => Ok(()),
+        Ok(false) => {
+            let cause = OpenError::Missing {
+                dir: dir.partition_dir(name),
+                recovery_point: Offset::ZERO,
+            };
+            Err(CreateError::Open { partition, cause })
+        }
+        Err(cause) => Err(CreateError::CreationRecord { partition, cause }),
+    }
 }
 
 /// Opens and recovers a log. Blocks on disk I/O.

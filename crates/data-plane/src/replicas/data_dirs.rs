@@ -1,6 +1,5 @@
 //! [`DataDirs`]: the broker's log directories. Each has its own lock, health, flusher and checkpoints, so that a failed directory takes only its own replicas offline.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,9 +11,11 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use trimaran_commit_log::{FLUSH_THREADS_DEFAULT, Flusher, LogDir, LogDirError};
-use trimaran_types::{DirectoryId, Offset, TopicPartition};
+use trimaran_types::DirectoryId;
 
-use crate::partition::{DirShared, DiskReads, FullDiskGate, LogStartWriter, RetentionTrigger};
+use crate::partition::{
+    DirShared, DiskReads, FullDiskGate, HighWatermarkCheckpoint, LogStartWriter, RetentionTrigger,
+};
 
 /// One log directory and its runtime state.
 #[derive(Debug)]
@@ -22,8 +23,6 @@ pub struct DataDir {
     pub(super) dir: LogDir,
     /// The state shared by the directory's replicas.
     pub(super) shared: Arc<DirShared>,
-    /// The high watermarks last written to the checkpoint.
-    pub(super) checkpointed: Mutex<BTreeMap<TopicPartition, Offset>>,
     owner_threads: OwnerThreads,
     /// The last empty task that was given to `owner_threads`, with its start.
     thread_probe: Mutex<Option<(Instant, JoinHandle<()>)>>,
@@ -152,11 +151,14 @@ impl DataDirs {
                     flusher: Arc::new(flusher),
                     disk_reads: DiskReads::new(has_siblings),
                     log_starts: LogStartWriter::new(dir.context().clone()),
+                    high_watermarks: Arc::new(HighWatermarkCheckpoint::new(
+                        dir.context().clone(),
+                        dir.high_watermarks().clone(),
+                    )),
                     full_disk_gate: FullDiskGate::default(),
                     retention: RetentionTrigger::default(),
                 }),
                 dir,
-                checkpointed: Mutex::new(BTreeMap::new()),
                 owner_threads: OwnerThreads::start(has_siblings)?,
                 thread_probe: Mutex::default(),
             })

@@ -17,6 +17,15 @@ impl Replicas {
     /// Stops replicas and renames their logs, which frees the names for a new topic. The files are
     /// removed in the background. Call this only for removals that the metadata log has committed.
     pub async fn delete(self: &Arc<Self>, partitions: &[TopicIdPartition]) {
+        self.retire(partitions, RetireReason::Delete).await;
+    }
+
+    /// Stops replicas and renames their logs to stray logs, which only an operator deletes.
+    pub(crate) async fn keep_as_strays(self: &Arc<Self>, partitions: &[TopicIdPartition]) {
+        self.retire(partitions, RetireReason::Stray).await;
+    }
+
+    async fn retire(self: &Arc<Self>, partitions: &[TopicIdPartition], reason: RetireReason) {
         let (mut handles, mut damaged) = (Vec::new(), Vec::new());
         let mut deleted: BTreeMap<DirectoryId, Vec<TopicPartition>> = BTreeMap::new();
         let mut unfinished: BTreeMap<DirectoryId, Vec<UnfinishedLog>> = BTreeMap::new();
@@ -50,21 +59,25 @@ impl Replicas {
             return;
         }
         for handle in handles {
-            if let Err(cause) = handle.close(CloseMode::Discard).await {
+            let mode = match reason {
+                RetireReason::Delete => CloseMode::Discard,
+                _ => CloseMode::Clean,
+            };
+            if let Err(cause) = handle.close(mode).await {
                 tracing::warn!(
                     partition = %handle.topic(), cause,
                     "a deleted replica did not close its log"
                 );
             }
         }
-        let has_damaged = !damaged.is_empty();
+        let has_strays = !damaged.is_empty() || reason == RetireReason::Stray;
         // A corrupt log's directory is not tracked, so try all of them.
         let renames = self.dirs.ids().into_iter().map(|log_dir| {
             let deleted = deleted.remove(&log_dir).unwrap_or_default();
-            self.set_aside(log_dir, deleted, damaged.clone())
+            self.set_aside(log_dir, deleted, reason, damaged.clone())
         });
         futures_util::future::join_all(renames).await;
-        if has_damaged {
+        if has_strays {
             let replicas = Arc::clone(self);
             let counted = trimaran_runtime::spawn_blocking(move || replicas.dirs.count_strays());
             // A failed count is corrected by the next one.
@@ -100,6 +113,7 @@ impl Replicas {
         self: &Arc<Self>,
         log_dir: DirectoryId,
         deleted: Vec<TopicPartition>,
+        reason: RetireReason,
         damaged: Vec<TopicPartition>,
     ) {
         if deleted.is_empty() && damaged.is_empty() {
@@ -111,8 +125,8 @@ impl Replicas {
                 return Ok(());
             };
             if !deleted.is_empty() {
-                tracing::info!(partitions = deleted.len(), "deleting replicas");
-                dir.dir.retire_logs(&deleted, RetireReason::Delete)?;
+                tracing::info!(partitions = deleted.len(), ?reason, "removing replicas");
+                dir.dir.retire_logs(&deleted, reason)?;
             }
             if !damaged.is_empty() {
                 dir.dir.retire_logs(&damaged, RetireReason::Stray)?;

@@ -69,7 +69,7 @@ pub struct OpenReport {
     pub torn: usize,
     /// Stray logs that were set aside.
     pub strays: usize,
-    /// Logs whose deletion was committed while the broker was down.
+    /// Logs whose deletion or move was committed while the broker was down.
     pub ended: usize,
     /// Corrupt logs that were quarantined and will be replicated again.
     pub refetched: usize,
@@ -142,6 +142,10 @@ impl Replicas {
         self.open_logs(to_open, concurrency, progress, &mut report)
             .await?;
         self.record_open_logs()?;
+        // Recovery may have left a log shorter than its checkpointed high watermark.
+        for dir in self.dirs.working() {
+            self.write_high_watermarks(dir);
+        }
         self.dirs.count_strays();
         self.dirs.count_damaged();
         tracing::info!(?report, "opened all logs");

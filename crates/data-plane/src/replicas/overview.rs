@@ -178,6 +178,12 @@ impl Replicas {
         local.map(|replica| replica.size()).collect()
     }
 
+    /// Returns the replicas that keep committed records which their leaders lack.
+    pub fn keeping_committed_records(&self) -> Vec<PartitionHandle> {
+        self.table
+            .open_where(|handle| handle.status().kept_from.is_some())
+    }
+
     /// Returns the end positions of the local replicas of these partitions.
     pub async fn replica_ends(&self, partitions: Vec<TopicIdPartition>) -> Vec<ReplicaEnd> {
         let replicas: Vec<_> = partitions

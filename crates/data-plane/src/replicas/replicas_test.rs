@@ -7,6 +7,7 @@ mod cleaner_test;
 mod damage_test;
 mod delete_records;
 mod dirs;
+mod evidence_test;
 mod faults_test;
 mod fetch_epochs_test;
 mod lease_test;

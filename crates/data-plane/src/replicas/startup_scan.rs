@@ -29,7 +29,7 @@ pub(super) struct ScanResult {
     pub(super) to_open: BTreeMap<DirectoryId, Vec<LogToOpen>>,
     /// Logs that the metadata does not assign to their directory.
     pub(super) strays: BTreeMap<DirectoryId, Vec<TopicPartition>>,
-    /// Logs whose deletion was committed while this broker was down.
+    /// Logs whose deletion or move was committed while this broker was down.
     pub(super) deleted: BTreeMap<DirectoryId, Vec<TopicPartition>>,
     /// Logs whose stored topic id is corrupt.
     pub(super) misnamed: Vec<(TopicIdPartition, TopicPartition)>,
@@ -282,7 +282,7 @@ pub(super) fn is_relied_on(state: &PartitionState, local_id: BrokerId) -> bool {
 /// The category of a log whose topic id matches no local replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unassigned {
-    /// Its deletion was committed while the broker was down.
+    /// Its deletion, or its move to another broker, was committed while the broker was down.
     Deleted,
     /// Its stored topic id is corrupt: the creation record shows that it belongs to this partition.
     Misnamed(TopicIdPartition),
@@ -305,7 +305,7 @@ pub(super) fn classify_unassigned(
 ) -> Unassigned {
     let partition = name.partition;
     let is_removed = |id: TopicId| removed.contains(&id) && image.topics.get(id).is_none();
-    if stored_id.is_some_and(is_removed) {
+    if stored_id.is_some_and(|id| is_removed(id) || has_moved(image, id, name, local_id)) {
         return Unassigned::Deleted;
     }
     let by_name = image.topics.by_name(&name.topic).filter(|topic| {
@@ -318,5 +318,24 @@ pub(super) fn classify_unassigned(
             topic_id: topic.topic_id,
             partition,
         })
+    })
+}
+
+/// Returns whether a reassignment has removed this broker's replica, and enough other replicas are
+/// in sync now. Absence from the replicas proves nothing, because a recovered quorum may have lost
+/// the move that added this one.
+fn has_moved(
+    image: &MetadataImage,
+    topic_id: TopicId,
+    name: &TopicPartition,
+    local_id: BrokerId,
+) -> bool {
+    let topic = image.topics.get(topic_id);
+    let topic = topic.filter(|topic| topic.name == name.topic);
+    let state = topic.and_then(|topic| topic.partition(name.partition));
+    state.is_some_and(|state| {
+        state.history.removed.contains(&local_id)
+            && state.leader.is_some()
+            && state.isr.len() >= image.min_insync_replicas(&name.topic, state)
     })
 }

@@ -13,7 +13,7 @@ use serde::Serialize;
 use trimaran_types::limits::REPLICATION_FACTOR_MAX;
 use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch};
 
-use crate::record::{ChangeOrigin, ChangeReason, LeaderRecovery};
+use crate::record::{ChangeOrigin, ChangeReason, LeaderRecovery, ReplicaHistory};
 
 /// The state of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -41,6 +41,9 @@ pub struct PartitionState {
     pub eligible_leader_replicas: Vec<BrokerId>,
     /// The last known leader while the partition has no leader. The list has at most one element.
     pub last_known_eligible: Vec<BrokerId>,
+    /// The past events that justify discarding records.
+    #[serde(skip_serializing_if = "ReplicaHistory::is_empty")]
+    pub history: ReplicaHistory,
     /// The reason and time of the last change.
     pub last_change: PartitionLastChange,
 }

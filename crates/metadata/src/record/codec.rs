@@ -104,7 +104,7 @@ metadata_records! {
     /// A topic was deleted, with its partitions and its configuration.
     RemoveTopic = 0;
     /// A partition was created.
-    Partition = 0;
+    Partition = 1;
     /// A partition's state changed.
     PartitionChange = 0;
     /// A configuration value was set or removed.
@@ -213,6 +213,7 @@ impl MetadataRecord {
             Self::RegisterBroker(record) if record.kafka_address.is_some() => 1,
             Self::Config(record) if matches!(record.resource_type, ConfigResourceType::Group) => 1,
             Self::FeatureLevel(record) if record.origin.is_some() => 1,
+            Self::Partition(record) => (!record.history.is_empty()).into(),
             Self::RegisterBroker(_) | Self::Config(_) | Self::FeatureLevel(_) => 0,
             _ => self.record_type().version_max(),
         }
@@ -278,6 +279,7 @@ impl MetadataRecord {
                 | RecordType::RemotePartition,
                 _,
             ) => MetadataVersion::V10,
+            (RecordType::Partition, 1) => MetadataVersion::V11,
             _ => MetadataVersion::V1,
         }
     }

@@ -81,6 +81,21 @@ fn register_with_kafka() -> MetadataRecord {
     .into()
 }
 
+fn partition_with_history() -> MetadataRecord {
+    let history = ReplicaHistory {
+        unclean_epoch: Some(LeaderEpoch(0)),
+        joined: brokers(&[2]),
+        removed: brokers(&[3]),
+    };
+    let created = Partition::created(
+        topic_id(),
+        PartitionIndex(5),
+        brokers(&[1, 2]),
+        directories(),
+    );
+    Partition { history, ..created }.into()
+}
+
 fn partition(full: bool) -> MetadataRecord {
     let when_full = |ids: &[u32]| if full { brokers(ids) } else { Vec::new() };
     Partition {
@@ -101,6 +116,7 @@ fn partition(full: bool) -> MetadataRecord {
         removing_replicas: when_full(&[1]),
         eligible_leader_replicas: when_full(&[1]),
         last_known_eligible: when_full(&[1]),
+        history: ReplicaHistory::default(),
         reason: ChangeReason::BrokerFenced,
         reason_broker: full.then_some(BrokerId(1)),
         origin: full.then_some(origin()),
@@ -473,6 +489,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         context_samples(),
         mirror_samples(),
         remote_samples(),
+        vec![("partition-history", partition_with_history())],
     ]
     .concat()
 }

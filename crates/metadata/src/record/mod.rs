@@ -23,6 +23,7 @@ mod reason;
 mod register_broker;
 mod remote_partition;
 mod remove_topic;
+mod replica_history;
 mod schemas;
 mod soft_deletion;
 mod topic;
@@ -52,6 +53,7 @@ pub use reason::{ChangeReason, FenceReason};
 pub use register_broker::{ListenerEndpoint, RegisterBroker};
 pub use remote_partition::{RemotePartition, RemoteState};
 pub use remove_topic::RemoveTopic;
+pub use replica_history::ReplicaHistory;
 pub use schemas::{
     DeleteSubjectVersions, ReservedSchemaIds, RetiredSchemaId, Schema, SchemaCompatibility,
     SchemaMode, SchemaOptions, SubjectVersion,

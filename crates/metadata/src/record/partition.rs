@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId};
 
-use super::{ChangeOrigin, ChangeReason, LeaderRecovery};
+use super::{ChangeOrigin, ChangeReason, LeaderRecovery, ReplicaHistory};
 
 /// The state of a new partition, or of an existing partition in a snapshot (Kafka's
 /// `PartitionRecord`).
@@ -40,6 +40,9 @@ pub struct Partition {
     /// The last leader, if the partition is currently leaderless. Contains at most one broker.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub last_known_eligible: Vec<BrokerId>,
+    /// The partition's past events. Only version 1 has any.
+    #[serde(default, skip_serializing_if = "ReplicaHistory::is_empty")]
+    pub history: ReplicaHistory,
     /// Why the partition is in this state.
     pub reason: ChangeReason,
     /// The broker that `reason` refers to.
@@ -73,6 +76,7 @@ impl Partition {
             removing_replicas: Vec::new(),
             eligible_leader_replicas: Vec::new(),
             last_known_eligible: Vec::new(),
+            history: ReplicaHistory::default(),
             reason: ChangeReason::Created,
             reason_broker: None,
             origin: None,

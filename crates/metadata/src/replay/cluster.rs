@@ -53,7 +53,9 @@ pub(super) fn set_feature_level(
     record: &FeatureLevel,
     origin: ChangeOrigin,
 ) {
+    let previous_level = image.metadata_version();
     image.features.replay(record, origin);
+    super::replica_history::on_level_change(image, previous_level);
     image.schemas.set_metadata_version(image.metadata_version());
     if image.metadata_version() < MetadataVersion::V8 {
         image.log_directories.clear();

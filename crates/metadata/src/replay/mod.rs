@@ -13,6 +13,7 @@ mod brokers;
 mod cluster;
 mod invalid_record;
 mod partitions;
+mod replica_history;
 mod security;
 mod topics;
 

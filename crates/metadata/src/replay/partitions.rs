@@ -2,7 +2,7 @@
 
 use trimaran_types::{LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId};
 
-use super::InvalidRecord;
+use super::{InvalidRecord, replica_history};
 use crate::image::{MetadataImage, PartitionLastChange, PartitionState, TopicImage};
 use crate::record::{ChangeOrigin, Partition, PartitionChange};
 
@@ -32,6 +32,7 @@ pub(super) fn create(
         removing_replicas: record.removing_replicas.clone(),
         eligible_leader_replicas: record.eligible_leader_replicas.clone(),
         last_known_eligible: record.last_known_eligible.clone(),
+        history: record.history.clone(),
         last_change: PartitionLastChange {
             reason: record.reason,
             broker: record.reason_broker,
@@ -86,6 +87,7 @@ pub(super) fn change(
             record.last_known_eligible.as_ref(),
             &old.last_known_eligible,
         ),
+        history: replica_history::after_change(image, old, record, leader_epoch),
         last_change: PartitionLastChange {
             reason: record.reason,
             broker: record.reason_broker,

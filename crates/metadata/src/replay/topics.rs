@@ -125,7 +125,7 @@ pub(super) fn set_remote_state(
     Ok(())
 }
 
-fn live_or_deleted(
+pub(super) fn live_or_deleted(
     image: &mut MetadataImage,
     topic_id: TopicId,
 ) -> Result<&mut TopicImage, InvalidRecord> {

@@ -24,6 +24,12 @@ pub enum Action {
     /// Delete the whole log and its producer state, and replicate again from offset 0, because the
     /// leader has purged tombstones or transaction markers that this replica never received.
     ResyncFromStart,
+    /// Keep the log, stop fetching until the next leader epoch, and alert the operator: the leader
+    /// lacks committed records, and the metadata does not show why.
+    KeepCommitted {
+        /// The first offset at which the logs are known to differ.
+        from: Offset,
+    },
     /// Raise the log start offset to match the leader's.
     RaiseLogStart {
         /// The log's new start.

@@ -32,8 +32,17 @@ impl Follower {
             LeaderResponse::Diverging { epoch, .. } if *epoch == RESYNC_EPOCH => {
                 actions.push(Action::ResyncFromStart);
             }
-            LeaderResponse::Diverging { epoch, end } => {
-                actions.push(self.truncation_action(*epoch, *end, end_offset_for_epoch));
+            LeaderResponse::Diverging {
+                epoch,
+                end,
+                log_start,
+            } => {
+                actions.push(self.handle_divergence(
+                    *epoch,
+                    *end,
+                    *log_start,
+                    end_offset_for_epoch,
+                ));
             }
             LeaderResponse::Rejected { error, bounds } => {
                 actions.push(self.handle_fetch_error(*error, *bounds));

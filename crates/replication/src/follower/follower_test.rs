@@ -54,6 +54,13 @@ fn records(base: i64, last_epoch: i32, bounds: LeaderBounds) -> LeaderResponse {
     }
 }
 
+fn unclean_election(epoch: i32) -> TruncationEvidence {
+    TruncationEvidence {
+        unclean_epoch: Some(LeaderEpoch(epoch)),
+        is_compacted: false,
+    }
+}
+
 fn advance(to: i64) -> Action {
     Action::AdvanceHighWatermark { to: Offset(to) }
 }
@@ -181,9 +188,11 @@ fn the_log_is_truncated_by_epochs() {
         (4, 12, pause),
     ] {
         let mut follower = follower(0, 10, 6);
+        follower.set_evidence(unclean_election(5));
         let diverging = LeaderResponse::Diverging {
             epoch: LeaderEpoch(epoch),
             end: Offset(end),
+            log_start: Offset::ZERO,
         };
         assert_eq!(
             apply_response(&mut follower, &diverging),
@@ -193,9 +202,11 @@ fn the_log_is_truncated_by_epochs() {
     }
     // The truncation offset is below the local log start offset, so the whole log is deleted.
     let mut trimmed_follower = follower(3, 10, 6);
+    trimmed_follower.set_evidence(unclean_election(5));
     let diverging = LeaderResponse::Diverging {
         epoch: LeaderEpoch(1),
         end: Offset(1),
+        log_start: Offset::ZERO,
     };
     assert_eq!(
         apply_response(&mut trimmed_follower, &diverging),
@@ -287,4 +298,40 @@ fn the_log_start_follows_the_leaders() {
     );
     follower.on_log_start_raised(Offset(7));
     assert_eq!(follower.positions(), positions(7, 10));
+}
+
+#[test]
+fn committed_records_are_truncated_only_with_evidence() {
+    let none = TruncationEvidence::default();
+    let compacted = TruncationEvidence {
+        is_compacted: true,
+        ..none
+    };
+    for (case, evidence, epoch, end, log_start, kept_from) in [
+        ("uncommitted tail", none, 4, 6, 0, None),
+        ("one record missing", none, 4, 5, 0, Some(5)),
+        ("empty leader", none, 4, 0, 0, Some(0)),
+        ("longer old epoch", none, 2, 9, 0, Some(4)),
+        ("new election", unclean_election(5), 4, 0, 0, None),
+        ("old election", unclean_election(4), 4, 0, 0, Some(0)),
+        ("compacted epoch", compacted, 2, 9, 0, None),
+        ("short compacted log", compacted, 2, 4, 0, Some(4)),
+        ("expired epoch", none, 2, 9, 9, None),
+        ("reused offsets expired", none, 4, 0, 9, Some(0)),
+    ] {
+        let mut follower = follower(0, 10, 6);
+        follower.set_evidence(evidence);
+        let response = LeaderResponse::Diverging {
+            epoch: LeaderEpoch(epoch),
+            end: Offset(end),
+            log_start: Offset(log_start),
+        };
+        let actual = match apply_response(&mut follower, &response)[..] {
+            [Action::KeepCommitted { from }] => Some(from.0),
+            [Action::TruncateTo { .. }] => None,
+            ref other => panic!("{case}: {other:?}"),
+        };
+        assert_eq!(actual, kept_from, "{case}");
+        assert_eq!(follower.next_fetch().is_none(), actual.is_some(), "{case}");
+    }
 }

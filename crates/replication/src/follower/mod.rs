@@ -8,7 +8,7 @@
 //! - Only the response to the latest fetch of this epoch is applied.
 //! - Truncation is based only on leader epochs, never on the high watermark (KIP-101, KIP-279).
 //! - The high watermark is the minimum of the leader's high watermark and the local log end offset.
-//!   It decreases only if the log is truncated below it, which requires an unclean election or a
+//!   It decreases only if the log is truncated below it, which requires [`TruncationEvidence`] or a
 //!   missed purge (ADR 0030).
 
 mod action;
@@ -22,6 +22,7 @@ use trimaran_types::{LeaderEpoch, Offset};
 
 pub use action::Action;
 pub use response::{FetchedRecords, LeaderBounds, LeaderResponse};
+pub use truncation::TruncationEvidence;
 
 use crate::LogPositions;
 
@@ -35,6 +36,7 @@ pub struct Follower {
     /// The high watermark that the leader last reported. It is never applied beyond the local log
     /// end offset.
     leader_high_watermark: Offset,
+    evidence: TruncationEvidence,
     parked: bool,
 }
 
@@ -75,6 +77,7 @@ impl Follower {
             last_epoch,
             high_watermark,
             leader_high_watermark: high_watermark,
+            evidence: TruncationEvidence::default(),
             parked: false,
         };
         follower.debug_assert_valid();

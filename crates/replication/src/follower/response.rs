@@ -36,6 +36,8 @@ pub enum LeaderResponse {
         epoch: LeaderEpoch,
         /// The end offset of that epoch in the leader's log.
         end: Offset,
+        /// The leader's log start offset.
+        log_start: Offset,
     },
     /// The leader rejected the fetch.
     Rejected {

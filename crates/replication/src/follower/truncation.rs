@@ -1,18 +1,34 @@
-//! Computes where to truncate a log that diverges from the leader's (KIP-101, KIP-279).
+//! Computes where to truncate a log that diverges from the leader's (KIP-101, KIP-279), and
+//! refuses to truncate committed records without evidence (ADR 0060).
 
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::{Action, Follower};
 
+/// The facts that can justify a truncation below the high watermark. The default justifies none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TruncationEvidence {
+    /// The last leader epoch that was allowed to begin without all committed records.
+    pub unclean_epoch: Option<LeaderEpoch>,
+    /// Whether compaction may have removed whole epochs from the leader's log.
+    pub is_compacted: bool,
+}
+
 impl Follower {
+    /// Replaces the evidence with which the following responses are judged.
+    pub const fn set_evidence(&mut self, evidence: TruncationEvidence) {
+        self.evidence = evidence;
+    }
+
     /// Chooses the action for a diverging `epoch` that ends at `end` in the leader's log.
     ///
     /// If the local log has that epoch, the follower keeps the common prefix. Otherwise it keeps
     /// its earlier epochs in full and fetches again, because those may diverge too (KIP-279).
-    pub(super) fn truncation_action(
-        &self,
+    pub(super) fn handle_divergence(
+        &mut self,
         epoch: LeaderEpoch,
         end: Offset,
+        leader_log_start: Offset,
         end_offset_for_epoch: impl FnOnce(LeaderEpoch) -> Option<(LeaderEpoch, Offset)>,
     ) -> Action {
         let log_end = self.positions.log_end;
@@ -27,6 +43,14 @@ impl Follower {
                 error: KafkaError::CorruptMessage,
             };
         }
+        // A leader does not know the epochs of records that compaction or retention removed before
+        // it copied the log. Then only the start of its next epoch shows which offsets it has had.
+        let may_lack_epochs = self.evidence.is_compacted || leader_log_start >= self.high_watermark;
+        let differs_from = if may_lack_epochs { end } else { to };
+        if self.must_keep(differs_from) {
+            self.parked = true;
+            return Action::KeepCommitted { from: differs_from };
+        }
         if to < self.positions.log_start {
             return Action::TruncateFullyAndStartAt { at: to };
         }
@@ -34,5 +58,13 @@ impl Follower {
             to,
             below_high_watermark: to < self.high_watermark,
         }
+    }
+
+    /// Returns whether the log has committed records at or after `from` whose loss no unclean
+    /// election explains. An election explains nothing once the log has a later record, because
+    /// the log was truncated for it before that record was appended.
+    fn must_keep(&self, from: Offset) -> bool {
+        let has_committed = from.max(self.positions.log_start) < self.high_watermark;
+        has_committed && self.last_epoch >= self.evidence.unclean_epoch
     }
 }

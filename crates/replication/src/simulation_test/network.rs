@@ -240,7 +240,11 @@ impl Cluster {
                         records: head,
                     }
                 }
-                FetchDecision::Diverging { epoch, end } => LeaderResponse::Diverging { epoch, end },
+                FetchDecision::Diverging { epoch, end } => LeaderResponse::Diverging {
+                    epoch,
+                    end,
+                    log_start: bounds.log_start,
+                },
                 FetchDecision::Rejected(error) => LeaderResponse::Rejected { error, bounds },
             };
             self.network.push(Message::FetchResponse {

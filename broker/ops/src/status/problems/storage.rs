@@ -11,6 +11,8 @@ use trimaran_types::TopicIdPartition;
 
 /// The number of partitions that a summary lists by name.
 const NAMES_MAX: usize = 5;
+/// The number of partitions in a suggested command.
+const COMMAND_NAMES_MAX: usize = 200;
 
 pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     let context = replicas.context();
@@ -20,6 +22,7 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     problems.extend(of_stragglers(replicas));
     problems.extend(super::space::problems(replicas));
     problems.extend(of_offline_replicas(replicas));
+    problems.extend(of_kept_records(replicas));
     problems.extend(of_set_aside_logs(replicas));
     problems
 }
@@ -107,6 +110,36 @@ fn of_offline_replicas(replicas: &Replicas) -> Option<Problem> {
         summary: format!("replicas are out of service: {}", list(&names)),
         cause,
         remedy: "remove the cause; /readyz of this broker lists it for each replica".to_owned(),
+        partitions: names.len(),
+    })
+}
+
+fn of_kept_records(replicas: &Replicas) -> Option<Problem> {
+    let mut handles = replicas.keeping_committed_records();
+    handles.sort_by(|left, right| left.topic().cmp(right.topic()));
+    let names: Vec<String> = handles
+        .iter()
+        .map(|handle| handle.topic().to_string())
+        .collect();
+    let first = names.first()?;
+    let status = handles.first()?.status();
+    Some(Problem {
+        kind: kinds::COMMITTED_RECORDS.to_owned(),
+        severity: Severity::Critical,
+        summary: format!(
+            "committed records of {} are missing on the leader",
+            list(&names)
+        ),
+        cause: format!(
+            "no unclean election explains that, so this broker keeps them and has stopped \
+             replicating; in {first}, they lie between the offsets {} and {}",
+            status.kept_from?.max(status.local_start),
+            status.log_end
+        ),
+        remedy: format!(
+            "trimaran elect --recover {}   (or --discard, to give these records up)",
+            names[..names.len().min(COMMAND_NAMES_MAX)].join(" ")
+        ),
         partitions: names.len(),
     })
 }

@@ -89,6 +89,8 @@ fn ends(cluster: &TestCluster, reported: &[(u32, i32, i64)]) -> ReplicaEnds {
     let partition = cluster.partition_id("t", 0);
     let end = |(broker, epoch, end): &(u32, i32, i64)| {
         let end = ReplicaEnd {
+            high_watermark: None,
+            kept_from: None,
             partition,
             last_epoch: Some(LeaderEpoch(*epoch)),
             log_end: Offset(*end),

@@ -13,10 +13,11 @@ use crate::rest::lenient;
 #[serde(deny_unknown_fields)]
 pub struct ElectionBody {
     /// `preferred` elects the first replica if it is in sync. `unclean` elects the replica with the
-    /// most data for a leaderless partition, and may lose acknowledged records.
+    /// most data for a leaderless partition, and may lose acknowledged records. If a replica keeps
+    /// committed records that the leader lacks, `recover` elects it, and `discard` deletes them.
     #[serde(default)]
     pub election_type: ElectionType,
-    /// For `unclean`: reports which replica would be elected, without electing it.
+    /// Reports which replica would be elected, without electing it.
     #[serde(default, deserialize_with = "lenient::flag")]
     pub validate_only: bool,
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use trimaran_commit_log::LogConfig;
 use trimaran_metadata::record::{MirrorCut, RemoteState};
-use trimaran_replication::follower::Follower;
+use trimaran_replication::follower::{Follower, TruncationEvidence};
 use trimaran_replication::leader::{Action, Leader, LeaderSettings, LeaderStart, Suspended};
 use trimaran_replication::{CommittedState, ReplicaBrokers};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset};
@@ -36,6 +36,7 @@ impl Owner {
             settings,
             is_new,
             may_lack_records,
+            unclean_epoch,
             deferred_markers,
             cut,
             remote,
@@ -84,8 +85,7 @@ impl Owner {
                 actions = self.become_leader(start);
             }
             (AssignedRole::Follower { leader }, _) => {
-                self.end_role(KafkaError::NotLeaderOrFollower);
-                self.become_follower(state.leader_epoch, leader);
+                self.become_follower(state.leader_epoch, leader, unclean_epoch);
             }
             (AssignedRole::Idle, Role::Idle(_)) => {}
             (AssignedRole::Idle, _) => self.become_idle(state.leader_epoch),
@@ -164,6 +164,7 @@ impl Owner {
             Some(suspended) => suspended.resume(now, start),
             None => Leader::start(now, start),
         };
+        self.following.set_kept_from(None);
         leader.purged(self.log.purged_end());
         let isr: Vec<u32> = leader.isr().iter().map(|broker| broker.0).collect();
         tracing::info!(
@@ -185,13 +186,23 @@ impl Owner {
         self.replication.set_role(Role::Idle(suspended));
     }
 
-    fn become_follower(&mut self, leader_epoch: LeaderEpoch, leader: BrokerId) {
-        let follower = Follower::start(
+    fn become_follower(
+        &mut self,
+        leader_epoch: LeaderEpoch,
+        leader: BrokerId,
+        unclean_epoch: Option<LeaderEpoch>,
+    ) {
+        self.end_role(KafkaError::NotLeaderOrFollower);
+        let mut follower = Follower::start(
             leader_epoch,
             self.positions(),
             self.last_epoch(),
             self.replication.high_watermark(),
         );
+        follower.set_evidence(TruncationEvidence {
+            unclean_epoch,
+            is_compacted: self.log.config().compacted,
+        });
         tracing::info!(
             partition = %self.context.name, %leader_epoch, %leader,
             log_end = %self.log.log_end(), high_watermark = %follower.high_watermark(),

@@ -29,6 +29,9 @@ impl Owner {
             (Role::Follower(follower), Some(response)) => {
                 if position.leader_epoch == follower.leader_epoch() {
                     self.following.set_rejected(result.error.is_some());
+                    if result.error.is_none() && follower.next_fetch().is_some() {
+                        self.following.set_kept_from(None);
+                    }
                 }
                 let log = &self.log;
                 follower.on_fetch_response(&position, &response, |epoch| {
@@ -156,23 +159,8 @@ impl Owner {
             Action::TruncateTo {
                 to,
                 below_high_watermark,
-            } => {
-                let log_end = self.log.log_end();
-                if below_high_watermark {
-                    tracing::warn!(
-                        partition = %self.context.name, %to, %log_end,
-                        "truncating below the high watermark after an unclean election: \
-                         acknowledged records are lost"
-                    );
-                } else {
-                    tracing::info!(
-                        partition = %self.context.name, %to, %log_end,
-                        "truncating records that the leader does not have"
-                    );
-                }
-                self.log.truncate_to(to)?;
-                self.on_truncated();
-            }
+            } => self.truncate_divergent(to, below_high_watermark)?,
+            Action::KeepCommitted { from } => self.keep_committed(from),
             Action::TruncateFullyAndStartAt { at } => {
                 let log_end = self.log.log_end();
                 if self.is_tiered() {
@@ -215,6 +203,35 @@ impl Owner {
         Ok(false)
     }
 
+    fn truncate_divergent(&mut self, to: Offset, below_high_watermark: bool) -> Result<(), Halt> {
+        let log_end = self.log.log_end();
+        if below_high_watermark {
+            tracing::warn!(
+                partition = %self.context.name, %to, %log_end,
+                "truncating below the high watermark: if an unclean election is the cause, \
+                 acknowledged records are lost"
+            );
+        } else {
+            tracing::info!(
+                partition = %self.context.name, %to, %log_end,
+                "truncating records that the leader does not have"
+            );
+        }
+        self.log.truncate_to(to)?;
+        self.on_truncated();
+        Ok(())
+    }
+
+    fn keep_committed(&mut self, from: Offset) {
+        tracing::error!(
+            partition = %self.context.name, %from,
+            high_watermark = %self.replication.high_watermark(),
+            "the leader lacks committed records, and no unclean election explains that; this \
+             replica keeps them and stops replicating: see `trimaran health`"
+        );
+        self.following.set_kept_from(Some(from));
+    }
+
     /// Logs why replication is stalled, once per position and cause.
     fn warn_about_stall(&mut self, cause: &str) {
         let (leader_epoch, log_end) = (self.replication.role().leader_epoch(), self.log.log_end());
@@ -247,6 +264,19 @@ impl Owner {
         let (positions, last) = (self.positions(), self.last_epoch());
         if let Some(follower) = self.follower() {
             follower.on_truncate(positions, last);
+        }
+        self.publish_truncation();
+    }
+
+    /// Publishes the state after a truncation, and persists the high watermark if that has fallen.
+    pub(super) fn publish_truncation(&mut self) {
+        self.following.set_kept_from(None);
+        let previous = self.status.current().high_watermark;
+        self.publish();
+        let high_watermark = self.replication.high_watermark();
+        if high_watermark < previous {
+            let checkpoint = &self.context.dir.high_watermarks;
+            checkpoint.lower(&self.context.topic, high_watermark);
         }
     }
 
@@ -343,6 +373,7 @@ fn parse_response(result: &FetchPartitionResult) -> Option<LeaderResponse> {
         return Some(LeaderResponse::Diverging {
             epoch: diverging.epoch,
             end: diverging.end_offset,
+            log_start: result.log_start,
         });
     }
     let records = match result.records.is_empty() {

@@ -74,6 +74,7 @@ impl Owner {
         let (log_start, log_end) = (self.log.log_start(), self.log.log_end());
         self.following.durable_start_mut().on_truncate(log_start);
         self.replication = Replication::new(high_watermark.clamp(log_start, log_end));
+        self.publish_truncation();
         true
     }
 

@@ -19,7 +19,7 @@ use trimaran_commit_log::{FlushToken, Log};
 use trimaran_metadata::record::DeferredMarker;
 use trimaran_replication::leader::Outcome;
 use trimaran_replication::{Durability, LogPositions};
-use trimaran_types::{KafkaError, MonotonicTime, Offset, TopicIdPartition};
+use trimaran_types::{KafkaError, MonotonicTime, Offset, TopicIdPartition, TopicPartition};
 
 use super::broker_shared::{AlarmOnDrop, BrokerShared};
 use super::delayed_appends::DelayedAppends;
@@ -71,6 +71,7 @@ pub(super) struct Owner {
 #[derive(Debug)]
 struct OwnerContext {
     id: TopicIdPartition,
+    topic: TopicPartition,
     /// The name `topic-n`, for messages.
     name: Arc<str>,
     dir: Arc<DirShared>,
@@ -109,6 +110,7 @@ impl Owner {
             deferred_markers: Vec::new(),
             context: OwnerContext {
                 id: start.id,
+                topic: start.topic,
                 name,
                 dir: start.dir,
                 _exit_alarm: AlarmOnDrop(Arc::clone(&start.broker.alarms)),
@@ -364,6 +366,7 @@ impl Owner {
             high_watermark: self.replication.high_watermark(),
             lag: self.replication.role().lag(),
             is_fetch_rejected: self.following.is_rejected(),
+            kept_from: self.following.kept_from(),
             first_unstable: self.log.first_unstable_offset(),
             flushed_end: self.log.flushed_end(),
             log_end: self.log.log_end(),

@@ -112,6 +112,10 @@ fn fixture_with_limits(
             flusher,
             disk_reads: DiskReads::default(),
             log_starts: LogStartWriter::new(context.clone()),
+            high_watermarks: Arc::new(crate::partition::HighWatermarkCheckpoint::new(
+                context.clone(),
+                [].into(),
+            )),
             full_disk_gate: FullDiskGate::default(),
             retention: RetentionTrigger::default(),
         }),
@@ -155,6 +159,7 @@ pub(super) fn assignment(
         cut: None,
         remote: None,
         may_lack_records: false,
+        unclean_epoch: None,
     }
 }
 

@@ -533,6 +533,7 @@ pub(super) fn create_topic(
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),
             leader_recovery: LeaderRecovery::Recovered,
+            history: trimaran_metadata::record::ReplicaHistory::default(),
             adding_replicas: Vec::new(),
             removing_replicas: Vec::new(),
             eligible_leader_replicas: Vec::new(),

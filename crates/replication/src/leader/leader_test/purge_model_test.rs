@@ -120,7 +120,11 @@ impl Model {
         if let FetchDecision::Diverging { epoch, end: to } = response {
             let mut follower = Follower::start(EPOCH, positions(end), last_epoch, Offset::ZERO);
             let position = follower.next_fetch().unwrap();
-            let response = LeaderResponse::Diverging { epoch, end: to };
+            let response = LeaderResponse::Diverging {
+                epoch,
+                end: to,
+                log_start: Offset::ZERO,
+            };
             let actions = follower.on_fetch_response(&position, &response, |_| None);
             assert_eq!(actions, [FollowerAction::ResyncFromStart]);
             self.replicas[index].records.clear();

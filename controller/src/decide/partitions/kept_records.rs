@@ -1,0 +1,173 @@
+//! An operator's decision about the committed records that a replica keeps because its leader lacks
+//! them (ADR 0060): [`recover_kept_records`] or [`discard_kept_records`].
+
+use trimaran_api::controller::{PossibleLoss, UncleanElection};
+use trimaran_api::replica::ReplicaEnd;
+use trimaran_metadata::record::{Annotation, PartitionChange};
+use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
+use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
+
+use super::change_builder::ChangeBuilder;
+use super::elect_leaders::ReplicaEnds;
+use crate::decide::{Decision, DecisionError};
+
+/// The logs of one partition, as its brokers have reported them.
+#[derive(Debug)]
+pub(crate) struct ReportedLogs {
+    pub partition: TopicIdPartition,
+    /// The leader epoch before the brokers were queried, if the partition existed.
+    pub leader_epoch: Option<LeaderEpoch>,
+    pub ends: ReplicaEnds,
+}
+
+/// A partition in which at least one replica keeps committed records.
+struct Conflict<'a> {
+    partition: PartitionRef<'a>,
+    name: String,
+    /// The replicas that keep records. The one with the latest record is first.
+    holders: Vec<BrokerId>,
+    /// The lowest offset from which a replica keeps records.
+    from: Offset,
+    leader_end: Option<&'a ReplicaEnd>,
+}
+
+impl<'a> Conflict<'a> {
+    fn find(view: &'a MetadataImage, logs: &'a ReportedLogs) -> Result<Self, DecisionError> {
+        let partition = view.partition_ref(logs.partition).ok_or_else(|| {
+            let message = "the partition does not exist".to_owned();
+            DecisionError::new(KafkaError::UnknownTopicOrPartition, message)
+        })?;
+        let state = partition.state;
+        let name = format!("{}-{}", partition.topic.name, partition.partition);
+        if logs.leader_epoch != Some(state.leader_epoch) {
+            let message = format!("the leader of {name} has just changed; check `trimaran health`");
+            return Err(DecisionError::new(
+                KafkaError::EligibleLeadersNotAvailable,
+                message,
+            ));
+        }
+        let end_of = |broker: BrokerId| logs.ends.get(&(logs.partition, broker));
+        let kept_from = |broker: &BrokerId| end_of(*broker)?.kept_from;
+        let mut holders = state.replicas.clone();
+        holders.retain(|broker| {
+            view.brokers.is_active(*broker)
+                && state.leader != Some(*broker)
+                && kept_from(broker).is_some()
+        });
+        holders.sort_by_key(|broker| {
+            std::cmp::Reverse(end_of(*broker).map(|end| (end.last_epoch, end.log_end)))
+        });
+        let Some(from) = holders.iter().filter_map(kept_from).min() else {
+            let message =
+                format!("no reachable replica of {name} keeps records that its leader lacks");
+            return Err(DecisionError::new(KafkaError::ElectionNotNeeded, message));
+        };
+        Ok(Self {
+            partition,
+            name,
+            holders,
+            from,
+            leader_end: state.leader.and_then(end_of),
+        })
+    }
+
+    /// Returns the change that starts a leader epoch with `leader` as the only electable replica.
+    /// The others rejoin once their logs agree with its log.
+    fn elect(
+        &self,
+        view: &MetadataImage,
+        leader: BrokerId,
+        reason: ChangeReason,
+    ) -> PartitionChange {
+        let id = self.partition.id();
+        let directories =
+            ChangeBuilder::new(view, self.partition, reason, None).directories_for(&[leader]);
+        PartitionChange {
+            leader: Some(Some(leader)),
+            isr: Some(vec![leader]),
+            directories,
+            eligible_leader_replicas: Some(Vec::new()),
+            last_known_eligible: Some(Vec::new()),
+            reason_broker: Some(leader),
+            ..PartitionChange::new(id.topic_id, id.partition, reason)
+        }
+    }
+}
+
+/// Elects the replica that keeps the latest committed records.
+///
+/// The election is not recorded as unclean. If the deposed leader has committed other records at
+/// the same offsets, it therefore keeps those in turn.
+///
+/// # Errors
+/// Fails if no replica keeps records, or if the bucket may have other records at their offsets.
+pub(crate) fn recover_kept_records(
+    view: &MetadataImage,
+    logs: &ReportedLogs,
+) -> Result<Decision<UncleanElection>, DecisionError> {
+    let conflict = Conflict::find(view, logs)?;
+    let Conflict {
+        partition,
+        name,
+        from,
+        ..
+    } = &conflict;
+    let leader = conflict.holders[0];
+    let high_watermark = conflict.leader_end.and_then(|end| end.high_watermark);
+    let has_manifest = partition.topic.remote_state(partition.partition).is_some();
+    if has_manifest && high_watermark.is_none_or(|committed| committed > *from) {
+        let message = format!(
+            "the bucket may have other records of {name} from offset {from}, which would replace \
+             the kept ones; save those with `trimaran log dump` on broker {leader}, then use --discard"
+        );
+        return Err(DecisionError::new(
+            KafkaError::EligibleLeadersNotAvailable,
+            message,
+        ));
+    }
+    let text = format!("broker {leader} leads {name} to recover the records from offset {from}");
+    let change = conflict.elect(view, leader, ChangeReason::Elected);
+    Ok(Decision {
+        records: vec![Annotation { text }.into(), change.into()],
+        response: UncleanElection {
+            partition: logs.partition,
+            leader: Some(leader),
+            possible_loss: None,
+        },
+    })
+}
+
+/// Records an unclean election of the current leader, so that the replicas truncate their logs.
+///
+/// # Errors
+/// Fails if no replica keeps records, or if the partition has no leader.
+pub(crate) fn discard_kept_records(
+    view: &MetadataImage,
+    logs: &ReportedLogs,
+) -> Result<Decision<UncleanElection>, DecisionError> {
+    let conflict = Conflict::find(view, logs)?;
+    let leader = conflict.partition.state.leader.ok_or_else(|| {
+        let message = format!(
+            "{} has no leader; start its brokers, or use --recover",
+            conflict.name
+        );
+        DecisionError::new(KafkaError::EligibleLeadersNotAvailable, message)
+    })?;
+    let change = conflict.elect(view, leader, ChangeReason::ElectedUncleanly);
+    let loss = PossibleLoss {
+        from_offset: Some(conflict.from),
+        since: None,
+        held_by: conflict.holders,
+    };
+    Ok(Decision {
+        records: vec![change.into()],
+        response: UncleanElection {
+            partition: logs.partition,
+            leader: Some(leader),
+            possible_loss: Some(loss),
+        },
+    })
+}
+
+#[cfg(test)]
+mod kept_records_test;

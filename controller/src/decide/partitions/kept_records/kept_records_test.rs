@@ -1,0 +1,116 @@
+//! Tests the decisions about kept records, and the replica history that they leave.
+
+use trimaran_metadata::record::{RemotePartition, RemoteState};
+use trimaran_metadata::{MetadataRecord, MetadataVersion, Snapshot};
+
+use super::*;
+use crate::decide::test_cluster::{TestCluster, expect_error, ids, leader_and_isr};
+
+/// Returns a cluster in which broker 1 leads `t-0` alone.
+fn cluster() -> TestCluster {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    cluster.set_isr("t", 0, &[1]);
+    cluster
+}
+
+/// Returns the reports of brokers 1 to 3, from their log ends and the offsets of their kept records.
+fn reports(cluster: &TestCluster, logs: [(i64, Option<i64>); 3]) -> ReportedLogs {
+    let partition = cluster.partition_id("t", 0);
+    let ends = (1..).zip(logs).map(|(broker, (log_end, kept_from))| {
+        let end = ReplicaEnd {
+            partition,
+            last_epoch: Some(LeaderEpoch::FIRST),
+            log_end: Offset(log_end),
+            last_timestamp: None,
+            high_watermark: Some(Offset(log_end)),
+            kept_from: kept_from.map(Offset),
+        };
+        ((partition, BrokerId(broker)), end)
+    });
+    ReportedLogs {
+        partition,
+        leader_epoch: Some(cluster.state("t", 0).leader_epoch),
+        ends: ends.collect(),
+    }
+}
+
+fn commit(cluster: &mut TestCluster, record: impl Into<MetadataRecord>) {
+    cluster.commit(Decision {
+        records: vec![record.into()],
+        response: (),
+    });
+}
+
+#[test]
+fn recovery_elects_the_longest_kept_log_and_justifies_no_truncation() {
+    let mut cluster = cluster();
+    let logs = reports(&cluster, [(50, None), (8, Some(5)), (9, Some(5))]);
+    cluster.commit(recover_kept_records(&cluster.image, &logs).unwrap());
+    let state = cluster.state("t", 0);
+    assert_eq!(leader_and_isr(state), (Some(3), vec![3]));
+    assert_eq!(state.eligible_leader_replicas, []);
+    assert_eq!(state.history.unclean_epoch, None);
+    // The reports describe the previous leader.
+    assert!(discard_kept_records(&cluster.image, &logs).is_err());
+}
+
+#[test]
+fn discarding_justifies_truncations_until_every_replica_has_rejoined() {
+    let mut cluster = cluster();
+    let logs = reports(&cluster, [(5, None), (8, Some(5)), (5, None)]);
+    let election = cluster.commit(discard_kept_records(&cluster.image, &logs).unwrap());
+    assert_eq!(election.possible_loss.unwrap().held_by, ids(&[2]));
+    cluster.set_isr("t", 0, &[1, 3]);
+    let state = cluster.state("t", 0);
+    assert_eq!(state.history.unclean_epoch, Some(state.leader_epoch));
+    let snapshot = Snapshot::from_image(&cluster.image).encode().unwrap();
+    let restored = Snapshot::decode(&snapshot).unwrap().image().unwrap();
+    assert_eq!(restored, cluster.image);
+
+    cluster.set_isr("t", 0, &[1, 3, 2]);
+    let history = &cluster.state("t", 0).history;
+    assert_eq!(history.unclean_epoch, None);
+    assert_eq!(history.joined, ids(&[3, 2]));
+}
+
+#[test]
+fn nothing_is_elected_without_kept_records() {
+    let cluster = cluster();
+    let logs = reports(&cluster, [(5, None), (8, None), (5, None)]);
+    for decide in [recover_kept_records, discard_kept_records] {
+        let rejection = expect_error(decide(&cluster.image, &logs));
+        assert_eq!(rejection.error, KafkaError::ElectionNotNeeded);
+    }
+}
+
+#[test]
+fn recovery_is_rejected_if_the_bucket_may_have_other_records() {
+    let mut cluster = cluster();
+    let manifest = RemotePartition {
+        partition: cluster.partition_id("t", 0),
+        state: Some(RemoteState::Uploaded),
+    };
+    commit(&mut cluster, manifest);
+    for (leader_end, is_accepted) in [(5, true), (6, false)] {
+        let logs = reports(&cluster, [(leader_end, None), (8, Some(5)), (5, None)]);
+        assert_eq!(
+            recover_kept_records(&cluster.image, &logs).is_ok(),
+            is_accepted
+        );
+    }
+}
+
+#[test]
+fn downgrade_clears_the_history_and_upgrade_distrusts_only_incomplete_isrs() {
+    let mut cluster = cluster();
+    cluster.create_topic("complete", &[&[1, 2, 3]], &[]);
+    cluster.set_isr("t", 0, &[1, 2]);
+    commit(&mut cluster, MetadataVersion::V10.record());
+    assert!(cluster.state("t", 0).history.is_empty());
+
+    commit(&mut cluster, MetadataVersion::V11.record());
+    let state = cluster.state("t", 0);
+    assert_eq!(state.history.unclean_epoch, Some(state.leader_epoch));
+    assert!(cluster.state("complete", 0).history.is_empty());
+}

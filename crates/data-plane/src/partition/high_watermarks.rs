@@ -1,0 +1,66 @@
+//! [`HighWatermarkCheckpoint`]: the high watermarks with which a directory's replicas restart.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use trimaran_commit_log::{LogContext, LogDirError};
+use trimaran_types::{Offset, TopicPartition};
+
+use super::PartitionHandle;
+
+/// Writes the checkpoint of high watermarks. Its methods block.
+///
+/// An entry may lag, but must be lowered before other records reuse the offsets below it. After a
+/// crash they would count as committed, and the replica would serve them or refuse to truncate them.
+#[derive(Debug)]
+pub struct HighWatermarkCheckpoint {
+    context: LogContext,
+    written: Mutex<BTreeMap<TopicPartition, Offset>>,
+}
+
+impl HighWatermarkCheckpoint {
+    /// Creates the writer of a checkpoint that has the entries `written`.
+    pub const fn new(context: LogContext, written: BTreeMap<TopicPartition, Offset>) -> Self {
+        Self {
+            context,
+            written: Mutex::new(written),
+        }
+    }
+
+    /// Writes the published high watermarks of the directory's open replicas, if any has changed.
+    /// They are listed under the lock, so that this never undoes a concurrent [`Self::lower`].
+    pub(crate) fn update(
+        &self,
+        open_replicas: impl FnOnce() -> Vec<PartitionHandle>,
+    ) -> Result<(), LogDirError> {
+        let mut written = self.written.lock();
+        let handles = open_replicas();
+        let is_unchanged = |handle: &PartitionHandle| {
+            written.get(handle.topic()) == Some(&handle.status().high_watermark)
+        };
+        if written.len() == handles.len() && handles.iter().all(is_unchanged) {
+            return Ok(());
+        }
+        let current = handles
+            .iter()
+            .map(|handle| (handle.topic().clone(), handle.status().high_watermark))
+            .collect();
+        self.context.write_high_watermarks(&current)?;
+        *written = current;
+        Ok(())
+    }
+
+    /// Lowers the entry of a log to `to`, if it is higher. After an error, the next update does so.
+    pub(crate) fn lower(&self, partition: &TopicPartition, to: Offset) {
+        let mut written = self.written.lock();
+        if written.get(partition) <= Some(&to) {
+            return;
+        }
+        let mut lowered = written.clone();
+        lowered.insert(partition.clone(), to);
+        match self.context.write_high_watermarks(&lowered) {
+            Ok(()) => *written = lowered,
+            Err(error) => tracing::warn!(%partition, %error, "cannot lower a high watermark yet"),
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Tests that a broker discards committed records, or starts an empty log, only with evidence.
+
+use std::sync::Arc;
+
+use trimaran_metadata::record::{PartitionChange, RemoveTopic};
+use trimaran_metadata::{ChangeReason, MetadataVersion, RECOVERY_GAP};
+use trimaran_types::{Offset, TopicIdPartition};
+
+use super::pair::{ONE, Pair, TWO, read_all};
+use super::quorum::directory;
+use crate::partition::PartitionRole;
+
+/// Returns a pair in which both brokers have "a", and broker 1 leads.
+async fn replicated_record() -> (Pair, TopicIdPartition) {
+    let pair = Pair::start().await;
+    pair.quorum.change(&[MetadataVersion::V11.record().into()]);
+    let id = pair.create("t", &[ONE, TWO], &[ONE, TWO]).await;
+    pair.append(ONE, id, "a").await.unwrap();
+    (pair, id)
+}
+
+fn only_broker_two(id: TopicIdPartition, reason: ChangeReason) -> PartitionChange {
+    PartitionChange {
+        leader: Some(Some(TWO)),
+        isr: Some(vec![TWO]),
+        ..PartitionChange::new(id.topic_id, id.partition, reason)
+    }
+}
+
+fn move_to_broker_two(pair: &Pair, id: TopicIdPartition) {
+    let change = PartitionChange {
+        replicas: Some(vec![TWO]),
+        directories: Some(vec![directory(TWO)]),
+        ..only_broker_two(id, ChangeReason::Reassigned)
+    };
+    pair.quorum.change(&[change.into()]);
+}
+
+/// Returns a pair in which broker 2 was elected cleanly, although only broker 1 has "b".
+async fn leader_without_a_committed_record() -> (Pair, TopicIdPartition) {
+    let (mut pair, id) = replicated_record().await;
+    assert!(pair.stop(TWO).await);
+    pair.shrink_isr(id, &[ONE]);
+    pair.append(ONE, id, "b").await.unwrap();
+    pair.set_isr(id, TWO, &[TWO]);
+    pair.restart(TWO).await;
+    pair.until(ONE, id, |status| status.kept_from == Some(Offset(1)))
+        .await;
+    (pair, id)
+}
+
+async fn until_set_aside(pair: &Pair) {
+    let set_aside = async {
+        while pair.broker(ONE).replicas.dirs().strays_kept() == 0 {
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
+    };
+    let timeout = std::time::Duration::from_secs(60);
+    tokio::time::timeout(timeout, set_aside).await.unwrap();
+}
+
+#[tokio::test]
+async fn committed_record_is_kept_across_a_restart_until_an_unclean_election() {
+    let (mut pair, id) = leader_without_a_committed_record().await;
+    assert!(pair.stop(ONE).await);
+    pair.restart(ONE).await;
+    pair.until(ONE, id, |status| status.kept_from.is_some())
+        .await;
+    let replica = pair.broker(ONE).replicas.get(id).unwrap();
+    assert_eq!(read_all(&replica), ["a", "b"]);
+
+    let election = only_broker_two(id, ChangeReason::ElectedUncleanly);
+    pair.quorum.change(&[election.into()]);
+    pair.until_isr(id, &[TWO, ONE]).await;
+    assert_eq!(read_all(&replica), ["a"]);
+    assert_eq!(replica.status().kept_from, None);
+    // The next record at offset 1 must not count as committed after a crash.
+    let checkpoint = pair.log_dir(ONE, "replication-offset-checkpoint");
+    let checkpoint = std::fs::read_to_string(checkpoint).unwrap();
+    assert!(checkpoint.contains("t 0 1\n"), "{checkpoint}");
+}
+
+#[tokio::test]
+async fn move_sets_aside_the_log_with_kept_records() {
+    let (pair, id) = leader_without_a_committed_record().await;
+    move_to_broker_two(&pair, id);
+    until_set_aside(&pair).await;
+}
+
+#[tokio::test]
+async fn running_broker_sets_aside_a_topic_that_a_recovered_quorum_lacks() {
+    let (pair, id) = replicated_record().await;
+    pair.quorum.image.send_modify(|image| {
+        let topic_id = id.topic_id;
+        let mut recovered = image
+            .replay_pending(&[RemoveTopic { topic_id }.into()])
+            .unwrap();
+        recovered.position.next_offset = image.position.next_offset.plus(RECOVERY_GAP.into());
+        *image = Arc::new(recovered);
+    });
+    until_set_aside(&pair).await;
+}
+
+#[tokio::test]
+async fn returning_broker_deletes_a_moved_log_only_with_proof_and_a_leader() {
+    for (has_history, has_leader) in [(true, true), (true, false), (false, true)] {
+        let (mut pair, id) = replicated_record().await;
+        assert!(pair.stop(ONE).await);
+        if !has_history {
+            pair.quorum.change(&[MetadataVersion::V10.record().into()]);
+        }
+        move_to_broker_two(&pair, id);
+        if !has_leader {
+            let offline = PartitionChange {
+                leader: Some(None),
+                isr: Some(Vec::new()),
+                ..only_broker_two(id, ChangeReason::BrokerFenced)
+            };
+            pair.quorum.change(&[offline.into()]);
+        }
+        let report = pair.restart(ONE).await;
+        let expected = if has_history && has_leader {
+            (1, 0)
+        } else {
+            (0, 1)
+        };
+        assert_eq!((report.ended, report.strays), expected);
+    }
+}
+
+#[tokio::test]
+async fn replica_that_joined_the_isr_is_never_created_empty() {
+    let mut pair = Pair::start().await;
+    pair.quorum.change(&[MetadataVersion::V11.record().into()]);
+    assert!(pair.stop(TWO).await);
+    let id = pair.create_without_waiting("t", &[ONE, TWO]);
+    pair.shrink_isr(id, &[ONE]);
+    pair.until(ONE, id, |status| status.role == PartitionRole::Leader)
+        .await;
+    pair.append(ONE, id, "a").await.unwrap();
+    // Broker 2 is admitted and elected, but its directory has no trace of the log.
+    let admission = only_broker_two(id, ChangeReason::IsrExpanded);
+    pair.quorum.change(&[admission.into()]);
+    pair.restart(TWO).await;
+    pair.until_out_of_service(TWO, &["t-0"]).await;
+    assert_eq!(read_all(&pair.broker(ONE).replicas.get(id).unwrap()), ["a"]);
+}

@@ -1,0 +1,29 @@
+//! [`ReplicaHistory`]: the past events of a partition that a broker needs as evidence (ADR 0060).
+
+use serde::{Deserialize, Serialize};
+use trimaran_types::{BrokerId, LeaderEpoch};
+
+/// What a broker must know about a partition's past before it discards records or starts an empty
+/// log. Replay derives it from the partition's changes. It is empty below `metadata.version` 11.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReplicaHistory {
+    /// The last leader epoch that was allowed to begin without all committed records: by an unclean
+    /// election, or by the reversal of a mirror. It is cleared when every replica has rejoined.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unclean_epoch: Option<LeaderEpoch>,
+    /// The replicas that a leader has added to the ISR. Unlike the first members, each of them has
+    /// certainly created its log.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub joined: Vec<BrokerId>,
+    /// The brokers that the latest reassignments have removed, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<BrokerId>,
+}
+
+impl ReplicaHistory {
+    /// Returns whether the history has no event.
+    pub const fn is_empty(&self) -> bool {
+        self.unclean_epoch.is_none() && self.joined.is_empty() && self.removed.is_empty()
+    }
+}

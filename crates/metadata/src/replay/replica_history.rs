@@ -1,0 +1,87 @@
+//! Derives each partition's [`ReplicaHistory`] from its changes.
+
+use trimaran_types::LeaderEpoch;
+
+use super::topics::live_or_deleted;
+use crate::MetadataVersion;
+use crate::image::{MetadataImage, PartitionState};
+use crate::record::{ChangeReason, MirrorPhase, PartitionChange, ReplicaHistory};
+
+/// The number of removed brokers that a partition remembers. A broker that was removed before them
+/// keeps its log as a stray log.
+const REMOVED_MAX: usize = 16;
+
+/// Returns the history of the partition `old` after `change`, which results in `leader_epoch`.
+pub(super) fn after_change(
+    image: &MetadataImage,
+    old: &PartitionState,
+    change: &PartitionChange,
+    leader_epoch: LeaderEpoch,
+) -> ReplicaHistory {
+    if image.metadata_version() < MetadataVersion::V11 {
+        return ReplicaHistory::default();
+    }
+    let replicas = change.replicas.as_ref().unwrap_or(&old.replicas);
+    let isr = change.isr.as_ref().unwrap_or(&old.isr);
+    let mut history = old.history.clone();
+
+    history.removed.extend(&old.replicas);
+    history.removed.retain(|broker| !replicas.contains(broker));
+    let excess = history.removed.len().saturating_sub(REMOVED_MAX);
+    history.removed.drain(..excess);
+
+    history.joined.retain(|broker| replicas.contains(broker));
+    match change.reason {
+        ChangeReason::IsrExpanded | ChangeReason::Reassigned if old.leader.is_some() => {
+            for member in isr.iter().filter(|member| !old.isr.contains(member)) {
+                if !history.joined.contains(member) {
+                    history.joined.push(*member);
+                }
+                if isr.len() == replicas.len() {
+                    history.unclean_epoch = None;
+                }
+            }
+        }
+        // The new leader may start empty, and a removed replica may have records that it lacks.
+        ChangeReason::ElectedUncleanly | ChangeReason::ElectedLastKnown => {
+            history = ReplicaHistory {
+                unclean_epoch: Some(leader_epoch),
+                ..ReplicaHistory::default()
+            };
+        }
+        _ => {}
+    }
+    // A replica that is away for the whole life of the mirror never sees the order to truncate.
+    let phase = image.mirrors.read_only_phase(change.topic_id);
+    if change.leader.is_some() && phase == Some(MirrorPhase::Reversing) {
+        history.unclean_epoch = Some(leader_epoch);
+    }
+    history.removed.shrink_to_fit();
+    history
+}
+
+/// Starts the histories at an upgrade to `metadata.version` 11, and clears them at a downgrade.
+pub(super) fn on_level_change(image: &mut MetadataImage, previous_level: MetadataVersion) {
+    let has_histories = image.metadata_version() >= MetadataVersion::V11;
+    if has_histories == (previous_level >= MetadataVersion::V11) {
+        return;
+    }
+    let before = image.clone();
+    let deleted = before.deleted_topics.iter().map(|deleted| &deleted.topic);
+    for topic in before.topics.iter().chain(deleted) {
+        for (index, state) in topic.partitions() {
+            // A replica outside the ISR may have missed an unclean election before the upgrade.
+            let may_have_diverged = has_histories && state.isr.len() < state.replicas.len();
+            let history = ReplicaHistory {
+                unclean_epoch: may_have_diverged.then_some(state.leader_epoch),
+                ..ReplicaHistory::default()
+            };
+            if history != state.history
+                && let Ok(topic) = live_or_deleted(image, topic.topic_id)
+            {
+                let state = state.clone();
+                topic.set_partition(index, PartitionState { history, ..state });
+            }
+        }
+    }
+}
