@@ -80,7 +80,7 @@ pub(crate) async fn run(
         let detail = "the brokers' disks have no batches to compare".to_owned();
         return Err(Violation::new("P-ACKED equal-replicas", detail));
     }
-    Ok(())
+    injector.check_admissions()
 }
 
 /// Draws the faults. A tiered cluster has at least one fault of the store.

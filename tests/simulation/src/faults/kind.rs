@@ -36,6 +36,8 @@ pub(crate) enum FaultKind {
     FailingDisk,
     /// A bit flips in a closed segment.
     Corruption,
+    /// A broker loses one of two log directories while it joins the ISRs, and all brokers crash.
+    LostDirectory,
     /// A broker loses its disk.
     WipedBroker,
     /// A controller loses its disk, and is removed from the quorum and added again.
@@ -88,6 +90,7 @@ impl FaultKind {
             self,
             Self::Corruption
                 | Self::DestroyedBroker
+                | Self::LostDirectory
                 | Self::WipedBroker
                 | Self::WipedController
                 | Self::QuorumChange

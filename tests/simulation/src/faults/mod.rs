@@ -12,6 +12,7 @@
 mod disk;
 mod kind;
 mod links;
+mod lost_directory;
 mod maintenance;
 mod membership;
 mod process;
@@ -101,6 +102,7 @@ pub(crate) struct Injector {
     /// The id of the controller that was active when the operator last asked.
     active_controller: Cell<u32>,
     storms: &'static StormShape,
+    deferred_violation: Cell<Option<Violation>>,
 }
 
 impl Injector {
@@ -120,6 +122,7 @@ impl Injector {
             reserved: RefCell::default(),
             active_controller: Cell::new(1),
             storms: &FULL_STORMS,
+            deferred_violation: Cell::new(None),
         }
     }
 
@@ -180,8 +183,8 @@ impl Injector {
     pub(crate) async fn storm_round(&self) -> Outcome {
         let first = random::pick(&self.enabled);
         // Corruption is latent. A second fault could leave the corrupt replica as the only one in
-        // sync, and only an operator can recover from that.
-        if first == FaultKind::Corruption {
+        // sync, and only an operator can recover from that. A lost directory involves all brokers.
+        if matches!(first, FaultKind::Corruption | FaultKind::LostDirectory) {
             return self.inject(first, Role::Any, Mode::Lasting).await;
         }
         let mut others = self.enabled.clone();
@@ -230,6 +233,7 @@ impl Injector {
             FaultKind::FullDisk => self.fill_disk(mode).boxed_local(),
             FaultKind::FailingDisk => self.fail_disk(role, mode).boxed_local(),
             FaultKind::Corruption => self.corrupt_segment().boxed_local(),
+            FaultKind::LostDirectory => self.lose_directory().boxed_local(),
             FaultKind::WipedBroker => self.wipe_broker(mode).boxed_local(),
             FaultKind::WipedController | FaultKind::QuorumChange => {
                 self.replace_controller(kind, mode).boxed_local()
