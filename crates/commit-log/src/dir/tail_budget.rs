@@ -80,13 +80,65 @@ impl TailBudget {
                 true
             })
         });
-        live.sort_by_key(|log| log.last_append());
+        // Other threads keep appending, and a sort may panic if a key changes. Read each key once.
+        live.sort_by_cached_key(|log| log.last_append());
         let target_bytes = self.bytes_max - self.bytes_max / 8;
         for log in live {
             if self.used_bytes() <= target_bytes {
                 break;
             }
             log.drop_tail();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    /// A log with one cached byte, which another thread seems to append to after each look at it.
+    #[derive(Debug)]
+    struct BusyLog {
+        budget: Arc<TailBudget>,
+        last_append: AtomicU64,
+        bytes: AtomicUsize,
+    }
+
+    impl HasTail for BusyLog {
+        fn last_append(&self) -> u64 {
+            self.last_append
+                .swap(LOGS + self.budget.tick(), Ordering::Relaxed)
+        }
+
+        fn drop_tail(&self) {
+            self.budget
+                .record_resize(self.bytes.swap(0, Ordering::Relaxed), 0);
+        }
+    }
+
+    const LOGS: u64 = 1_000;
+
+    #[test]
+    fn appends_during_an_eviction_do_not_change_its_order() {
+        let budget = Arc::new(TailBudget::new(800));
+        let mut logs = Vec::new();
+        for number in 0..LOGS {
+            let appended_at = number * 617 % LOGS;
+            let log = Arc::new(BusyLog {
+                budget: Arc::clone(&budget),
+                last_append: AtomicU64::new(appended_at),
+                bytes: AtomicUsize::new(1),
+            });
+            budget.register(Arc::<BusyLog>::downgrade(&log));
+            budget.record_resize(0, 1);
+            logs.push((appended_at, log));
+        }
+        budget.enforce();
+        for (appended_at, log) in logs {
+            let is_evicted = log.bytes.load(Ordering::Relaxed) == 0;
+            assert_eq!(is_evicted, appended_at < 300, "{appended_at}");
         }
     }
 }
