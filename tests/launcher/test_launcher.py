@@ -1,5 +1,6 @@
 """Tests what a passing suite cannot show: that the launcher reports failures and keeps clusters apart."""
 
+import http.client
 import json
 import os
 import shutil
@@ -70,3 +71,16 @@ class LauncherTest(unittest.TestCase):
             cluster.cli("dev", "add-broker")
             addresses = [*cluster.urls, *cluster.bootstrap_servers.split(","), *cluster.addresses("controller").values()]
         self.assertEqual(len({int(address.rpartition(":")[2]) // 100 for address in addresses}), 1, addresses)
+
+    def test_brokers_have_four_threads_except_in_benchmarks(self) -> None:
+        node = Node("broker", 1, self.directory, "unused")
+        with mock.patch.dict(os.environ, TRIMARAN_TEST_NETWORK_THREADS="default"):
+            node.configure({})
+            self.assertNotIn("num.network.threads", node.config.read_text())
+        with mock.patch.dict(os.environ, TRIMARAN_TEST_NETWORK_THREADS=""), DevCluster(self.directory, *SMALL) as cluster:
+            node.configure({})
+            self.assertIn("num.network.threads=4", node.config.read_text())
+            connection = http.client.HTTPConnection(cluster.addresses("broker")["broker-1"])
+            self.addCleanup(connection.close)
+            connection.request("GET", "/metrics")
+            self.assertEqual(connection.getresponse().read().count(b"network_thread_busy_seconds_total{"), 4)

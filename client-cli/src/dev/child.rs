@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::event::{Event, NodeRun};
 use super::layout::Layout;
-use super::node_name::DevNodeName;
+use super::node_name::{DevNodeName, DevNodeRole};
 use super::programs::Programs;
 
 /// How long a node may take to stop before it is killed. It exceeds the time needed to transfer
@@ -22,6 +22,20 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A log file larger than this many bytes is rotated at the next start.
 const LOG_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// The variable with further settings for every broker, as `KEY=VALUE` separated by spaces.
+const BROKER_SETTINGS_VARIABLE: &str = "TRIMARAN_DEV_BROKER_SETTINGS";
+
+fn setting_arguments(role: DevNodeRole) -> Vec<String> {
+    let settings = match role {
+        DevNodeRole::Broker => std::env::var(BROKER_SETTINGS_VARIABLE).unwrap_or_default(),
+        DevNodeRole::Controller => return Vec::new(),
+    };
+    settings
+        .split_whitespace()
+        .map(|setting| format!("--set={setting}"))
+        .collect()
+}
 
 /// How to stop a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +74,7 @@ impl Child {
             .arg(programs.for_role(node.role))
             .arg("--config")
             .arg(layout.config_path(node))
+            .args(setting_arguments(node.role))
             // The output goes to a log file, so disable colour codes.
             .env("NO_COLOR", "1")
             .stdin(Stdio::null())

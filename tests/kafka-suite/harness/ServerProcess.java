@@ -58,7 +58,8 @@ final class ServerProcess {
     }
 
     boolean hasPanicked() throws IOException {
-        return Files.readString(log, StandardCharsets.ISO_8859_1).contains("panicked");
+        String output = Files.readString(log, StandardCharsets.ISO_8859_1);
+        return output.contains("panicked") || output.contains("has overflowed its stack");
     }
 
     void stop() throws InterruptedException {

@@ -32,6 +32,7 @@ final class Settings {
     private static final List<String> DROPPED_ON_CONTROLLERS = List.of(
         "ssl.", "sasl.", "listener.name.", "log.dir", BUILDER);
     private static final Map<String, String> BROKER_DEFAULTS = Map.of(
+        "num.network.threads", "4",
         "min.insync.replicas", "1",
         "default.replication.factor", "1",
         "delete.topic.grace.ms", "0",

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from .process import Process
-from .programs import isolated_environment, program
+from .programs import isolated_environment, program, thread_settings
 
 PROBE_SECONDS = 3
 
@@ -39,11 +39,12 @@ class Node(Process):
         super().__init__(command, directory / "logs" / f"{name}.log", isolated_environment(directory), directory)
 
     def configure(self, settings: Mapping[str, object]) -> None:
-        """Writes the configuration for the next start: the node's id, its data directory and `settings`."""
+        """Writes the configuration for the next start: the node's id, its data directory, its threads and `settings`."""
         for path in (self.config, self.data):
             path.parent.mkdir(parents=True, exist_ok=True)
         data_setting = "metadata.log.dir" if self.role == "controller" else "log.dirs"
-        self.config.write_text(properties({"node.id": self.id, data_setting: self.data, **settings}))
+        threads = {} if settings.get("process.roles", self.role) == "controller" else thread_settings()
+        self.config.write_text(properties({"node.id": self.id, data_setting: self.data, **threads, **settings}))
 
     def set_variables(self, variables: Mapping[str, str]) -> None:
         """Adds environment variables for the next start."""

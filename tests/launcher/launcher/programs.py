@@ -26,6 +26,16 @@ def program(name: str) -> Path:
     return path
 
 
+def thread_settings() -> dict[str, str]:
+    """Returns the brokers' `num.network.threads`: TRIMARAN_TEST_NETWORK_THREADS, or else four.
+
+    With the product's default, a machine with fewer than four cores would test only the single-threaded runtime. Benchmarks
+    select that default with the value `default`.
+    """
+    threads = os.environ.get("TRIMARAN_TEST_NETWORK_THREADS") or "4"
+    return {} if threads == "default" else {"num.network.threads": threads}
+
+
 def isolated_environment(directory: Path) -> dict[str, str]:
     """Returns the environment without the developer's node settings, servers, credentials, profiles and proxies."""
     inherited = {
@@ -33,7 +43,11 @@ def isolated_environment(directory: Path) -> dict[str, str]:
         for name, value in os.environ.items()
         if not name.startswith(("TRIMARAN_", "KAFKA_", "AWS_")) and not name.lower().endswith("_proxy")
     }
-    return inherited | {"TRIMARAN_BIN_DIR": str(bin_directory()), "XDG_CONFIG_HOME": str(directory)}
+    return inherited | {
+        "TRIMARAN_BIN_DIR": str(bin_directory()),
+        "TRIMARAN_DEV_BROKER_SETTINGS": " ".join(f"{key}={value}" for key, value in thread_settings().items()),
+        "XDG_CONFIG_HOME": str(directory),
+    }
 
 
 def cli(

@@ -10,8 +10,8 @@ use serde_json::Value;
 use trimaran_test_support::{PortBlock, skip};
 
 use super::binaries::{BIN_DIR, bin_dir};
-use super::process::{check_for_panic, read_log};
-use super::{Process, Reservation, bound_command, find_binary};
+use super::process::{assert_no_panic, read_log};
+use super::{NETWORK_THREADS, Process, Reservation, bound_command, find_binary};
 
 /// Timeout for starting the cluster, and for each command.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -81,6 +81,7 @@ impl Dev {
             .args(&self.size_arguments)
             .args(arguments)
             .current_dir(self.dir.path())
+            .envs([broker_settings()])
             .env(BIN_DIR, bin_dir()?);
         let process = self
             .process
@@ -99,11 +100,6 @@ impl Dev {
             .context("no bootstrap servers")?
             .clone_into(&mut self.kafka);
         Ok(())
-    }
-
-    /// Fails if a node has panicked.
-    pub fn check_for_panics(&self) -> Result<()> {
-        check_for_panic(&self.run("cat .trimaran-dev/logs/*.log")?)
     }
 
     /// Runs a shell command in the cluster's directory, replacing the default addresses with the
@@ -127,6 +123,28 @@ impl Dev {
     }
 }
 
+impl Drop for Dev {
+    fn drop(&mut self) {
+        let node_logs = std::fs::read_dir(self.dir.path().join(".trimaran-dev/logs"));
+        let node_logs = node_logs
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path());
+        for log in node_logs.chain([self.dir.path().join("dev.log")]) {
+            assert_no_panic(&log.display(), &read_log(&log));
+        }
+    }
+}
+
+/// Returns the variable that gives the brokers of `trimaran dev` their threads.
+fn broker_settings() -> (&'static str, String) {
+    (
+        "TRIMARAN_DEV_BROKER_SETTINGS",
+        format!("num.network.threads={NETWORK_THREADS}"),
+    )
+}
+
 /// Runs a shell script in `dir` with the programs under test on its path. The script sees neither the
 /// profiles nor the connection variables of the user who runs the tests.
 pub fn shell_in(dir: &Path, script: &str) -> Result<Output> {
@@ -142,6 +160,7 @@ pub fn shell_in(dir: &Path, script: &str) -> Result<Output> {
         .args(["-c", script])
         .current_dir(dir)
         .env("PATH", format!("{}:{path}", bin_dir()?.display()))
+        .envs([broker_settings()])
         .env("XDG_CONFIG_HOME", dir.join(".config"))
         .stdin(Stdio::null())
         .output()?;

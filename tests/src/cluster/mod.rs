@@ -3,7 +3,8 @@
 //! A [`Cluster`] has controllers and brokers that can be started, killed, paused, wiped and
 //! restarted. To test the ways in which users start Trimaran, a [`Server`] takes its whole
 //! configuration from the test, and [`Dev`] runs `trimaran dev`. All of them wait for a
-//! [`Reservation`] and run each program as a [`Process`], which ends with the test.
+//! [`Reservation`] and run each program as a [`Process`], which ends with the test. When they
+//! are dropped, they fail the test if a node has panicked.
 
 mod binaries;
 mod budget;
@@ -39,5 +40,5 @@ pub use scenario::{block_on, configured_scenario, is_long_run, scenario};
 pub use security::{ADMIN, ADMIN_PASSWORD};
 pub use server::{READY_LINE, Server, local_address};
 pub use slow_disk::SlowDisk;
-pub use spec::{ClusterSpec, Storage};
+pub use spec::{ClusterSpec, NETWORK_THREADS, Storage};
 pub use trimaran_test_support::free_port;

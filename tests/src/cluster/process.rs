@@ -132,8 +132,19 @@ pub(super) fn read_log(path: &Path) -> String {
 
 /// Fails if the log reports a panic, such as a failed assertion.
 pub(super) fn check_for_panic(log: &str) -> Result<()> {
-    let report = log.lines().skip_while(|line| !line.contains("panicked at"));
+    let is_panic =
+        |line: &str| line.contains("panicked at") || line.contains("has overflowed its stack");
+    let report = log.lines().skip_while(|line| !is_panic(line));
     let report: Vec<&str> = report.take(2).collect();
     anyhow::ensure!(report.is_empty(), "{}", report.join(" "));
     Ok(())
+}
+
+/// Fails the test from a destructor if the log of `node` reports a panic. A test that is failing
+/// already only prints it, because a second panic would abort all tests.
+pub(super) fn assert_no_panic(node: &dyn std::fmt::Display, log: &str) {
+    if let Err(report) = check_for_panic(log) {
+        assert!(std::thread::panicking(), "{node} panicked: {report}");
+        eprintln!("{node} panicked: {report}");
+    }
 }

@@ -10,7 +10,7 @@ use trimaran_certificates::{Authority, valid_for_days};
 
 use super::layout::lay_out;
 use super::links::Links;
-use super::process::check_for_panic;
+use super::process::{assert_no_panic, check_for_panic};
 use super::run_directory::RunDirectory;
 use super::{ClusterSpec, Node, NodeName, Reservation, is_ready};
 use crate::client::{Admin, Rest};
@@ -207,5 +207,18 @@ impl Cluster {
             check_for_panic(&node.log()).context(*name)?;
         }
         Ok(())
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for (name, node) in &self.nodes {
+            let log = node.log();
+            if check_for_panic(&log).is_err() {
+                self.directory.keep();
+                eprintln!("{}", self.report());
+            }
+            assert_no_panic(name, &log);
+        }
     }
 }

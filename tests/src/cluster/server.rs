@@ -10,8 +10,8 @@ use anyhow::{Context as _, Result, ensure};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use super::process::{check_for_panic, read_log};
-use super::{Process, Reservation, bound_command, find_binary, free_port};
+use super::process::{assert_no_panic, check_for_panic, read_log};
+use super::{NETWORK_THREADS, Process, Reservation, bound_command, find_binary, free_port};
 
 /// The limit on every wait. It is generous because a loaded machine must not fail a test.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -74,6 +74,7 @@ impl Server {
         server.set("controller.listener.names", "CONTROLLER");
         server.set("controller.quorum.voters", format!("1@{controller}"));
         server.set("log.dirs", server.path("data").display());
+        server.set("num.network.threads", NETWORK_THREADS);
         server.address = kafka;
         Ok(server)
     }
@@ -96,6 +97,7 @@ impl Server {
         server.set("node.id", "1");
         server.set("controller.quorum.bootstrap.servers", controller);
         server.set("log.dirs", server.path("data").display());
+        server.set("num.network.threads", NETWORK_THREADS);
         server.set("listeners.kafka", server.address.clone());
         server.set("listeners.client", local_address()?);
         server.set("listeners.inter_node", local_address()?);
@@ -252,5 +254,6 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         eprintln!("--- {} at {}\n{}", self.program, self.address, self.log());
+        assert_no_panic(&self.program, &self.log());
     }
 }

@@ -2,6 +2,10 @@
 
 use std::ffi::OsString;
 
+/// The `num.network.threads` of a test's brokers. With the default, a machine with fewer than four
+/// cores would test only the single-threaded runtime.
+pub const NETWORK_THREADS: u32 = 4;
+
 /// Where the nodes keep their data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Storage {
@@ -26,8 +30,14 @@ pub struct ClusterSpec {
 
 impl ClusterSpec {
     /// Creates a spec with controllers `1..=controllers` and brokers `1..=brokers`, in-memory
-    /// storage and default settings.
+    /// storage and default settings, except for [`NETWORK_THREADS`].
     pub fn new(controllers: u32, brokers: u32) -> Self {
+        Self::for_benchmark(controllers, brokers)
+            .broker_setting("num.network.threads", NETWORK_THREADS)
+    }
+
+    /// Creates a spec like [`Self::new`], whose brokers choose their own number of threads.
+    pub fn for_benchmark(controllers: u32, brokers: u32) -> Self {
         Self {
             controllers,
             brokers,

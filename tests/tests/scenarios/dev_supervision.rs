@@ -91,7 +91,7 @@ async fn nodes_can_be_killed_stopped_and_started_from_another_terminal() -> Resu
 
     dev.run("trimaran dev stop controller-1")?;
     assert_eq!(node(&dev, "controller-1")?["state"], "stopped");
-    dev.check_for_panics()
+    Ok(())
 }
 
 #[tokio::test]
@@ -103,7 +103,7 @@ async fn restarted_cluster_keeps_its_addresses() -> Result<()> {
     assert_fails(&status, &["no development cluster is running"]);
     dev.resume().await?;
     assert_eq!(column(&dev, "address")?, before);
-    dev.check_for_panics()
+    Ok(())
 }
 
 #[tokio::test]
@@ -112,7 +112,7 @@ async fn nodes_die_with_the_process_that_started_them() -> Result<()> {
     assert!(!stop_with_nodes(&mut dev, Signal::KILL).await?);
     // Files left by the killed process do not prevent a restart.
     dev.resume().await?;
-    dev.check_for_panics()
+    Ok(())
 }
 
 #[tokio::test]
@@ -125,7 +125,7 @@ async fn base_port_moves_the_kafka_ports() -> Result<()> {
     assert_eq!(brokers[0]["kafka_port"], base + 60);
     assert_eq!(brokers[1]["kafka_port"], base + 61);
     std::net::TcpStream::connect(("127.0.0.1", base + 61))?;
-    dev.check_for_panics()
+    Ok(())
 }
 
 /// Runs `trimaran dev` with the real controller, and with the broker that `setup` creates.

@@ -28,6 +28,7 @@ mod http_commits;
 mod internal_topics_grow;
 mod kafka_clients;
 mod large_messages;
+mod launchers;
 mod leader_cut_off;
 mod leader_hints;
 mod leader_isolated;

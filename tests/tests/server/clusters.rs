@@ -27,6 +27,12 @@ pub(super) fn kafka_style_node(
     let mut server = Server::unconfigured()?;
     server.set("process.roles", roles);
     server.set("node.id", id);
+    if roles.contains("broker") {
+        server.set(
+            "num.network.threads",
+            trimaran_tests::cluster::NETWORK_THREADS,
+        );
+    }
     server.set("listeners", listeners);
     server.set("controller.listener.names", "CONTROLLER");
     server.set("controller.quorum.voters", voters);

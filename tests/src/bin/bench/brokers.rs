@@ -20,7 +20,7 @@ const CREATE_CONCURRENCY: u32 = 16;
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     for brokers in options.broker_counts() {
-        let spec = ClusterSpec::new(3, *brokers).storage(Storage::Disk);
+        let spec = ClusterSpec::for_benchmark(3, *brokers).storage(Storage::Disk);
         let cluster = Cluster::start(&spec).await?;
         let figures = measure_cluster(options, &cluster).await;
         for (label, value, unit) in figures.with_context(|| cluster.report())? {

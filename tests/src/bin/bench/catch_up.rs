@@ -20,7 +20,7 @@ const REQUESTS: u32 = 10;
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
+    let spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
     let cluster = Cluster::start(&spec).await?;
     let figures = measure_rounds(options, &cluster).await;
     let (bytes, copies, catch_ups) = figures.with_context(|| cluster.report())?;

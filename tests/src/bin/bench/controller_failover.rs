@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const STEADY: Duration = Duration::from_millis(300);
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
+    let spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
     let mut cluster = Cluster::start(&spec).await?;
     let (_, admin) = cluster.clients()?;
     admin.create_topic(TOPIC, 1, 3, &[]).await?;

@@ -20,7 +20,7 @@ const PARTITIONS_PER_TOPIC: u32 = 1_000;
 const HEARTBEAT: Duration = Duration::from_millis(250);
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let spec = ClusterSpec::new(3, 0).storage(Storage::Disk);
+    let spec = ClusterSpec::for_benchmark(3, 0).storage(Storage::Disk);
     let cluster = Cluster::start(&spec).await?;
     let figures = fill(options, &cluster).await;
     let (empty, full) = figures.with_context(|| cluster.report())?;

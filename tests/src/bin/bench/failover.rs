@@ -64,7 +64,7 @@ async fn run_scenario(
     partitions: u32,
     fault: Fault,
 ) -> Result<(Vec<f64>, Steps)> {
-    let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
+    let spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
     let (spec, count) = match fault {
         Fault::Killed | Fault::Stopped => (spec, options.kills()),
         Fault::Paused => (spec.short_sessions(), options.pauses()),

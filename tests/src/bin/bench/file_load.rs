@@ -38,7 +38,7 @@ impl Loader {
 }
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
+    let spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
     let cluster = Cluster::start(&spec).await?;
     let (_, admin) = cluster.clients()?;
     let files = ["lines.json", "keyed.tsv"].map(|name| cluster.path().join(name));

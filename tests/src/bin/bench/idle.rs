@@ -16,7 +16,7 @@ use super::statistics::largest;
 const PART: &str = "idle";
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
+    let spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
     let cluster = Cluster::start(&spec).await?;
     sleep(options.warm_up()).await;
     watch(options, &cluster, "", report).await?;

@@ -57,7 +57,7 @@ struct Rounds {
 }
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let cluster = Cluster::start(&ClusterSpec::three_and_three().storage(Storage::Disk)).await?;
+    let cluster = Cluster::start(&ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk)).await?;
     for (name, flush_messages) in DURABILITIES {
         let mut rounds = Rounds::default();
         for _ in 0..options.rounds() {

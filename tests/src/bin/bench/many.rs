@@ -23,7 +23,7 @@ const FILES_CLOSE_AFTER: Duration = Duration::from_secs(130);
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let topics = options.many_topics();
-    let spec = ClusterSpec::new(1, 1).storage(Storage::Disk);
+    let spec = ClusterSpec::for_benchmark(1, 1).storage(Storage::Disk);
     let mut cluster = Cluster::start(&spec).await?;
     let figures = all_figures(&mut cluster, options, topics).await;
     let figures = figures.with_context(|| cluster.report())?;

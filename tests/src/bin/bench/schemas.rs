@@ -107,7 +107,7 @@ impl Rates {
 }
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let spec = ClusterSpec::three_and_three();
+    let spec = ClusterSpec::for_benchmark(3, 3);
     let spec = spec.broker_setting("log.retention.check.interval.ms", 200);
     let (empty, full) = (Cluster::start(&spec).await?, Cluster::start(&spec).await?);
     let measured = measure_clusters(options, report, &empty, &full).await;

@@ -35,7 +35,7 @@ const FIGURES: [(&str, &str); 4] = [
 type Round = [f64; FIGURES.len()];
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let spec = ClusterSpec::new(1, 1).storage(Storage::Disk);
+    let spec = ClusterSpec::for_benchmark(1, 1).storage(Storage::Disk);
     let (mut combined, mut separate) = (Vec::new(), Vec::new());
     // The rounds alternate, so that both variants see the same load on the machine.
     for _ in 0..options.starts() {

@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let (mut ready, mut acked) = (Vec::new(), Vec::new());
     for _ in 0..options.starts() {
-        let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
+        let spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
         let mut cluster = Cluster::prepare(&spec)?;
         let times = measure_cold_start(&mut cluster).await;
         let (all_ready, first_ack) = times.with_context(|| cluster.report())?;

@@ -83,7 +83,7 @@ impl LoadStats {
 }
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let mut spec = ClusterSpec::three_and_three().storage(Storage::Disk);
+    let mut spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
     for (key, value) in &options.broker_settings {
         spec = spec.broker_setting(key, value);
     }

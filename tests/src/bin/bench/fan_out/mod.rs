@@ -34,7 +34,8 @@ struct Read<'a> {
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let veth = options.veth.then(VethPair::create).transpose()?;
-    let mut cluster = Cluster::start(&ClusterSpec::new(1, 1).storage(Storage::Disk)).await?;
+    let mut cluster =
+        Cluster::start(&ClusterSpec::for_benchmark(1, 1).storage(Storage::Disk)).await?;
     let measured = async {
         fill(&cluster, options.fan_out_batches()).await?;
         for is_cached in [true, false] {

@@ -18,7 +18,7 @@ const PART: &str = "groups";
 type Figure = (String, f64, &'static str);
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
-    let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
+    let spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
     let cluster = Cluster::start(&spec).await?;
     let measured = async {
         add_figures(report, members::measure(options, &cluster).await?);

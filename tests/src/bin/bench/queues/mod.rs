@@ -30,7 +30,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
             }
         };
         // The broker setting also applies to the internal topic that stores the acknowledgements.
-        let spec = ClusterSpec::three_and_three()
+        let spec = ClusterSpec::for_benchmark(3, 3)
             .storage(Storage::Disk)
             .broker_setting("log.flush.interval.messages", flush_messages);
         let cluster = Cluster::start(&spec).await?;

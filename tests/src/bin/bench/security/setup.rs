@@ -32,7 +32,8 @@ const LARGE_BATCH_RECORDS: usize = 1_000;
 const ISR_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn spec(brokers: u32) -> ClusterSpec {
-    ClusterSpec::new(brokers, brokers).broker_setting("log.retention.check.interval.ms", 200)
+    ClusterSpec::for_benchmark(brokers, brokers)
+        .broker_setting("log.retention.check.interval.ms", 200)
 }
 
 /// Starts `brokers` brokers and as many controllers, without any security.
