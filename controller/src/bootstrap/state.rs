@@ -221,19 +221,20 @@ impl BootstrapState {
         + 'static,
     ) -> Result<(), AdoptError> {
         let directory = Arc::clone(&self.directory);
-        let status = trimaran_runtime::spawn_blocking(move || {
+        let status = self.status.clone();
+        trimaran_runtime::spawn_blocking(move || {
             let mut directory = directory.lock();
             let mut properties = directory.properties().clone();
             change(&directory_status(&directory), &mut properties)?;
             if properties != *directory.properties() {
                 directory.store(properties)?;
             }
-            Ok::<_, AdoptError>(directory_status(&directory))
+            // Publish under the lock, so that an earlier status never replaces a later one.
+            status.send_replace(directory_status(&directory));
+            Ok(())
         })
         .await
-        .map_err(|_| AdoptError::Interrupted)??;
-        self.status.send_replace(status);
-        Ok(())
+        .map_err(|_| AdoptError::Interrupted)?
     }
 }
 

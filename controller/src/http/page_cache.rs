@@ -92,4 +92,20 @@ mod tests {
         assert!(!encodes(&cache, key(2, Credentials::Blank), bytes));
         assert!(encodes(&cache, key(1, Credentials::Blank), bytes));
     }
+
+    #[test]
+    fn concurrent_requests_get_their_own_pages() {
+        let cache = &PageCache::default();
+        std::thread::scope(|scope| {
+            for thread in 0..8 {
+                scope.spawn(move || {
+                    for round in 0..2_000 {
+                        let bytes = (thread + round) % (2 * PAGES_MAX);
+                        encodes(cache, key(bytes as u64, Credentials::Blank), bytes);
+                    }
+                });
+            }
+        });
+        assert_eq!(cache.0.lock().len(), PAGES_MAX);
+    }
 }

@@ -366,4 +366,25 @@ mod tests {
         assert!((0..64).all(|_| large.grow_part(100)));
         assert_eq!(budget.account("a").free_bytes(), 1_200);
     }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+    async fn concurrent_waiters_are_all_woken_and_stay_within_the_budget() {
+        let budget = ByteBudget::new(100);
+        let mut tasks = tokio::task::JoinSet::new();
+        for task in 0..8 {
+            let budget = Arc::clone(&budget);
+            tasks.spawn(async move {
+                for round in 0..1_000 {
+                    let mut share = budget.account(["a", "b", "c"][task % 3]).share();
+                    share.grow_when_free(1 + round % 90).await;
+                    assert!(budget.used_bytes() <= 100);
+                    tokio::task::yield_now().await;
+                }
+            });
+        }
+        let finished = tokio::time::timeout(Duration::from_secs(120), tasks.join_all());
+        finished.await.expect("a task was never woken");
+        assert_eq!(budget.used_bytes(), 0);
+        assert_eq!(budget.account("a").free_bytes(), 75);
+    }
 }

@@ -84,4 +84,22 @@ mod tests {
         assert!(limits.open.lock().is_empty());
         assert!(limits.acquire(one).is_some());
     }
+
+    #[test]
+    fn concurrent_connections_never_exceed_the_limit() {
+        let limits = &Arc::new(AddressLimits::new(1, BTreeMap::new()));
+        let ip = IpAddr::from([10, 0, 0, 1]);
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(move || {
+                    for _ in 0..2_000 {
+                        if let Some(_permit) = limits.acquire(ip) {
+                            assert_eq!(limits.open.lock()[&ip], 1);
+                        }
+                    }
+                });
+            }
+        });
+        assert!(limits.open.lock().is_empty());
+    }
 }

@@ -243,15 +243,23 @@ impl Session {
 
     async fn heartbeat(&self, intent: SessionIntent) -> Result<HeartbeatResponse, CallError> {
         let damage = Arc::clone(&self.start.damage.borrow());
-        let is_fenced = self.state.borrow().is_fenced;
+        // Each borrow is a read lock that lasts to the end of its statement. Nesting them could
+        // deadlock with a thread that takes them in another order.
+        let SessionState {
+            is_fenced,
+            broker_epoch,
+            ..
+        } = *self.state.borrow();
+        let metadata_end = self.start.image.borrow().position.next_offset;
+        let offline_directories = self.start.offline_directories.borrow().clone();
         let request = HeartbeatRequest {
             broker_id: self.start.identity.broker_id,
-            broker_epoch: self.state.borrow().broker_epoch,
-            metadata_end: self.start.image.borrow().position.next_offset,
+            broker_epoch,
+            metadata_end,
             // An unfenced broker is not fenced merely because its replica report is incomplete.
             want_fence: intent.fence || (is_fenced && damage.has_more),
             want_shutdown: intent.shutdown,
-            offline_directories: self.start.offline_directories.borrow().clone(),
+            offline_directories,
             damaged_replicas: damage.damaged.clone(),
             restored_replicas: damage.restored.clone(),
             replicas_lacking_space: damage.lacking_space.clone(),

@@ -382,4 +382,36 @@ mod tests {
         assert!(cache.get(&unused).is_none());
         assert!(cache.get(&stored(0)).is_none(), "another import of the id");
     }
+
+    #[test]
+    fn concurrent_parses_keep_the_size_of_a_generation_exact() {
+        let cache = &SchemaCache::default();
+        let schemas = &SchemasImage::default();
+        let submission = SchemaSubmission {
+            text: r#""int""#.into(),
+            ..SchemaSubmission::default()
+        };
+        let parsed = submission.parse(schemas, &ContextName::DEFAULT, Origin::Submitted, false);
+        let definition = &parsed.unwrap().definition;
+        let capacity = i32::try_from(GENERATION_BYTES_MAX / PARSED_BYTES_FIXED).unwrap();
+        std::thread::scope(|scope| {
+            for thread in 0..8 {
+                scope.spawn(move || {
+                    for round in 0..capacity / 3 {
+                        let stored = Arc::new(StoredSchema {
+                            context: ContextName::DEFAULT,
+                            id: SchemaId(round * 4 + thread),
+                            guid: SchemaGuid([0; 16]),
+                            definition: definition.clone(),
+                        });
+                        cache.get_or_parse(schemas, &stored).unwrap();
+                    }
+                });
+            }
+        });
+        let generations = cache.0.lock();
+        let bytes: usize = generations.current.values().map(|entry| entry.bytes).sum();
+        assert_eq!(generations.current_bytes, bytes);
+        assert!(bytes <= GENERATION_BYTES_MAX && !generations.previous.is_empty());
+    }
 }

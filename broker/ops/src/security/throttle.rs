@@ -310,4 +310,28 @@ mod tests {
         tokio::time::advance(Duration::from_secs(11)).await;
         assert!(admit("192.0.2.1").await);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn concurrent_requests_are_all_counted() {
+        let entity = QuotaEntity {
+            user: Some(EntityName::Default),
+            ..QuotaEntity::default()
+        };
+        let kind = QuotaKind::ProducerByteRate;
+        let broker = broker_with_quota(&entity, kind, 100.0).await;
+        let security = &broker.app.ops().unwrap().security;
+        let allowance = &security.allowance(&user_context("alice"), kind).unwrap();
+        let runtime = &tokio::runtime::Handle::current();
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(move || {
+                    for _ in 0..2_000 {
+                        let _paused_clock = runtime.enter();
+                        allowance.spend_bytes(1);
+                    }
+                });
+            }
+        });
+        assert_eq!(allowance.wait(), Duration::from_secs(160) - Rate::WINDOW);
+    }
 }

@@ -74,3 +74,29 @@ impl PreallocationBudget {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn concurrent_logs_never_exceed_the_limit() {
+        let budget = &PreallocationBudget::new(PreallocationLimits {
+            bytes_max: 10,
+            ..PreallocationLimits::default()
+        });
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(move || {
+                    for _ in 0..50_000 {
+                        if budget.try_acquire(6) {
+                            assert_eq!(budget.used_bytes(), 6);
+                            budget.release(6);
+                        }
+                    }
+                });
+            }
+        });
+        assert_eq!(budget.used_bytes(), 0);
+    }
+}

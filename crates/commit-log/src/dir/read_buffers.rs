@@ -199,4 +199,29 @@ mod tests {
         buffers.free_idle();
         assert_eq!(buffers.idle.lock().bytes, 0);
     }
+
+    #[test]
+    fn concurrent_readers_get_empty_buffers_within_the_limit() {
+        let buffers = &Arc::new(ReadBuffers::new(4 * BYTES_MIN));
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(move || {
+                    for round in 0..2_000 {
+                        let mut buffer = buffers.take(BYTES_MIN * (1 + round % 3));
+                        assert!(buffer.bytes_mut().is_empty());
+                        buffer.bytes_mut().push(1);
+                        if round % 16 == 0 {
+                            buffers.free_idle();
+                        }
+                    }
+                });
+            }
+        });
+        let idle = buffers.idle.lock();
+        assert_eq!(
+            idle.bytes,
+            idle.buffers.iter().map(Vec::capacity).sum::<usize>()
+        );
+        assert!(idle.bytes <= 4 * BYTES_MIN);
+    }
 }

@@ -141,4 +141,56 @@ mod tests {
             assert_eq!(is_evicted, appended_at < 300, "{appended_at}");
         }
     }
+
+    #[derive(Debug)]
+    struct SharedLog {
+        budget: Arc<TailBudget>,
+        last_append: AtomicU64,
+        bytes: Mutex<usize>,
+    }
+
+    impl HasTail for SharedLog {
+        fn last_append(&self) -> u64 {
+            self.last_append.load(Ordering::Relaxed)
+        }
+
+        fn drop_tail(&self) {
+            let mut bytes = self.bytes.lock();
+            self.budget.record_resize(std::mem::take(&mut *bytes), 0);
+        }
+    }
+
+    #[test]
+    fn concurrent_appends_and_evictions_keep_the_total_exact() {
+        let budget = &Arc::new(TailBudget::new(800));
+        let new_log = |_| {
+            let log = Arc::new(SharedLog {
+                budget: Arc::clone(budget),
+                last_append: AtomicU64::new(0),
+                bytes: Mutex::new(0),
+            });
+            budget.register(Arc::<SharedLog>::downgrade(&log));
+            log
+        };
+        let logs = &Vec::from_iter((0..LOGS).map(new_log));
+        std::thread::scope(|scope| {
+            for thread in 0..8 {
+                scope.spawn(move || {
+                    for round in 0..20_000 {
+                        let log = &logs[(thread + round * 617) % logs.len()];
+                        log.last_append.store(budget.tick(), Ordering::Relaxed);
+                        let mut bytes = log.bytes.lock();
+                        budget.record_resize(*bytes, *bytes + 1);
+                        *bytes += 1;
+                        drop(bytes);
+                        budget.enforce();
+                    }
+                });
+            }
+        });
+        budget.enforce();
+        let cached: usize = logs.iter().map(|log| *log.bytes.lock()).sum();
+        assert_eq!(budget.used_bytes(), cached);
+        assert!(cached <= 800);
+    }
 }

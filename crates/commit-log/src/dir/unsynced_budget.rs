@@ -238,4 +238,22 @@ mod tests {
         let limits = [256, 512, 1_024, 4_096, 65_536].map(limit_mib);
         assert_eq!(limits, [16, 32, 64, 128, 1_024]);
     }
+
+    #[test]
+    fn concurrent_logs_keep_the_total_exact() {
+        let budget = &Arc::new(UnsyncedBudget::new(UnsyncedLimits::default()));
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(move || {
+                    for _ in 0..20_000 {
+                        let mut log = UnsyncedTracker::new(Arc::clone(budget));
+                        log.record_write(10);
+                        log.record_sync(4);
+                        assert!((6..=80).contains(&budget.bytes()));
+                    }
+                });
+            }
+        });
+        assert_eq!(budget.bytes(), 0);
+    }
 }

@@ -240,4 +240,24 @@ mod tests {
             (0, 0)
         );
     }
+
+    #[test]
+    fn concurrent_opens_and_closes_stay_within_the_limit() {
+        let fixture = &Fixture::new(4);
+        std::thread::scope(|scope| {
+            for thread in 0..8 {
+                scope.spawn(move || {
+                    for round in 0..2_000 {
+                        fixture.get((thread + round) % 12);
+                        fixture.files.close_segment(SegmentId(round * 5 % 12));
+                        if round % 64 == 0 {
+                            fixture.files.close_idle();
+                        }
+                    }
+                });
+            }
+        });
+        let cache = fixture.files.cache.lock();
+        assert!(cache.files.keys().all(|key| cache.clock.contains(key)));
+    }
 }

@@ -4,6 +4,7 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
+use std::sync::{Arc, Mutex, mpsc};
 
 use trimaran_commit_log::{
     AbortedTransaction, Damage, Log, LogReader, ReadError, TruncateError, parse_partition_dir,
@@ -13,7 +14,7 @@ use trimaran_types::Offset;
 
 use crate::clean_rig::{ABORT, CleanerPass, TRANSACTIONAL, keyed, marker, producer_batch};
 use crate::producers::{EPOCH, append, end_marker, sequenced_batch};
-use crate::rig::{NOW, Rig, flush, log_in, segment_files};
+use crate::rig::{Gate, NOW, Rig, flush, log_in, segment_files};
 
 const CHECKSUMS_FILE: &str = "txnindex-checksums";
 
@@ -286,4 +287,35 @@ fn cleaner_rejects_a_corrupt_index() {
             }
         }
     }
+}
+
+#[test]
+fn reader_sees_the_retained_transactions_throughout_a_truncation() {
+    let (rig, faults) = Rig::faulty();
+    let mut log = aborted_log(&rig);
+    let reader = log.reader();
+    let expected = all_aborted(&reader).unwrap()[..24].to_vec();
+    let end = expected[23].last.next();
+    let (entered, at_sync) = mpsc::channel();
+    let (release, released) = mpsc::channel();
+    *faults.gate.lock().unwrap() = Some(Gate {
+        entered,
+        release: Arc::new(Mutex::new(released)),
+    });
+    let truncation = std::thread::spawn(move || {
+        let result = log.truncate_to(end);
+        *faults.gate.lock().unwrap() = None;
+        result
+    });
+    let mut syncs = 0;
+    for () in at_sync {
+        assert_eq!(
+            reader.aborted_transactions(Offset::ZERO, end).unwrap(),
+            expected
+        );
+        syncs += 1;
+        release.send(()).unwrap();
+    }
+    assert_eq!(truncation.join().unwrap().unwrap(), end);
+    assert!(syncs > 1);
 }

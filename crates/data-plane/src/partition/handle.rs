@@ -306,8 +306,9 @@ impl PartitionHandle {
     /// Fails if this broker is not the leader. Fails with the retriable `OFFSET_NOT_AVAILABLE` if
     /// it is a new leader whose high watermark has not yet reached the start of its epoch.
     pub fn offsets(&self) -> Result<PartitionOffsets, PartitionError> {
-        let leader_epoch = self.ensure_leader()?;
+        // A second look at the status could return the offsets of a follower, or of a later epoch.
         let status = self.status();
+        let leader_epoch = self.leader_epoch_in(&status)?;
         if Some(status.high_watermark) < status.epoch_start || status.is_restoring {
             let partition = Arc::clone(&self.0.name);
             return Err(PartitionError::CommittedEndUnknown { partition });
@@ -483,7 +484,10 @@ impl PartitionHandle {
 
     /// Returns the leader epoch, or an error if this replica is not the leader.
     fn ensure_leader(&self) -> Result<LeaderEpoch, PartitionError> {
-        let status = self.status();
+        self.leader_epoch_in(&self.status())
+    }
+
+    fn leader_epoch_in(&self, status: &LocalReplicaStatus) -> Result<LeaderEpoch, PartitionError> {
         match (status.role, status.leader_epoch) {
             (PartitionRole::Leader, Some(epoch)) => Ok(epoch),
             (PartitionRole::Failed, _) => {

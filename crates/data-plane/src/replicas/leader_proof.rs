@@ -213,6 +213,9 @@ pub(super) struct SingleFlight<T, K = TopicIdPartition> {
 /// The query state of one key.
 #[derive(Debug)]
 struct KeyState<T> {
+    /// Changes only under the lock of the keys. The reference count would not do, because a caller
+    /// releases its reference after that lock.
+    callers: AtomicU64,
     /// The number of queries started.
     started: AtomicU64,
     /// The number and result of the last completed query. The lock holder runs the next one.
@@ -257,10 +260,12 @@ impl<T: Clone, K: Copy + Eq + Hash> SingleFlight<T, K> {
         let mut keys = self.keys.lock();
         let state = keys.entry(key).or_insert_with(|| {
             Arc::new(KeyState {
+                callers: AtomicU64::new(0),
                 started: AtomicU64::new(0),
                 last: tokio::sync::Mutex::new(None),
             })
         });
+        state.callers.fetch_add(1, Ordering::Relaxed);
         CallerGuard {
             flights: self,
             key,
@@ -280,8 +285,7 @@ impl<T, K: Eq + Hash> Drop for CallerGuard<'_, T, K> {
     fn drop(&mut self) {
         let keys = &self.flights.keys;
         let mut keys = keys.lock();
-        // Two references mean no other caller: one is in the map, the other is `self.state`.
-        if Arc::strong_count(&self.state) <= 2 {
+        if self.state.callers.fetch_sub(1, Ordering::Relaxed) == 1 {
             keys.remove(&self.key);
         }
     }
@@ -408,5 +412,23 @@ mod tests {
         }
         let late = flights.run(partition(64), LONG, std::future::ready(1));
         assert_eq!(late.await, None);
+    }
+
+    #[test]
+    fn concurrent_callers_leave_no_key_behind() {
+        let flights = &SingleFlight::<u64, u32>::default();
+        let barrier = &std::sync::Barrier::new(8);
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(move || {
+                    for key in 0..200 {
+                        let caller = flights.register(key);
+                        barrier.wait();
+                        drop(caller);
+                    }
+                });
+            }
+        });
+        assert!(flights.keys.lock().is_empty());
     }
 }

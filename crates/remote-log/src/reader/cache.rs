@@ -174,3 +174,32 @@ impl Cache {
             .is_some_and(|it| it.usage == Usage::Finished)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+    async fn concurrent_readers_get_their_own_chunks_within_the_limit() {
+        let cache = Arc::new(Cache::new(4 * ENTRY_BYTES_MIN));
+        let mut tasks = tokio::task::JoinSet::new();
+        for task in 0..8 {
+            let cache = Arc::clone(&cache);
+            tasks.spawn(async move {
+                for round in 0..500 {
+                    let chunk = (task + round) % 16;
+                    let key = (String::new(), Some(chunk));
+                    let download = || async move { Ok(Part::Chunk(Bytes::from(vec![0; chunk]))) };
+                    if let Some(download) = cache.start(key.clone(), (1, Need::Now), download) {
+                        let (part, _) = download.await;
+                        assert!(matches!(part, Ok(Part::Chunk(bytes)) if bytes.len() == chunk));
+                        cache.mark(&key, Usage::Finished);
+                    }
+                    assert!(cache.bytes() <= 4 * ENTRY_BYTES_MIN);
+                }
+            });
+        }
+        let finished = tokio::time::timeout(Duration::from_secs(120), tasks.join_all());
+        finished.await.expect("a task was never woken");
+    }
+}

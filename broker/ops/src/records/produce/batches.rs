@@ -124,8 +124,9 @@ impl RejectedBatch {
         budget: &AtomicUsize,
     ) -> Self {
         // The appends of a request run on one task, so the load and the store do not race.
-        let remaining = budget.load(Ordering::Relaxed);
-        budget.store(remaining.saturating_sub(records.len()), Ordering::Relaxed);
+        let spend = |remaining: usize| Some(remaining.saturating_sub(records.len()));
+        let (Ok(remaining) | Err(remaining)) =
+            budget.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend);
         let records = records.take(remaining.max(1)).collect();
         Self { cause, records }
     }

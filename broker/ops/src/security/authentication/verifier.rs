@@ -187,4 +187,24 @@ mod tests {
         assert!(cache.get(&key(1)).is_none());
         assert!(cache.recent.len() + cache.older.len() <= 2 * GENERATION_ENTRIES_MAX);
     }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+    async fn concurrent_checks_return_their_own_logins() {
+        let verifier = Arc::new(Verifier::with_limits(4, 8));
+        let mut tasks = tokio::task::JoinSet::new();
+        for task in 0..8 {
+            let verifier = Arc::clone(&verifier);
+            tasks.spawn(async move {
+                for round in 0..200 {
+                    let user: u8 = (task + round) % 32;
+                    let check = move || Ok(login(&user.to_string()));
+                    let verified = verifier.verify([user; 32], |_| round % 4 > 0, check).await;
+                    assert_eq!(verified.unwrap().principal.name(), user.to_string());
+                }
+            });
+        }
+        let finished = tokio::time::timeout(std::time::Duration::from_secs(120), tasks.join_all());
+        finished.await.expect("a task was never woken");
+        assert_eq!(verifier.admitted.available_permits(), 8);
+    }
 }

@@ -82,7 +82,7 @@ impl Log {
         let files = self.open_truncation(&segment, end)?;
         self.lower_checkpoints(end, end)?;
         self.purge_from_journal()?;
-        let removed = self.publish_truncation(segment, position, end);
+        let removed = self.publish_truncation(segment, position, end, &files);
         self.truncate_files(&removed, segment, position, end, files)
             .map_err(|error| self.context().health.fail("truncate", self.dir(), &error))?;
         self.producers = producers;
@@ -202,6 +202,7 @@ impl Log {
         segment: SegmentView,
         position: u64,
         end: Offset,
+        files: &TruncationFiles,
     ) -> Vec<SegmentView> {
         let mut state = self.shared.write();
         state.generation += 1;
@@ -214,7 +215,9 @@ impl Log {
             .partition_point(|view| view.base <= segment.base);
         let removed = state.segments.split_off(retained);
         state.segments[retained - 1].bytes = position;
-        if self.active.id == segment.id {
+        let is_active = self.active.id == segment.id;
+        state.truncate_txn_index(&segment, end, is_active, files.aborted.as_ref());
+        if is_active {
             state
                 .offsets
                 .pending
@@ -251,7 +254,9 @@ impl Log {
         self.remove_snapshots_beyond(end, dir_handle.as_ref())?;
         self.remove_segments(removed, dir_handle.as_ref())?;
         let was_active = self.active.id == segment.id;
-        self.truncate_txn_index(&segment, end, was_active, aborted.as_ref())?;
+        if let Some(aborted) = aborted {
+            aborted.truncate_file()?;
+        }
         file.truncate(position)?;
         file.sync_data()?;
         let start_time = self

@@ -8,7 +8,7 @@ use trimaran_types::Offset;
 use crate::disk::{DiskFile, OpenMode, is_unreadable};
 use crate::log::Log;
 use crate::log::reader::ReadError;
-use crate::log::shared::SegmentView;
+use crate::log::shared::{ReadState, SegmentView};
 use crate::log::sync::checkpoint::CloseError;
 use crate::log::truncate::TruncateError;
 use crate::segment::aborted::{TxnIndexChecksum, TxnIndexChecksums, TxnIndexTail, format_sums};
@@ -20,6 +20,36 @@ use crate::segment::names::{SegmentFile, TXN_INDEX_CHECKSUMS};
 pub(crate) struct TxnIndexTruncation {
     file: Arc<dyn DiskFile>,
     retained: TxnIndexChecksum,
+}
+
+impl TxnIndexTruncation {
+    /// Removes the entries that [`ReadState::truncate_txn_index`] has hidden from readers.
+    pub(crate) fn truncate_file(&self) -> io::Result<()> {
+        // This cannot overflow, because the entries came from the file.
+        self.file.truncate(self.retained.bytes().unwrap_or(0))
+    }
+}
+
+impl ReadState {
+    /// Removes the transactions aborted at or after `end` from the index of the segment that
+    /// becomes active. `is_active` is set if it already was.
+    ///
+    /// The list of segments must change under the same lock. Otherwise a reader would miss the
+    /// retained transactions, or verify this segment's index against another's checksum.
+    pub(crate) fn truncate_txn_index(
+        &mut self,
+        segment: &SegmentView,
+        end: Offset,
+        is_active: bool,
+        file: Option<&TxnIndexTruncation>,
+    ) {
+        let _ = self.sealed_txn_checksums.split_off(&segment.base);
+        if !is_active {
+            self.aborted = TxnIndexTail::default();
+        }
+        self.aborted.pending.retain(|entry| entry.last < end);
+        self.aborted.written = file.map(|file| file.retained).unwrap_or_default();
+    }
 }
 
 impl Log {
@@ -77,35 +107,6 @@ impl Log {
         let retained = entries.partition_point(|entry| entry.last < end);
         let retained = TxnIndexChecksum::from_entries(&entries[..retained]);
         Ok(Some(TxnIndexTruncation { file, retained }))
-    }
-
-    /// Removes the transactions aborted at or after `end` from the index of the segment that
-    /// becomes active. `is_active` is set if it already was.
-    pub(crate) fn truncate_txn_index(
-        &self,
-        segment: &SegmentView,
-        end: Offset,
-        is_active: bool,
-        file: Option<&TxnIndexTruncation>,
-    ) -> io::Result<()> {
-        let mut tail = {
-            let mut state = self.shared.write();
-            let _ = state.sealed_txn_checksums.split_off(&segment.base);
-            if is_active {
-                std::mem::take(&mut state.aborted)
-            } else {
-                TxnIndexTail::default()
-            }
-        };
-        tail.pending.retain(|entry| entry.last < end);
-        tail.written = TxnIndexChecksum::default();
-        if let Some(TxnIndexTruncation { file, retained }) = file {
-            // This cannot overflow, because the entries came from the file.
-            file.truncate(retained.bytes().unwrap_or(0))?;
-            tail.written = *retained;
-        }
-        self.shared.write().aborted = tail;
-        Ok(())
     }
 
     /// Returns the current checksums of all transaction index files.
