@@ -116,15 +116,25 @@ pub enum Fatal {
         cause: std::io::Error,
     },
     /// A task that must run until shutdown has ended, which indicates a bug.
-    #[error("the task '{task}' ended unexpectedly")]
+    #[error("the task '{task}' ended unexpectedly, which is a bug in Trimaran: please report it")]
     TaskEnded {
         /// The task's name.
         task: &'static str,
     },
     /// No log directory works any more. Only the recovery at the next start can make one usable
     /// again.
-    #[error("every log directory is offline: check the disks, then restart this broker")]
+    #[error(
+        "every log directory is offline: {}, then restart this broker",
+        directory_remedy()
+    )]
     DirectoriesFailed,
+}
+
+fn directory_remedy() -> &'static str {
+    match trimaran_logging::describe_panics() {
+        Some(_) => "see the log for the cause, and report its panic as a bug in Trimaran",
+        None => "check the disks",
+    }
 }
 
 impl From<LogDirError> for Fatal {

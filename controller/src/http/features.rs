@@ -103,6 +103,10 @@ impl NodeReport {
             node: self.target.label(),
             version: self.status.as_ref().map(|status| status.version.clone()),
             metadata_version_max: self.level(),
+            panics: self
+                .status
+                .as_ref()
+                .and_then(|status| status.panics.clone()),
             certificate: (self.status.as_ref()).and_then(|status| status.certificate.clone()),
         }
     }

@@ -41,6 +41,7 @@ pub(super) fn cluster_status(app: &App) -> ClusterStatus {
         node: app.name().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         metadata_version_max: MetadataVersion::LATEST,
+        panics: trimaran_logging::describe_panics(),
         certificate: app
             .access()
             .tls()

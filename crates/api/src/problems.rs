@@ -100,6 +100,20 @@ pub struct Problem {
     pub partitions: usize,
 }
 
+impl Problem {
+    /// Returns the problem of a node whose panics `cause` describes.
+    pub fn panic(cause: String) -> Self {
+        Self {
+            kind: kinds::PANIC.to_owned(),
+            severity: Severity::Degraded,
+            summary: "a task has panicked, which is a bug in Trimaran".to_owned(),
+            cause,
+            remedy: "report the bug with this node's log, then restart the node".to_owned(),
+            partitions: 0,
+        }
+    }
+}
+
 /// Response to `GET /v1/problems`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProblemsResponse {

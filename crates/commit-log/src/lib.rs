@@ -38,9 +38,9 @@ pub use dir::{
     parse_partition_dir,
 };
 pub use disk::{
-    DirFailed, DirHealth, Disk, DiskDir, DiskEntry, DiskFile, OpenMode, RESERVE_BYTES_DEFAULT,
-    RealDisk, RemovalSteps, Remover, Reserve, check_blocking_allowed, is_cache_only, is_exhausted,
-    is_unreadable, without_blocking,
+    DirFailed, DirHealth, Disk, DiskDir, DiskEntry, DiskFile, FLUSH_PANICKED, OpenMode,
+    RESERVE_BYTES_DEFAULT, RealDisk, RemovalSteps, Remover, Reserve, check_blocking_allowed,
+    is_cache_only, is_exhausted, is_unreadable, without_blocking,
 };
 pub use log::cleaner::{
     CleanControl, CleanError, CleanJob, CleanPlan, CleanReport, CleanedSegment, Cleaner,

@@ -20,7 +20,12 @@ pub async fn run_with_permit<T: Send + 'static>(
         let _permit = permit;
         work()
     });
-    task.await.map_err(task_error)
+    task.await.map_err(|error| {
+        if error.is_panic() {
+            return task_error("a task has panicked, which is a bug in Trimaran");
+        }
+        task_error(error)
+    })
 }
 
 /// Wraps the reason why a blocking task panicked or could not be started.

@@ -76,11 +76,12 @@ fn rough_duration(ms: u64) -> String {
     }
 }
 
-/// Returns the certificate problems of the controllers, each with the node, such as `controller 1`.
-pub(crate) fn controller_certificate_problems(facts: &ClusterFacts) -> Vec<(String, Problem)> {
+/// Returns each controller's problems, with its name: those of its certificates, and its panics.
+pub(crate) fn controller_problems(facts: &ClusterFacts) -> Vec<(String, Problem)> {
     let of_node = |node: &NodeFeatures| {
         let status = node.certificate.iter();
         let problems = status.flat_map(|status| certificate_problems(status, facts.now));
+        let problems = problems.chain(node.panics.clone().map(Problem::panic));
         Vec::from_iter(problems.map(|problem| (node.node.replacen('-', " ", 1), problem)))
     };
     let nodes = facts.features.iter().flat_map(|status| &status.nodes);
@@ -145,5 +146,17 @@ mod tests {
         let verdict = verdict(365 * 24, false, Some("the file is empty"));
         assert_eq!(verdict.state, HealthState::Degraded);
         assert!(verdict.text().contains("why: the file is empty"));
+    }
+
+    #[test]
+    fn panic_of_any_controller_degrades_health() {
+        let full_isr = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
+        let mut facts = facts(&[], full_isr, [Some(50), Some(60)]);
+        let node = json!({ "node": "controller-2", "panics": "the first in feed.rs" });
+        let features = json!({ "metadata_version": 4, "nodes": [node] });
+        facts.features = Some(serde_json::from_value(features).unwrap());
+        let verdict = Verdict::from_facts(&facts);
+        assert_eq!(verdict.state, HealthState::Degraded);
+        assert!(format!("{verdict:?}").contains("bug in Trimaran"));
     }
 }

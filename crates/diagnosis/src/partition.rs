@@ -68,14 +68,13 @@ fn explain_out_of_sync(
     let change_concerns_broker = state.last_change.broker == Some(broker);
     let cause = if state.adding_replicas.contains(&broker) {
         "is being added to the partition and is catching up"
+    } else if change_concerns_broker && state.last_change.reason == ChangeReason::ReplicaDamaged {
+        "took its replica out of service after damage or a panic, and is catching up"
     } else if is_directory_lost {
         "lost the replica's log directory and is replicating the partition again"
     } else {
         match state.last_change.reason {
             ChangeReason::IsrShrunkByLag if change_concerns_broker => "fell behind the leader",
-            ChangeReason::ReplicaDamaged if change_concerns_broker => {
-                "found its replica corrupt and is replicating the partition again"
-            }
             ChangeReason::DirectoryFailed if change_concerns_broker => {
                 "reported that its directory failed"
             }

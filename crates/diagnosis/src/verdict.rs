@@ -9,7 +9,7 @@ use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_types::BrokerId;
 
 use crate::broker::{explain_broker, metadata_problem};
-use crate::certificates::controller_certificate_problems;
+use crate::certificates::controller_problems;
 use crate::features::release_notes;
 use crate::partition::explain_partition;
 use crate::problems::{explain_node_problem, explain_problem, has_disk_trouble, reported_problems};
@@ -76,7 +76,7 @@ impl Verdict {
         let timing_out = reported.iter().map(|(_, problem)| problem);
         let timing_out = timing_out.filter(|problem| problem.kind == kinds::WRITES_TIMING_OUT);
         partitions.timing_out = timing_out.map(|problem| problem.partitions).sum();
-        let of_controllers = controller_certificate_problems(facts);
+        let of_controllers = controller_problems(facts);
         let all = reported.iter().map(|(_, problem)| *problem);
         let mut all = all.chain(of_controllers.iter().map(|(_, problem)| problem));
         let is_critical = all.any(|problem| problem.severity == Severity::Critical);

@@ -6,6 +6,7 @@
 
 mod audit;
 pub mod levels;
+mod panics;
 mod quota;
 
 use std::fmt::{Debug, Write as _};
@@ -21,6 +22,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 pub use audit::{AuditDestination, AuditLog};
+pub use panics::describe_panics;
 use quota::{Quotas, Summary};
 
 /// The target of the summaries, which are exempt from the limit.
@@ -39,11 +41,12 @@ pub fn with_summaries(filter: EnvFilter) -> EnvFilter {
 }
 
 /// Installs `subscriber` for the whole process, behind the rate limit. `observer` sees every event at `info`
-/// or above, suppressed or not.
+/// or above, suppressed or not. From then on, panics are logged and counted.
 ///
 /// # Panics
 /// The process already has a subscriber.
 pub fn init(subscriber: impl Subscriber + Send + Sync, observer: fn(&Event<'_>)) {
+    panics::install_hook();
     let limit = RateLimit::new(observer);
     let reporter = limit.clone();
     let thread = std::thread::Builder::new().name("log-summaries".to_owned());

@@ -2,11 +2,12 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::{HeaderValue, Request, header};
-use axum::response::Response;
+use axum::http::{HeaderValue, Request, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -35,6 +36,19 @@ const TLS_REQUIRED: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: applicat
 connection: close\r\ncontent-length: 108\r\n\r\n\
 {\"error_code\":400,\"message\":\"this listener requires TLS: use https:// instead of http://\",\
 \"retriable\":false}";
+
+/// The body of the response to a request whose handler has panicked.
+const PANICKED: &str = "{\"error_code\":500,\"message\":\"the request's handler has panicked, which \
+is a bug in Trimaran; the request may have taken effect\",\"retriable\":false,\
+\"details\":{\"outcome\":\"unknown\"}}";
+
+fn panic_response() -> Response {
+    let headers = [
+        (header::CONTENT_TYPE, "application/json"),
+        (header::CONNECTION, "close"),
+    ];
+    (StatusCode::INTERNAL_SERVER_ERROR, headers, PANICKED).into_response()
+}
 
 /// The service behind a listener: a router or middleware around one. Clones should share their
 /// state.
@@ -123,6 +137,18 @@ struct RequestHandler<R> {
 }
 
 impl<R: Routes> RequestHandler<R> {
+    async fn handle_catching_panics(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> Result<Response, Infallible> {
+        let mut response = std::pin::pin!(self.handle(request));
+        std::future::poll_fn(|context| {
+            let polled = trimaran_runtime::catch_panic(|| response.as_mut().poll(context));
+            polled.unwrap_or_else(|_| Poll::Ready(Ok(panic_response())))
+        })
+        .await
+    }
+
     async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Result<Response, Infallible> {
         if let Some(login) = &self.login
             && request.uri().path() == LOGIN_PATH
@@ -168,7 +194,7 @@ async fn serve_connection(
     let peer = stream.peer();
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
-        Arc::clone(&handler).handle(request)
+        Arc::clone(&handler).handle_catching_panics(request)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -384,5 +410,26 @@ mod tests {
             .await
             .unwrap()
             .unwrap();
+    }
+
+    #[tokio::test]
+    async fn panic_of_a_handler_is_reported_as_a_bug() {
+        async fn handler() {
+            panic!("on purpose")
+        }
+        let listener = crate::bind("127.0.0.1:0", false).await.unwrap();
+        let mut stream = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        let router = Router::new().route("/", get(handler));
+        tokio::spawn(serve(
+            listener,
+            router,
+            Limits::default(),
+            CancellationToken::new(),
+        ));
+        let response = send_request(&mut stream).await;
+        assert!(response.starts_with("HTTP/1.1 500"), "{response}");
+        assert!(response.ends_with(PANICKED), "{response}");
     }
 }

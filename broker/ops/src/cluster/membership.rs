@@ -33,6 +33,7 @@ impl ClusterOps {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             metadata_version_max: MetadataVersion::LATEST,
             certificate: None,
+            panics: None,
         }
     }
 

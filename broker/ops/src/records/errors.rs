@@ -84,10 +84,14 @@ fn replica_error(error: &PartitionError, base: OpError, outcome: WriteOutcome) -
         PartitionError::InvalidRecord { record, .. } => {
             base.with_details(json!({ "record": record }))
         }
-        PartitionError::Rejected { .. } if outcome == WriteOutcome::Unknown => base
-            .with_reason(Reason::OutcomeUnknown)
-            .with_outcome(outcome),
+        PartitionError::Rejected { .. } | PartitionError::Panicked { .. }
+            if outcome == WriteOutcome::Unknown =>
+        {
+            base.with_reason(Reason::OutcomeUnknown)
+                .with_outcome(outcome)
+        }
         PartitionError::Rejected { .. }
+        | PartitionError::Panicked { .. }
         | PartitionError::NoReplica { .. }
         | PartitionError::DeletionUnsettled { .. } => base.with_outcome(outcome),
         _ => base,

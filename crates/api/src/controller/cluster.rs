@@ -21,6 +21,9 @@ pub struct ClusterStatus {
     /// The state of the node's certificates. Only a controller with TLS reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<CertificateStatus>,
+    /// A description of a controller's panics, if it has had any. A broker lists its own as a problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub panics: Option<String>,
 }
 
 /// The certificate of a node that expires first, and whether the node can reload its certificates.

@@ -35,6 +35,9 @@ pub struct NodeFeatures {
     /// The state of the node's certificates. Only a controller with TLS reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<CertificateStatus>,
+    /// A description of a controller's panics, if it has had any. A broker lists its own as a problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub panics: Option<String>,
 }
 
 /// Body of `POST /v1/features`.

@@ -10,6 +10,9 @@ use std::sync::{Arc, OnceLock};
 
 use crate::disk::change_error::ChangeError;
 
+/// The cause of a directory's failure for which its disk is not to blame.
+pub const FLUSH_PANICKED: &str = "a flush has panicked, which is a bug in Trimaran";
+
 /// The error returned once a log directory is out of service.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("log directory {} has failed and is out of service: {cause}", dir.display())]
@@ -83,6 +86,11 @@ impl DirHealth {
             observer();
         }
         failure.clone()
+    }
+
+    /// Takes the directory out of service with the cause [`FLUSH_PANICKED`].
+    pub(crate) fn fail_after_panic(&self) -> DirFailed {
+        self.fail("sync", &self.dir, &io::Error::other(FLUSH_PANICKED))
     }
 
     /// Records a failed change in the directory. Exhausted disk space or file descriptors leave the

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use trimaran_types::Timestamp;
 
-pub use dir_health::{DirFailed, DirHealth};
+pub use dir_health::{DirFailed, DirHealth, FLUSH_PANICKED};
 pub(crate) use io_errors::{ignore_not_found, is_full, is_out_of_descriptors};
 pub use io_errors::{is_exhausted, is_unreadable};
 pub use non_blocking::{check_blocking_allowed, is_cache_only, without_blocking};

@@ -100,3 +100,24 @@ fn panicking_callback_does_not_affect_other_requests() {
     );
     assert_eq!(results.recv_timeout(TIMEOUT).unwrap(), Ok(()));
 }
+
+#[test]
+fn panicking_sync_fails_its_request_as_a_bug() {
+    let (rig, faults) = Rig::faulty();
+    let mut log = rig.fresh();
+    let flusher = Flusher::start(rig.context().health, 1).unwrap();
+    rig.fill(&mut log, 1, 10);
+    let request = log.begin_flush().unwrap();
+    // A sync panics at a gate whose channels are closed.
+    *faults.gate.lock().unwrap() = Some(Gate {
+        entered: mpsc::channel().0,
+        release: Arc::new(Mutex::new(mpsc::channel().1)),
+    });
+    let (sender, results) = mpsc::channel();
+    flusher.submit(
+        request,
+        Box::new(move |result| sender.send(result).unwrap()),
+    );
+    let failure = results.recv_timeout(TIMEOUT).unwrap().unwrap_err();
+    assert!(failure.cause.contains("bug in Trimaran"), "{failure}");
+}

@@ -155,7 +155,7 @@ impl Shared {
                 return self.on_corruption(&candidate.handle, &error);
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "the pass panicked".to_owned(),
+            Err(_) => "the pass panicked, which is a bug in Trimaran".to_owned(),
         };
         self.stats.record_failure();
         tracing::error!(

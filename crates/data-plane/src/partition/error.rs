@@ -24,6 +24,17 @@ pub enum PartitionError {
         /// Whether the records may have been written.
         outcome: Outcome,
     },
+    /// The replica's owner has panicked. A retry reaches the next leader.
+    #[error(
+        "{partition}: the replica's task has panicked, which is a bug in Trimaran; {}: try again",
+        describe_outcome(*outcome)
+    )]
+    Panicked {
+        /// The partition.
+        partition: Arc<str>,
+        /// Whether the records may have been written.
+        outcome: Outcome,
+    },
     /// The disk is full and the log is unchanged. Retries fail until space is freed.
     #[error(
         "{partition}: the leader's disk is full, or the process has no file descriptor left; nothing was written: shorten retention, delete records or raise `ulimit -n`"
@@ -241,7 +252,9 @@ impl PartitionError {
             Self::InvalidRecord { .. } => KafkaError::InvalidRecord,
             Self::OffsetOutOfRange { .. } => KafkaError::OffsetOutOfRange,
             Self::CommittedEndUnknown { .. } | Self::Unconfirmed => KafkaError::OffsetNotAvailable,
-            Self::NoReplica { .. } | Self::Deposed { .. } => KafkaError::NotLeaderOrFollower,
+            Self::NoReplica { .. } | Self::Panicked { .. } | Self::Deposed { .. } => {
+                KafkaError::NotLeaderOrFollower
+            }
             Self::NotDeletable { .. } | Self::Mirrored { .. } => KafkaError::PolicyViolation,
             Self::DeletionTimedOut { .. } => KafkaError::RequestTimedOut,
             Self::TimestampsUnreadable { .. } => KafkaError::CorruptMessage,
@@ -252,7 +265,7 @@ impl PartitionError {
     /// Returns whether the request may have taken effect despite the error.
     pub const fn outcome(&self) -> Outcome {
         match self {
-            Self::Rejected { outcome, .. } => *outcome,
+            Self::Rejected { outcome, .. } | Self::Panicked { outcome, .. } => *outcome,
             Self::DeletionUnsettled { .. }
             | Self::DeletionTimedOut { .. }
             | Self::LogStartNotWritten { .. } => Outcome::Unknown,

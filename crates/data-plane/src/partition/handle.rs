@@ -46,6 +46,9 @@ const WAITER_BYTES: usize = 1024;
 /// How long the caller waits beyond its timeout before it treats the owner as stuck.
 const GRACE: Duration = Duration::from_secs(5);
 
+/// How long the caller of a dropped append waits to learn whether the owner has panicked.
+const UNWIND_WAIT: Duration = Duration::from_millis(100);
+
 /// A handle to a replica. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct PartitionHandle(Arc<Inner>);
@@ -203,6 +206,35 @@ impl PartitionHandle {
         has_exited && self.0.status.borrow().role != PartitionRole::Stopped
     }
 
+    /// Returns the error for a request to a replica that has failed.
+    pub(super) fn failed_replica_error(&self) -> PartitionError {
+        if self.is_abandoned() {
+            return self.panicked(Outcome::NothingWritten);
+        }
+        not_serving(self.name(), KafkaError::KafkaStorageError)
+    }
+
+    fn panicked(&self, outcome: Outcome) -> PartitionError {
+        let partition = Arc::clone(self.name());
+        PartitionError::Panicked { partition, outcome }
+    }
+
+    /// Returns the error for an append that the owner has dropped without a reply.
+    async fn unanswered_append_error(&self) -> PartitionError {
+        // A panic drops the request shortly before it drops the publisher of the status.
+        let mut statuses = self.watch();
+        let ended = statuses.wait_for(|status| status.role != PartitionRole::Leader);
+        drop(tokio::time::timeout(UNWIND_WAIT, ended).await);
+        if self.is_abandoned() {
+            return self.panicked(Outcome::Unknown);
+        }
+        append_rejected(
+            self.name(),
+            KafkaError::NotLeaderOrFollower,
+            Outcome::Unknown,
+        )
+    }
+
     /// Appends a client's batches in order, and waits up to `timeout` for the requested `acks`.
     ///
     /// # Errors
@@ -269,7 +301,7 @@ impl PartitionHandle {
         }
         match tokio::time::timeout_at(deadline + GRACE, receiver).await {
             Ok(Ok(result)) => result,
-            Ok(Err(_)) => Err(rejected(KafkaError::NotLeaderOrFollower, Outcome::Unknown)),
+            Ok(Err(_)) => Err(Box::pin(self.unanswered_append_error()).await),
             Err(_) => Err(rejected(KafkaError::RequestTimedOut, Outcome::Unknown)),
         }
     }
@@ -344,7 +376,7 @@ impl PartitionHandle {
     /// Fails if the replica has failed or was closed.
     pub async fn producers(&self) -> Result<Vec<SnapshotProducer>, PartitionError> {
         if self.status().role == PartitionRole::Failed {
-            return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
+            return Err(self.failed_replica_error());
         }
         let (reply, receiver) = oneshot::channel();
         self.send(Event::AllProducers(reply)).await;
@@ -490,9 +522,7 @@ impl PartitionHandle {
     fn leader_epoch_in(&self, status: &LocalReplicaStatus) -> Result<LeaderEpoch, PartitionError> {
         match (status.role, status.leader_epoch) {
             (PartitionRole::Leader, Some(epoch)) => Ok(epoch),
-            (PartitionRole::Failed, _) => {
-                Err(not_serving(&self.0.name, KafkaError::KafkaStorageError))
-            }
+            (PartitionRole::Failed, _) => Err(self.failed_replica_error()),
             _ => Err(not_serving(&self.0.name, KafkaError::NotLeaderOrFollower)),
         }
     }

@@ -488,13 +488,15 @@ async fn a_replica_whose_owner_panicked_has_failed() {
     gate.panic_at_writes();
     let error = fixture.append(&["a"], RequiredAcks::All).await.unwrap_err();
     assert_eq!(code_and_outcome(&error).1, Some("unknown"));
+    assert!(error.to_string().contains("bug in Trimaran"), "{error}");
     while watch.changed().await.is_ok() {}
     assert_eq!(fixture.handle.status().role, PartitionRole::Failed);
     let error = fixture.append(&["b"], RequiredAcks::All).await.unwrap_err();
     assert_eq!(
         code_and_outcome(&error).0,
-        Some(KafkaError::KafkaStorageError)
+        Some(KafkaError::NotLeaderOrFollower)
     );
+    assert!(error.to_string().contains("bug in Trimaran"), "{error}");
 }
 
 #[tokio::test]

@@ -230,7 +230,7 @@ impl PartitionHandle {
         let leader_epoch = match (status.role, status.leader_epoch) {
             (current, Some(epoch)) if current == role => epoch,
             (PartitionRole::Failed, _) => {
-                return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
+                return Err(self.failed_replica_error());
             }
             _ => return Err(not_serving(self.name(), KafkaError::NotLeaderOrFollower)),
         };
@@ -303,7 +303,7 @@ impl PartitionHandle {
         // cases an unchanged status proves that the records belong to the history that `status` describes.
         let latest = self.status();
         if latest.role == PartitionRole::Failed {
-            return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
+            return Err(self.failed_replica_error());
         }
         if (latest.role, latest.leader_epoch) != (status.role, status.leader_epoch)
             || latest.high_watermark < status.high_watermark

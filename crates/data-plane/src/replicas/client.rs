@@ -355,7 +355,7 @@ impl Replicas {
     ) -> Result<PartitionHandle, PartitionError> {
         self.table
             .get(partition)
-            .ok_or(PartitionError::NoReplica { partition })
+            .ok_or_else(|| self.not_open_error(partition))
     }
 }
 

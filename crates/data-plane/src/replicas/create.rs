@@ -81,6 +81,12 @@ pub enum CreateError {
         /// The partition.
         partition: TopicPartition,
     },
+    /// The replica's owner has panicked, and it is too early to open the log again.
+    #[error("the log of {partition} waits to be opened again after a panic")]
+    AwaitsReopening {
+        /// The partition.
+        partition: TopicPartition,
+    },
     /// The parked log cannot be returned to its name.
     #[error("cannot rename the parked log of {partition}")]
     Unpark {
@@ -103,6 +109,15 @@ pub(super) enum LogOrigin {
     New,
     /// The log existed at start-up but the metadata marks it as lost, so it is verified in full.
     MarkedLost,
+    /// The log's owner has panicked, so it is verified in full.
+    Abandoned,
+}
+
+/// Where a replica's log is opened, and the damage of the log that it replaces.
+struct LogSource {
+    directory_id: Option<DirectoryId>,
+    origin: LogOrigin,
+    damage: Option<Damage>,
 }
 
 impl Replicas {
@@ -117,6 +132,7 @@ impl Replicas {
     ) -> Option<PartitionHandle> {
         let error = match self.get_or_open(image, topic.clone(), id, state).await {
             Ok(handle) => return Some(handle),
+            Err(CreateError::AwaitsReopening { .. }) => return None,
             Err(error) => error,
         };
         // Retrying is useless until the metadata changes.
@@ -143,6 +159,7 @@ impl Replicas {
             .open_failures()
             .into_iter()
             .map(|(id, _)| id)
+            .chain(self.abandoned_replicas())
             .collect()
     }
 
@@ -156,7 +173,13 @@ impl Replicas {
         let local_id = self.context.broker_id;
         let (damage, on_disk) = match self.table.state(id) {
             Some(Replica::Open { handle, .. }) => return Ok(handle),
-            Some(Replica::Damaged { damage, .. }) => (Some(damage), None),
+            Some(Replica::Damaged { damage, .. }) => match self.abandoned_log(&damage) {
+                Some(log) if self.may_reopen(&damage, state) => {
+                    (None, Some((log.directory, LogOrigin::Abandoned)))
+                }
+                Some(_) => return Err(CreateError::AwaitsReopening { partition: topic }),
+                None => (Some(damage), None),
+            },
             Some(Replica::Opening { on_disk, .. }) => (None, on_disk),
             None => (None, None),
         };
@@ -170,11 +193,34 @@ impl Replicas {
             Some((log_dir, origin)) => (Some(log_dir), origin),
             None => (self.assigned_directory(image, id, state), LogOrigin::New),
         };
+        let source = LogSource {
+            directory_id,
+            origin,
+            damage,
+        };
+        self.open_and_start(image, topic, id, state, source).await
+    }
+
+    async fn open_and_start(
+        self: &Arc<Self>,
+        image: &MetadataImage,
+        topic: TopicPartition,
+        id: TopicIdPartition,
+        state: &PartitionState,
+        LogSource {
+            directory_id,
+            origin,
+            damage,
+        }: LogSource,
+    ) -> Result<PartitionHandle, CreateError> {
+        let local_id = self.context.broker_id;
         if directory_id.is_none_or(|log_dir| self.dirs.get(log_dir).is_none_or(DataDir::has_failed))
         {
             return Err(CreateError::DirectoryOffline { partition: topic });
         }
-        let is_spare = is_spare(state, local_id);
+        // An abandoned log counts as restored once it is open, so an empty one must not take its place.
+        let is_abandoned = origin == LogOrigin::Abandoned;
+        let is_spare = is_spare(state, local_id) && !is_abandoned;
         let must_exist = self.must_have_log(state);
         let settings =
             TopicSettings::from_image(image, &topic.topic, state, &self.context.log_defaults);
@@ -221,7 +267,11 @@ impl Replicas {
         let dir = log_dir.ok_or_else(|| CreateError::DirectoryOffline {
             partition: topic.clone(),
         })?;
-        Ok(self.start_replica(dir, topic, id, log, settings, false))
+        let handle = self.start_replica(dir, topic, id, log, settings, is_abandoned);
+        if is_abandoned {
+            self.update_report(&self.context.current_image());
+        }
+        Ok(handle)
     }
 
     /// Returns whether the partition relies on a log that this broker is known to have created. The
@@ -294,7 +344,9 @@ impl Replicas {
         };
         let (log, _) = opened?;
         // The entry of this name may belong to an earlier log.
-        log_dir.shared.high_watermarks.lower(topic, Offset::ZERO);
+        if origin != LogOrigin::Abandoned {
+            log_dir.shared.high_watermarks.lower(topic, Offset::ZERO);
+        }
         // Record the log before any acknowledgement, so that its later absence is detected as data
         // loss.
         let recorded = dir.register_logs(std::slice::from_ref(topic));
@@ -316,10 +368,15 @@ impl Replicas {
         existed_at_startup: bool,
     ) -> PartitionHandle {
         // The checkpoint goes by name, so its entry for a parked log may belong to another topic.
-        let high_watermark = match existed_at_startup {
-            true => dir.dir.high_watermark(&topic),
-            false => self.parked_high_watermarks.lock().remove(&id),
-        };
+        let checkpointed = dir
+            .dir
+            .high_watermark(&topic)
+            .filter(|_| existed_at_startup);
+        let high_watermark = self
+            .parked_high_watermarks
+            .lock()
+            .remove(&id)
+            .or(checkpointed);
         let owner_threads = dir.enter_owner_threads();
         let handle = PartitionHandle::start(PartitionStart {
             id,
@@ -419,7 +476,7 @@ pub(super) fn open_log(
             params.log_start = params.log_start.filter(|_| dir.is_registered(topic));
             params.clean_shutdown = false;
         }
-        LogOrigin::MarkedLost => {
+        LogOrigin::MarkedLost | LogOrigin::Abandoned => {
             params.recovery_point = Offset::ZERO;
             params.clean_shutdown = false;
         }

@@ -13,6 +13,7 @@ use trimaran_metadata::PartitionState;
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicPartition};
 
+use super::panics::AbandonedLog;
 use super::startup_scan::{is_relied_on, is_spare};
 use super::{CreateError, DataDir, Replicas};
 use crate::failures::{FailureKind, FailureSubject};
@@ -37,13 +38,20 @@ pub(super) struct Damage {
     pub(super) name: TopicPartition,
     pub(super) cause: DamageCause,
     pub(super) stage: DamageStage,
+    /// Set if the owner has panicked, and nothing is known to be wrong with the log.
+    pub(super) abandoned: Option<AbandonedLog>,
 }
 
 impl Damage {
     /// Creates the state for a log that could not be opened.
     pub(super) const fn at_opening(name: TopicPartition, cause: DamageCause) -> Self {
         let stage = DamageStage::AtOpening;
-        Self { name, cause, stage }
+        Self {
+            name,
+            cause,
+            stage,
+            abandoned: None,
+        }
     }
 
     /// Returns the last leader epoch in which the replica may have served since start-up.
@@ -89,6 +97,13 @@ impl Damage {
 
     /// Describes the cause and the next step, for operators.
     pub(super) fn reason(&self, state: Option<&PartitionState>, local_id: BrokerId) -> String {
+        if self.abandoned.is_some() {
+            return format!(
+                "{}: its task has panicked, which is a bug in Trimaran; its log is kept, and will \
+                 be verified and opened again",
+                self.name
+            );
+        }
         let cause = self.cause.description();
         let remedy = match state {
             Some(state)
@@ -134,7 +149,7 @@ pub(crate) enum CorruptionOutcome {
 impl Replicas {
     /// Stops a replica permanently. It leaves the ISR, and is quarantined and replicated again once
     /// the partition no longer depends on it. If no other replica has its records, it is left for
-    /// an operator.
+    /// an operator. The log of an owner that has panicked is opened again instead.
     ///
     /// Returns whether this instance of the replica was in service. Not cancel safe.
     pub(super) async fn take_out_of_service(
@@ -143,20 +158,26 @@ impl Replicas {
         cause: DamageCause,
     ) -> bool {
         let partition = handle.id();
+        let has_panicked = cause == DamageCause::Failed && handle.is_abandoned();
         let damage = Damage {
             name: handle.topic().clone(),
             cause,
             stage: DamageStage::Stopping,
+            abandoned: has_panicked.then(|| self.schedule_reopening(handle)),
         };
         if !self.table.set_damaged(handle, damage) {
             return false;
         }
-        tracing::error!(
-            partition = %handle.topic(), cause = cause.description(),
-            "a replica is damaged and out of service; the controllers will elect another leader if needed: check the disk"
-        );
-        if let Err(cause) = handle.close(CloseMode::Discard).await {
-            tracing::warn!(partition = %handle.topic(), cause, "a damaged replica did not close its log");
+        if has_panicked {
+            self.release_abandoned(handle).await;
+        } else {
+            tracing::error!(
+                partition = %handle.topic(), cause = cause.description(),
+                "a replica is damaged and out of service; the controllers will elect another leader if needed: check the disk"
+            );
+            if let Err(cause) = handle.close(CloseMode::Discard).await {
+                tracing::warn!(partition = %handle.topic(), cause, "a damaged replica did not close its log");
+            }
         }
         // Clear this replica's failures, so that its replacement does not inherit them.
         let replica = FailureSubject::Replica(partition);
@@ -218,13 +239,6 @@ impl Replicas {
                 self.shared.alarms.failed.raise();
                 // A failed directory is reported as a whole, not each replica in it.
                 if !self.is_in_failed_directory(&handle) {
-                    if handle.is_abandoned() {
-                        tracing::error!(
-                            partition = %handle.topic(),
-                            "the task that owned a replica has panicked, please report it; the \
-                             replica will be replicated again"
-                        );
-                    }
                     self.spawn_take_offline(handle, DamageCause::Failed);
                 }
             }

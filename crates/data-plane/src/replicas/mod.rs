@@ -22,6 +22,7 @@ mod follower_session;
 mod leader_proof;
 mod open_all;
 mod overview;
+mod panics;
 mod parking;
 mod read_delegation;
 mod report;
@@ -78,9 +79,11 @@ pub struct Replicas {
     reports: report::Reports,
     /// The number of corrupt replicas recreated since start-up.
     recreated_count: AtomicU64,
+    /// The number of owners that have panicked since start-up.
+    panic_count: AtomicU64,
     read_count: AtomicU64,
     marker_writer: OnceLock<Arc<dyn MarkerWriter>>,
-    /// The high watermarks of the logs that this process has parked.
+    /// The high watermarks of the logs that this process has parked, or whose owners have panicked.
     parked_high_watermarks: Mutex<BTreeMap<TopicIdPartition, Offset>>,
     moves: dir_moves::DirMoves,
     /// The last measurement of each directory.
@@ -105,6 +108,7 @@ impl Replicas {
             searches: timestamp_search::SearchLimiter::default(),
             reports: report::Reports::default(),
             recreated_count: AtomicU64::new(0),
+            panic_count: AtomicU64::new(0),
             read_count: AtomicU64::new(0),
             marker_writer: OnceLock::new(),
             parked_high_watermarks: Mutex::default(),

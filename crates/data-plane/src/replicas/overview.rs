@@ -33,6 +33,13 @@ pub struct DataDirStatus {
 }
 
 impl DataDirStatus {
+    /// Returns whether the directory has failed because of a bug, and not because of its disk.
+    pub fn has_panicked(&self) -> bool {
+        self.failure
+            .as_ref()
+            .is_some_and(|failure| failure.contains(trimaran_commit_log::FLUSH_PANICKED))
+    }
+
     /// Returns the state as `ok`, `lacks-room` or `failed`. Programs parse these values.
     pub const fn state(&self) -> &'static str {
         if self.failure.is_some() {

@@ -14,6 +14,7 @@ mod lease_test;
 mod links;
 mod new_partitions_test;
 mod pair;
+mod panic_test;
 mod quorum;
 mod read_delegation_test;
 mod scrub_test;

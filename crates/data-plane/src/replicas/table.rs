@@ -24,7 +24,7 @@ pub(super) enum Replica {
     /// The replica has an owner, which publishes its role.
     Open {
         handle: PartitionHandle,
-        /// Whether the log existed at start-up.
+        /// Whether the log existed at start-up, or was verified again after a panic.
         existed_at_startup: bool,
         /// Whether a read has found corruption in the log.
         is_suspect: bool,

@@ -57,6 +57,10 @@ pub fn partition_error(error: &PartitionError) -> ApiError {
         PartitionError::Rejected {
             outcome: Outcome::Unknown,
             ..
+        }
+        | PartitionError::Panicked {
+            outcome: Outcome::Unknown,
+            ..
         } => ApiError::kafka(error.kafka_error(), message).with_code(50003),
         _ => ApiError::kafka(error.kafka_error(), message),
     };
@@ -74,6 +78,7 @@ pub fn partition_error(error: &PartitionError) -> ApiError {
             api_error.with_details(json!({ "record": record }))
         }
         PartitionError::Rejected { .. }
+        | PartitionError::Panicked { .. }
         | PartitionError::NoReplica { .. }
         | PartitionError::DeletionUnsettled { .. } => with_outcome(api_error, write_outcome(error)),
         _ => api_error,

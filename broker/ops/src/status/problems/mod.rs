@@ -43,9 +43,10 @@ impl fmt::Debug for Problems {
 }
 
 impl Default for Problems {
-    /// Starts with the source that concerns the whole process.
+    /// Starts with the sources that concern the whole process.
     fn default() -> Self {
-        let sources: Vec<Source> = vec![Box::new(descriptors::problems)];
+        let panics = || Vec::from_iter(trimaran_logging::describe_panics().map(Problem::panic));
+        let sources: Vec<Source> = vec![Box::new(descriptors::problems), Box::new(panics)];
         Self {
             sources: RwLock::new(sources),
         }

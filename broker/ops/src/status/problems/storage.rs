@@ -33,7 +33,11 @@ fn of_directory(dir: &DataDirStatus) -> Option<Problem> {
         Some(failure) => (
             format!("the log directory {path} has failed"),
             failure.clone(),
-            "check the disk, then restart the broker",
+            if dir.has_panicked() {
+                "report the bug, then restart the broker"
+            } else {
+                "check the disk, then restart the broker"
+            },
         ),
         None => (
             format!("the log directory {path} rejects writes"),

@@ -237,7 +237,10 @@ impl Inner {
         let (key, requests) = (job.key, job.requests);
         let timer = SyncTimer::start(&job.target, requests.len());
         self.monitor.record_start(&timer);
-        let result = self.sync(job.target);
+        // After a panic it is unknown what was synced, so only the recovery at the next start can
+        // return the directory to service. Without a result, the job would look like a hung disk.
+        let result = catch_panic(|| self.sync(job.target))
+            .unwrap_or_else(|_| Err(self.health.fail_after_panic()));
         self.monitor.record(&timer);
         let mut queue = self.queue.lock();
         let (outcomes, wakeups) = queue.finish(&key, requests, result);

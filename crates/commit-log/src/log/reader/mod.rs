@@ -112,6 +112,20 @@ impl LogReader {
         self.shared.retire();
     }
 
+    /// Prepares a log that was dropped without being closed for being opened again by this process. It
+    /// retires the readers, waits for the cleaner, and purges the log from the journal. Blocks.
+    ///
+    /// # Errors
+    /// Fails if the directory is out of service.
+    pub fn release_abandoned(&self) -> Result<(), crate::disk::DirFailed> {
+        self.shared.retire();
+        self.shared.cleaning.close_and_wait();
+        match (&self.shared.context.journal, self.shared.dir.file_name()) {
+            (Some(journal), Some(name)) => journal.purge(&[Arc::from(name.to_string_lossy())]),
+            _ => Ok(()),
+        }
+    }
+
     pub(crate) const fn new(shared: Arc<Shared>) -> Self {
         Self { shared }
     }
