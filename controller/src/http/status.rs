@@ -162,6 +162,14 @@ fn render_metrics(app: &App, node: &Node) -> String {
         "Time since this node started",
         ConstGauge::new(Duration::from_millis(node.raft.clock().now().0).as_secs_f64()),
     );
+    let tasks = tokio::runtime::Handle::current()
+        .metrics()
+        .num_alive_tasks();
+    registry.register(
+        "controller_tasks",
+        "Tasks of this controller, running or waiting",
+        ConstGauge::new(tasks as u64),
+    );
     register_controller_metrics(registry.sub_registry_with_prefix("controller"), node);
     if let Some(tls) = app.access().tls() {
         register_expiry_metrics(&mut registry, &tls.status());

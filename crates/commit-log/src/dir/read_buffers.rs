@@ -35,6 +35,7 @@ struct IdleBuffers {
     bytes: usize,
     /// The number of leading buffers that were not used since the last [`ReadBuffers::free_idle`].
     untouched: usize,
+    evictions: u64,
 }
 
 impl ReadBuffers {
@@ -56,6 +57,11 @@ impl ReadBuffers {
             bytes: pooled.unwrap_or_else(|| Vec::with_capacity(bytes_max)),
             pool: Arc::clone(self),
         }
+    }
+
+    /// Returns how often the limit has caused an eviction.
+    pub fn evictions(&self) -> u64 {
+        self.idle.lock().evictions
     }
 
     /// Frees the buffers that were not used since the last call.
@@ -85,6 +91,7 @@ impl IdleBuffers {
         self.bytes += buffer.capacity();
         self.buffers.push(buffer);
         while self.bytes > bytes_max {
+            self.evictions += 1;
             self.bytes -= self.buffers.remove(0).capacity();
             self.untouched = self.untouched.saturating_sub(1);
         }

@@ -21,6 +21,7 @@ pub struct TailBudget {
     bytes_max: usize,
     used: AtomicUsize,
     clock: AtomicU64,
+    evictions: AtomicU64,
     logs: Mutex<Vec<Weak<dyn HasTail>>>,
 }
 
@@ -31,6 +32,7 @@ impl TailBudget {
             bytes_max,
             used: AtomicUsize::new(0),
             clock: AtomicU64::new(0),
+            evictions: AtomicU64::new(0),
             logs: Mutex::new(Vec::new()),
         }
     }
@@ -38,6 +40,11 @@ impl TailBudget {
     /// Returns the total size of all tail caches.
     pub fn used_bytes(&self) -> usize {
         self.used.load(Ordering::Relaxed)
+    }
+
+    /// Returns how often the limit has caused an eviction.
+    pub fn evictions(&self) -> u64 {
+        self.evictions.load(Ordering::Relaxed)
     }
 
     /// Registers a log whose tail cache may be evicted.
@@ -73,6 +80,7 @@ impl TailBudget {
         let Some(mut logs) = self.logs.try_lock() else {
             return; // Another thread is already evicting.
         };
+        self.evictions.fetch_add(1, Ordering::Relaxed);
         let mut live = Vec::with_capacity(logs.len());
         logs.retain(|weak| {
             weak.upgrade().is_some_and(|log| {

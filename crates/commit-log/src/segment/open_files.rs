@@ -37,6 +37,7 @@ struct FileCache {
     files: HashMap<Key, CacheEntry>,
     /// Every key of `files` once, in clock order. May also contain stale keys of closed segments.
     clock: VecDeque<Key>,
+    evictions: u64,
 }
 
 #[derive(Debug)]
@@ -61,10 +62,15 @@ impl OpenFiles {
         self.cache.lock().files.len()
     }
 
+    /// Returns how often the limit has caused an eviction.
+    pub fn evictions(&self) -> u64 {
+        self.cache.lock().evictions
+    }
+
     /// Closes the files that were not used since the last call.
     pub fn close_idle(&self) {
         let mut cache = self.cache.lock();
-        let FileCache { files, clock } = &mut *cache;
+        let FileCache { files, clock, .. } = &mut *cache;
         files.retain(|_, entry| std::mem::take(&mut entry.was_used));
         clock.retain(|key| files.contains_key(key));
     }
@@ -83,8 +89,11 @@ impl OpenFiles {
 
     /// Closes all cached files and returns whether there were any.
     fn close_all(&self) -> bool {
-        let closed = std::mem::take(&mut *self.cache.lock());
-        !closed.files.is_empty()
+        let mut cache = self.cache.lock();
+        cache.clock.clear();
+        let closed = std::mem::take(&mut cache.files);
+        drop(cache);
+        !closed.is_empty()
     }
 
     /// Allocates a new segment id.
@@ -132,6 +141,7 @@ impl FileCache {
         // `clock`.
         let is_new = self.files.insert(key, entry).is_none();
         while self.files.len() > files_max {
+            self.evictions += 1;
             self.close_one();
         }
         if is_new {

@@ -159,6 +159,22 @@ impl Replicas {
         &self.shared.remote
     }
 
+    /// Returns the name of each cache of the logs, and how often its limit has caused an eviction.
+    pub fn cache_evictions(&self) -> Vec<(&'static str, u64)> {
+        let mut caches = Vec::new();
+        // All directories share these caches.
+        if let Some(dir) = self.dirs.iter().next() {
+            let context = dir.dir.context();
+            caches.push(("tails", context.tails.evictions()));
+            caches.push(("open_files", context.files.evictions()));
+            caches.push(("read_buffers", context.buffers.evictions()));
+        }
+        if let Some(storage) = self.shared.remote.storage.get() {
+            caches.push(("remote", storage.reader.cache_evictions()));
+        }
+        caches
+    }
+
     /// Returns the table of replicas.
     #[must_use]
     pub const fn table(&self) -> &Arc<ReplicaTable> {

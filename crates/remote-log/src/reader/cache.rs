@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -87,6 +88,7 @@ impl Entry {
 #[derive(Debug)]
 pub(super) struct Cache {
     bytes_max: u64,
+    evictions: AtomicU64,
     entries: Mutex<BTreeMap<Key, Entry>>,
 }
 
@@ -94,8 +96,13 @@ impl Cache {
     pub(super) const fn new(bytes_max: u64) -> Self {
         Self {
             bytes_max,
+            evictions: AtomicU64::new(0),
             entries: Mutex::new(BTreeMap::new()),
         }
+    }
+
+    pub(super) fn evictions(&self) -> u64 {
+        self.evictions.load(Ordering::Relaxed)
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -154,6 +161,7 @@ impl Cache {
                 return false;
             };
             let key = key.clone();
+            self.evictions.fetch_add(1, Ordering::Relaxed);
             used -= entries.remove(&key).map_or(0, |entry| entry.bytes);
         }
         true
@@ -201,5 +209,6 @@ mod tests {
         }
         let finished = tokio::time::timeout(Duration::from_secs(120), tasks.join_all());
         finished.await.expect("a task was never woken");
+        assert!(cache.evictions() > 0);
     }
 }

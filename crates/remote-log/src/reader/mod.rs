@@ -68,6 +68,11 @@ impl RemoteReader {
         self.cache.bytes()
     }
 
+    /// Returns how often the limit of the cache has caused an eviction.
+    pub fn cache_evictions(&self) -> u64 {
+        self.cache.evictions()
+    }
+
     /// Returns how many bytes were downloaded for readers.
     pub fn downloaded_bytes(&self) -> u64 {
         self.downloaded_bytes.load(Ordering::Relaxed)

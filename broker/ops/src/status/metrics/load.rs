@@ -22,6 +22,15 @@ type Gauges<const LABELS: usize> = Family<[(&'static str, String); LABELS], Gaug
 pub(crate) fn register_load(registry: &mut Registry, replicas: &Replicas, memory: &MemoryBudgets) {
     register_sizes(registry, replicas);
     register_threads(registry);
+    let evictions = Family::<[(&str, &str); 1], Counter>::default();
+    for (cache, count) in replicas.cache_evictions() {
+        evictions.get_or_create(&[("cache", cache)]).inc_by(count);
+    }
+    registry.register(
+        "cache_evictions",
+        "Times that a cache dropped entries to stay within its limit",
+        evictions,
+    );
     let [shrinks, expansions] = replicas.isr_change_counts().map(ConstCounter::new);
     registry.register(
         "isr_shrinks",
@@ -102,6 +111,11 @@ fn register_threads(registry: &mut Registry) {
         "network_thread_busy_seconds",
         "Time that each of the num.network.threads has worked",
         busy,
+    );
+    registry.register(
+        "tasks",
+        "Tasks of the network threads, running or waiting",
+        ConstGauge::new(runtime.num_alive_tasks() as u64),
     );
     registry.register(
         "tasks_queued",
