@@ -14,6 +14,7 @@
 # sim            simulate SEEDS=1 clusters with faults, each from its seed; PROFILE=dev shares the tests' build; ARGS=--help lists the options
 # sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs; PROFILE=dev builds sooner
 # chaos          inject faults into real processes in network namespaces, as root; ARGS go to tests/chaos/run
+# soak           load 2,000 partitions with 16 threads and small caches for MINUTES=30, and check for leaks, as root; ARGS go to tests/chaos/run
 # bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
 # bench-peers    compare with Apache Kafka and NATS JetStream on this machine; ARGS=--help lists the options
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
@@ -34,7 +35,7 @@ profile_dir = $(CARGO_TARGET_DIR)/$(patsubst dev,debug,$(1))
 # $(call cargo,COMMAND,PROFILE) compiles only the crates whose contents differ from those in the build directory.
 cargo = .ci/cached-build "$(call profile_dir,$(2))" cargo $(1) --locked --profile $(2)
 
-.PHONY: run test test-all test-clients test-console test-deploy test-kafka test-migration test-tiering conformance sim sim-bugs chaos verify fix \
+.PHONY: run test test-all test-clients test-console test-deploy test-kafka test-migration test-tiering conformance sim sim-bugs chaos soak verify fix \
 	bench bench-peers package image fuzz clean tools build build-programs build-tests
 
 tools:
@@ -87,6 +88,11 @@ test-tiering: build-programs
 chaos: build-programs
 	$(call cargo,build,dev) --workspace --bin check-history
 	tests/chaos/run $(ARGS)
+
+MINUTES ?= 30
+soak: build-programs
+	$(call cargo,build,dev) --workspace --bin check-history
+	tests/chaos/run --soak --seconds $$((60 * $(MINUTES))) $(ARGS)
 
 sim: PROFILE = simulation
 sim: tools

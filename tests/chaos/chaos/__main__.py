@@ -1,6 +1,7 @@
 """Runs one trial for each seed, and prints the verdicts."""
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -11,7 +12,7 @@ from dataclasses import replace
 from launcher import ClusterError, program
 
 from chaos import network, options
-from chaos.waiting import RECOVERY_SECONDS
+from chaos.waiting import PATIENCE, PATIENCE_VARIABLE, RECOVERY_SECONDS
 
 PROGRAMS = ["trimaran", "trimaran-broker", "trimaran-controller", "check-history"]
 # Each tool, and the Debian package that provides it.
@@ -26,6 +27,7 @@ TOOLS = {
     "unshare": "util-linux",
 }
 PRINTED_PROBLEMS = 10
+SOAK_PATIENCE = 5
 
 
 def missing_support() -> str | None:
@@ -46,16 +48,19 @@ def run_trial(settings: options.Options) -> Counter[str]:
     (directory / "logs").mkdir(parents=True)
     log = directory / "logs/trial.log"
     print(f"seed {settings.seed}: injecting faults for {settings.seconds} s, in {directory}", flush=True)
-    command = network.isolated(sys.executable, "-m", "chaos.trial", f"--output={settings.output}", *settings.replay_arguments())
+    module = "chaos.soak" if settings.soak else "chaos.trial"
+    patience = SOAK_PATIENCE if settings.soak else 1
+    environment = {**os.environ, PATIENCE_VARIABLE: str(patience * PATIENCE)}
+    command = network.isolated(sys.executable, "-m", module, f"--output={settings.output}", *settings.replay_arguments())
     with log.open("w") as output, suppress(subprocess.TimeoutExpired):
-        timeout = settings.seconds + 2 * settings.fault_seconds + 10 * RECOVERY_SECONDS
-        subprocess.run(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=timeout)
+        timeout = settings.seconds + 2 * settings.fault_seconds + 10 * patience * RECOVERY_SECONDS
+        subprocess.run(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment, timeout=timeout)
     if not (directory / "verdict.json").exists():
         print(f"seed {settings.seed} failed: the trial crashed or timed out. The end of {log}:")
         print(*log.read_text(errors="replace").splitlines()[-PRINTED_PROBLEMS:], sep="\n", flush=True)
         return Counter()
     verdict = json.loads((directory / "verdict.json").read_text())
-    print(verdict["summary"], flush=True)
+    print(*verdict["measurements"], verdict["summary"], sep="\n", flush=True)
     if verdict["result"] == "passed":
         shutil.rmtree(directory / "data")
     else:

@@ -8,9 +8,9 @@ import launcher
 
 from chaos import rest
 from chaos.client import Endpoints
-from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
+from chaos.waiting import PATIENCE, RECOVERY_SECONDS, Unavailable, retry
 
-COMMAND_SECONDS = 10
+COMMAND_SECONDS = 10 * PATIENCE
 
 NodeType = TypeVar("NodeType", bound=launcher.Node, covariant=True)
 

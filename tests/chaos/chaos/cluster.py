@@ -40,18 +40,19 @@ class Node(launcher.Node):
 
 
 class Cluster(ClusterAdmin[Node]):
-    """The nodes of one trial. `rng` draws their timeouts and sizes."""
+    """The nodes of one trial. `rng` draws their timeouts and sizes, unless `broker_settings` has them."""
 
-    def __init__(self, directory: Path, rng: random.Random) -> None:
+    def __init__(self, directory: Path, rng: random.Random, broker_settings: Mapping[str, object]) -> None:
         subprocess.run(
             ["cc", "-O2", "-shared", "-fPIC", "-o", directory / "slow-disk.so", SLOW_DISK_SOURCE, "-ldl"], check=True
         )
         controllers = [Node("controller", number + 1, directory) for number in range(CONTROLLERS)]
         brokers = [Node("broker", number + 1, directory) for number in range(BROKERS)]
         super().__init__(directory, controllers, brokers, ",".join(f"{it.host.address}:{KAFKA_PORT}" for it in brokers))
-        shared = {"allow_insecure": "true", "broker.session.timeout.ms": rng.choice([2000, 4000, 9000])}
+        session_timeout = broker_settings.get("broker.session.timeout.ms", rng.choice([2000, 4000, 9000]))
+        shared = {"allow_insecure": "true", "broker.session.timeout.ms": session_timeout}
         self._configure_controllers(shared, rng)
-        self._configure_brokers(shared, rng)
+        self._configure_brokers({**shared, **broker_settings}, rng)
 
     def _configure_controllers(self, shared: Mapping[str, object], rng: random.Random) -> None:
         entries = rng.choice([50, 20000])
@@ -68,7 +69,6 @@ class Cluster(ClusterAdmin[Node]):
 
     def _configure_brokers(self, shared: Mapping[str, object], rng: random.Random) -> None:
         settings = {
-            **shared,
             "controller.quorum.bootstrap.servers": ",".join(node.http_address for node in self.controllers),
             "auto.create.topics.enable": "false",
             "replica.lag.time.max.ms": rng.choice([3000, 6000]),
@@ -80,6 +80,7 @@ class Cluster(ClusterAdmin[Node]):
             "log.initial.task.delay.ms": 1000,
             "log.journal.bytes": rng.choice(["0", "1MiB"]),
             "log.scrub.interval.ms": 3000,
+            **shared,
         }
         for node in self.brokers:
             listeners = {

@@ -63,14 +63,24 @@ class RecordingProducer:
         self._pending: dict[int, Json] = {}
         self._reports: list[tuple[int, KafkaError | None, Message]] = []
 
-    def send(self, topic: str, partition: int, key: int | None = None, tombstone: bool = False, **fields: object) -> None:
-        """Queues a record with a new id. `fields` are added to its event."""
+    def send(
+        self,
+        topic: str,
+        partition: int,
+        key: int | None = None,
+        tombstone: bool = False,
+        padding: bytes = b"",
+        **fields: object,
+    ) -> None:
+        """Queues a record with a new id. `padding` becomes a header, and `fields` are added to its event."""
         sequence = next(self._sequences)
         value_id = {"producer": self.id, "sequence": sequence}
         attempt = {"topic": topic, "partition": partition, "value": value_id, "key": key, "tombstone": tombstone, **fields}
         self._pending[sequence] = {**attempt, "idempotence": "sequenced", "invoked": self._history.now()}
         value = None if tombstone else json.dumps(payload(value_id))
-        self.producer.produce(topic, value, None if key is None else str(key), partition, partial(self._delivered, sequence))
+        encoded_key = None if key is None else str(key)
+        delivered = partial(self._delivered, sequence)
+        self.producer.produce(topic, value, encoded_key, partition, delivered, headers={"padding": padding} if padding else {})
 
     def poll(self, seconds: float) -> None:
         """Waits for delivery reports, and records them. Raises `KafkaException` for a fatal error."""

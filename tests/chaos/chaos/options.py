@@ -18,6 +18,9 @@ Each run writes verdict.json, plot.svg, history.jsonl and logs/ to DIR/seed-N, a
 Exit status: 0 if every run passed, 1 if a run failed or did too little, 2 for a usage error, 3 if the test cannot run here.
 """
 SHORT_FORM = ["--seed=1", "--seconds=40", "--fault-seconds=5"]
+# These faults restart no node, which would hide a leak.
+SOAK_FAULTS = ["pause", "partial-partition", "client-partition", "packet-loss", "slow-disk"]
+SOAK_FORM = ["--seconds=1800", "--fault-seconds=4", "--faults", *SOAK_FAULTS]
 
 
 @dataclass(frozen=True)
@@ -30,15 +33,18 @@ class Options:
     output: Path
     faults: list[str]
     fault_seconds: int
+    soak: bool
 
     @property
     def directory(self) -> Path:
         """The directory of the run with `seed`."""
-        return self.output / f"seed-{self.seed}"
+        return self.output / f"{'soak' if self.soak else 'seed'}-{self.seed}"
 
     def replay_arguments(self) -> list[str]:
         """Returns the arguments that repeat the run with `seed`."""
         arguments = [f"--seed={self.seed}", f"--seconds={self.seconds}", f"--fault-seconds={self.fault_seconds}"]
+        if self.soak:
+            arguments.append("--soak")
         return arguments if self.faults == list(FAULTS) else [*arguments, "--faults", *self.faults]
 
 
@@ -73,7 +79,11 @@ def parse(arguments: Sequence[str]) -> Options:
         help="the longest time to hold a fault (default: %(default)s)",
     )
     add("--short", action="store_true", help=f"the form for CI, which changes the defaults to {' '.join(SHORT_FORM)}")
-    defaults = SHORT_FORM if parser.parse_args(arguments).short else []
+    add("--soak", action="store_true", help=f"the soak test, in DIR/soak-N, with the defaults {' '.join(SOAK_FORM)}")
+    given = parser.parse_args(arguments)
+    defaults = SOAK_FORM if given.soak else SHORT_FORM if given.short else []
     values = vars(parser.parse_args([*defaults, *arguments]))
+    if given.soak and not set(values["faults"]) <= set(SOAK_FAULTS):
+        parser.error(f"the soak test supports only the faults {', '.join(SOAK_FAULTS)}")
     del values["short"]
     return Options(**values)

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from chaos.waiting import Unavailable
+from chaos.waiting import PATIENCE, Unavailable
 
-TIMEOUT_SECONDS = 3
+TIMEOUT_SECONDS = 3 * PATIENCE
 
 
 @dataclass(frozen=True)

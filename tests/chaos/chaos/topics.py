@@ -1,14 +1,14 @@
 """The topics and groups of a trial."""
 
 import random
-from functools import partial
+from collections.abc import Sequence
 
 from launcher import Node
 
 from chaos.admin import ClusterAdmin
 from chaos.cluster import REPLICATION_FACTOR
 from chaos.history import History
-from chaos.waiting import RECOVERY_SECONDS, retry
+from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 
 PARTITIONS = 3
 # Kafka and HTTP producers write this topic, and every group reads it.
@@ -16,6 +16,7 @@ EVENTS = "events"
 # Transactions copy each record of `EVENTS` to this topic.
 COPIES = "copies"
 COMPACTED = "compacted"
+COMPACTION = ["cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=3000"]
 TOPICS = [EVENTS, COPIES, COMPACTED]
 # Only the brokers write this topic, so the history has no reads of it.
 DEAD_LETTERS = "dead-letters"
@@ -30,8 +31,22 @@ def create(cluster: ClusterAdmin[Node], history: History, rng: random.Random) ->
     for topic in [*TOPICS, DEAD_LETTERS]:
         settings = [f"segment.ms={rng.choice([2000, 5000])}", f"segment.bytes={rng.choice([16384, 1048576])}"]
         if topic == COMPACTED:
-            settings += ["cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=3000"]
-        options = [f"--partitions={PARTITIONS}", f"--replication-factor={REPLICATION_FACTOR}"]
-        options += [f"--config={setting}" for setting in settings]
-        retry(f"the creation of {topic}", RECOVERY_SECONDS, partial(cluster.run, "topic", "create", topic, *options))
-        history.record("topic", topic=topic, compacted=topic == COMPACTED)
+            settings += COMPACTION
+        create_topic(cluster, history, topic, PARTITIONS, settings)
+
+
+def create_topic(cluster: ClusterAdmin[Node], history: History, topic: str, partitions: int, settings: Sequence[str]) -> None:
+    """Creates a topic with settings of the form KEY=VALUE, and records it."""
+    options = [f"--partitions={partitions}", f"--replication-factor={REPLICATION_FACTOR}"]
+    options += [f"--config={setting}" for setting in settings]
+
+    def attempt() -> None:
+        try:
+            cluster.run("topic", "create", topic, *options)
+        except Unavailable:
+            # An attempt may have succeeded without a response.
+            if topic not in cluster.get("/topics"):
+                raise
+
+    retry(f"the creation of {topic}", RECOVERY_SECONDS, attempt)
+    history.record("topic", topic=topic, compacted=topic == COMPACTED)

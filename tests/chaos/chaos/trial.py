@@ -5,6 +5,7 @@ import os
 import random
 import sys
 import threading
+from collections.abc import Mapping
 
 from launcher import ClusterError
 
@@ -25,10 +26,10 @@ log = logging.getLogger(__name__)
 class Trial:
     """The cluster, the clients and the faults of one seed."""
 
-    def __init__(self, settings: options.Options) -> None:
+    def __init__(self, settings: options.Options, broker_settings: Mapping[str, object] | None = None) -> None:
         self._options = settings
         network.create_bridge()
-        self._cluster = Cluster(settings.directory, self._rng("cluster"))
+        self._cluster = Cluster(settings.directory, self._rng("cluster"), broker_settings or {})
         self._history = History(settings.directory / "history.jsonl")
         self._workloads = Workloads(self._cluster.endpoints, self._history, self._rng("workloads"))
         self._injector = Injector(self._cluster, self._history, self._rng("faults"), settings.faults)
@@ -46,7 +47,7 @@ class Trial:
         verdict.failures += self._workloads.failures
         verdict.check_logs(node.log for node in self._cluster.nodes)
         verdict.check_history(history.path)
-        verdict.check_coverage(history.samples)
+        self._judge(verdict)
         (settings.directory / "plot.svg").write_text(
             Plot(history.samples, verdict.faults).svg(f"Chaos test, {verdict.summary()}")
         )
@@ -56,13 +57,11 @@ class Trial:
         cluster, history, workloads = self._cluster, self._history, self._workloads
         cluster.start()
         queues.configure(Client(cluster.endpoints, history, self._rng("queue"), threading.Event()))
-        topics.create(cluster, history, self._rng("topics"))
+        self._create_topics()
         workloads.start()
         try:
             workloads.wait_for_progress()
-            end = history.now() + self._options.seconds * SECOND
-            while history.now() < end and not workloads.failures:
-                self._injector.run_round(self._options.fault_seconds)
+            self._inject_faults()
             log.info("waiting for the cluster and the clients to recover")
             cluster.wait_until_healthy()
             workloads.wait_for_progress()
@@ -70,17 +69,39 @@ class Trial:
             log.info("stopping the clients")
             workloads.stop()
         log.info("reading every replica, and draining the queue")
-        read_back(cluster, Client(cluster.endpoints, history, self._rng("read-back"), threading.Event()))
+        self._read_back()
         log.info("stopping the nodes")
         for node in reversed(cluster.nodes):
             node.kill()
+
+    def _create_topics(self) -> None:
+        topics.create(self._cluster, self._history, self._rng("topics"))
+
+    def _inject_faults(self) -> None:
+        end = self._history.now() + self._options.seconds * SECOND
+        while self._history.now() < end and not self._workloads.failures:
+            self._run_round()
+
+    def _run_round(self) -> None:
+        self._injector.run_round(self._options.fault_seconds)
+
+    def _read_back(self) -> None:
+        read_back(self._cluster, Client(self._cluster.endpoints, self._history, self._rng("read-back"), threading.Event()))
+
+    def _judge(self, verdict: Verdict) -> None:
+        verdict.check_coverage(self._history.samples)
 
     def _rng(self, purpose: str) -> random.Random:
         return random.Random(f"{self._options.seed} {purpose}")
 
 
-if __name__ == "__main__":
+def main(kind: type[Trial]) -> None:
+    """Runs a trial with this process's arguments, and exits."""
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(threadName)s: %(message)s")
-    Trial(options.parse(sys.argv[1:])).run()
+    kind(options.parse(sys.argv[1:])).run()
     # A regular exit would run librdkafka's destructors, which can wait for brokers that are gone.
     os._exit(0)
+
+
+if __name__ == "__main__":
+    main(Trial)

@@ -29,6 +29,8 @@ class Verdict:
     operations: dict[str, int] = field(default_factory=dict)
     faults: list[Injection] = field(default_factory=list)
     checker: Json = field(default_factory=dict)
+    # Lines that are printed whatever the result.
+    measurements: list[str] = field(default_factory=list)
 
     @property
     def result(self) -> str:

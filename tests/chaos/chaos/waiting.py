@@ -1,5 +1,6 @@
 """Waiting for a condition with a deadline."""
 
+import os
 import time
 from collections.abc import Callable
 from typing import TypeVar
@@ -7,8 +8,11 @@ from typing import TypeVar
 Result = TypeVar("Result")
 
 RETRY_SECONDS = 0.2
+# A factor for the limits on recovery, HTTP requests and commands. The soak test raises it for its far larger cluster.
+PATIENCE_VARIABLE = "TRIMARAN_CHAOS_PATIENCE"
+PATIENCE = int(os.environ.get(PATIENCE_VARIABLE, "1"))
 # The limit for a start, a clean shutdown or a recovery while no fault is active.
-RECOVERY_SECONDS = 90
+RECOVERY_SECONDS = 90 * PATIENCE
 
 
 class Unavailable(Exception):

@@ -46,10 +46,16 @@ class Workloads:
         self.failures: list[str] = []
         self._history = history
         self._stop = threading.Event()
-        self._threads = []
+        self._endpoints = endpoints
+        self._rng = rng
+        self._threads: list[threading.Thread] = []
         for name in names:
-            client = Client(endpoints, history, random.Random(rng.random()), self._stop)
-            self._threads.append(threading.Thread(target=self._run, args=(CLIENTS[name], client), name=name, daemon=True))
+            self.add(name, CLIENTS[name])
+
+    def add(self, name: str, body: Callable[[Client], None]) -> None:
+        """Adds a client. Call it before `start`."""
+        client = Client(self._endpoints, self._history, random.Random(self._rng.random()), self._stop)
+        self._threads.append(threading.Thread(target=self._run, args=(body, client), name=name, daemon=True))
 
     def start(self) -> None:
         """Starts every client."""

@@ -1,0 +1,70 @@
+"""Clients that keep the brokers' caches full. Their records are few and large, so that the history stays small."""
+
+import itertools
+from contextlib import closing, suppress
+from dataclasses import dataclass
+
+from chaos.client import Client
+from chaos.history import SECOND
+from chaos.http_clients import read_page
+from chaos.kafka_clients import RecordingConsumer, RecordingProducer
+from chaos.waiting import RECOVERY_SECONDS, Unavailable, Violation
+
+ASSIGNED_PARTITIONS = 8
+RECORDS_PER_ASSIGNMENT = 40
+
+
+@dataclass(frozen=True)
+class BulkTopic:
+    """A topic that receives a burst of records about once a second."""
+
+    name: str
+    partitions: int
+    record_bytes: int
+    burst_records: int
+
+
+def produce(client: Client, topic: BulkTopic) -> None:
+    """Writes to each partition in turn. It waits for every burst, so a slow cluster builds up no backlog."""
+    partitions = itertools.cycle(range(topic.partitions))
+    settings = {"delivery.timeout.ms": 0, "topic.metadata.refresh.interval.ms": 30_000, "request.timeout.ms": 30_000}
+    settings["socket.timeout.ms"] = 30_000
+    with closing(RecordingProducer(client, settings)) as producer:
+        burst_records = topic.partitions
+        while client.pause(1):
+            for partition in itertools.islice(partitions, burst_records):
+                producer.send(topic.name, partition, padding=client.rng.randbytes(topic.record_bytes))
+            if not producer.flush(RECOVERY_SECONDS):
+                raise Violation(f"records for {topic.name} were not acknowledged within {RECOVERY_SECONDS} s")
+            burst_records = topic.burst_records
+
+
+def draw_positions(client: Client, topic: BulkTopic, count: int) -> dict[int, int]:
+    """Returns the offset of a random acknowledged record for each of at most `count` partitions."""
+    partitions = client.rng.choices(range(topic.partitions), k=count)
+    ends = {partition: client.history.acked_end(topic.name, partition) for partition in partitions}
+    return {partition: client.rng.randrange(end) for partition, end in ends.items() if end > 0}
+
+
+def read_over_http(client: Client, topic: BulkTopic) -> None:
+    """Reads single pages at random positions."""
+    history = client.history
+    while client.pause(0.5):
+        for partition, offset in draw_positions(client, topic, 1).items():
+            with suppress(Unavailable):
+                records, _ = read_page(client.rng.choice(client.endpoints.http_servers), topic.name, partition, offset)
+                history.record_read(topic.name, partition, offset, records, consumer=history.new_id(), read_committed=True)
+
+
+def read_over_kafka(client: Client, topic: BulkTopic) -> None:
+    """Reads a few records at random positions, each time with a new consumer and another fetch size."""
+    history = client.history
+    while client.pause(3):
+        settings = {"max.partition.fetch.bytes": client.rng.randrange(100_000, 1_000_000), "queued.max.messages.kbytes": 1024}
+        with closing(RecordingConsumer(client, topic.name, "readers", settings)) as consumer:
+            consumer.assign(draw_positions(client, topic, ASSIGNED_PARTITIONS))
+            deadline = history.now() + 5 * SECOND
+            remaining = RECORDS_PER_ASSIGNMENT
+            while remaining and history.now() < deadline:
+                if consumer.poll(0.2):
+                    remaining -= 1

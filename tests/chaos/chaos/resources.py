@@ -1,0 +1,57 @@
+"""Measures what a node holds, and decides whether that levels off."""
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from statistics import median
+
+from launcher import Process
+
+from chaos import rest
+
+# The growth that counts as noise, as an amount plus a share of the earlier level.
+TOLERANCES = {"memory (MB)": (8, 0.1), "descriptors": (20, 0.03), "threads": (30, 0.1), "tasks": (40, 0.1)}
+SAMPLES_MIN = 12
+
+Usage = Mapping[str, float]
+
+
+def read_metrics(address: str) -> dict[str, float]:
+    """Returns a node's series, by their names with labels. Raises `Unavailable` if it does not respond."""
+    lines = rest.request(address, "GET", "/metrics").success().splitlines()
+    series = (line.rpartition(" ") for line in lines if line and not line.startswith("#"))
+    return {name: float(value) for name, _, value in series}
+
+
+def measure(process: Process, role: str, metrics: Mapping[str, float]) -> Usage:
+    """Returns the current amount of each resource in `TOLERANCES`."""
+    return {
+        "memory (MB)": process.anonymous_megabytes(),
+        "descriptors": len(os.listdir(f"/proc/{process.pid}/fd")),
+        "threads": len(os.listdir(f"/proc/{process.pid}/task")),
+        "tasks": metrics[f"trimaran_{role}_tasks"],
+    }
+
+
+@dataclass(frozen=True)
+class Trend:
+    """The level of a resource in each quarter of a run. A level is a median, so that the peaks of faults do not count."""
+
+    resource: str
+    levels: Sequence[float]
+
+    @property
+    def is_growing(self) -> bool:
+        """Whether the last quarter is clearly above both quarters of the first half."""
+        amount, share = TOLERANCES[self.resource]
+        return self.levels[-1] > max(self.levels[:2]) * (1 + share) + amount
+
+    def __str__(self) -> str:
+        return " ".join([self.resource, *(f"{level:.0f}" for level in self.levels)])
+
+
+def trends(samples: Sequence[Usage]) -> list[Trend]:
+    """Returns the trend of each resource in at least `SAMPLES_MIN` samples of one process."""
+    assert len(samples) >= SAMPLES_MIN
+    quarters = [samples[len(samples) * number // 4 : len(samples) * (number + 1) // 4] for number in range(4)]
+    return [Trend(name, [median(sample[name] for sample in quarter) for quarter in quarters]) for name in TOLERANCES]
