@@ -111,12 +111,8 @@ impl PartitionHandle {
         let bytes_max = query.bytes_max.min(READ_BYTES_MAX);
         let range = self.reader().locate_verified(from, end, bytes_max)?;
         if query.isolation == Isolation::ReadCommitted {
-            let aborted =
-                self.read_cached(|log| log.aborted_transactions(from, range.offsets().end));
+            let aborted = self.read_cached(|log| aborted_since(log, from, range.offsets().end));
             records.aborted = to_ranges(aborted?.ok()?);
-            if self.has_left_disk(from, &status) {
-                return None;
-            }
         }
         self.check_history(&status).ok()?;
         Some((records, range))
@@ -280,7 +276,7 @@ impl PartitionHandle {
         };
         let from = query.offset;
         let result = self
-            .read_in_epoch(status, move |log| log.aborted_transactions(from, end))
+            .read_in_epoch(status, move |log| aborted_since(log, from, end))
             .await?;
         Ok(to_ranges(result))
     }
@@ -329,6 +325,17 @@ impl PartitionHandle {
             }
         }
     }
+}
+
+/// Returns the aborted transactions of records that were just read. Fails if the owner has deleted
+/// those records since, because the lookup then omits their transactions.
+fn aborted_since(
+    log: &LogReader,
+    from: Offset,
+    end: Offset,
+) -> Result<Vec<AbortedTransaction>, ReadError> {
+    let aborted = log.aborted_transactions(from, end)?;
+    log.read(from, from, 0).map(|_| aborted)
 }
 
 pub(crate) fn to_ranges(transactions: Vec<AbortedTransaction>) -> Vec<AbortedRange> {

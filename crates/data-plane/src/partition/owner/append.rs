@@ -280,8 +280,10 @@ impl Owner {
             self.context.id,
             self.context.now(),
         );
-        self.await_acknowledgements(requests.into_iter().zip(sizes), &appended, epoch);
+        // Publish first: a client that gets its response with `acks=1` may at once read from the new
+        // log end on another thread.
         self.publish();
+        self.await_acknowledgements(requests.into_iter().zip(sizes), &appended, epoch);
         self.status.parked_fetches().wake_all();
         self.flush_if_due();
     }
