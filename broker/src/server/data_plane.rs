@@ -82,6 +82,7 @@ pub(super) async fn open(
         cause,
     })?;
     let replicas = Replicas::new(context.clone(), dirs);
+    replicas.set_min_free_percent(config.logs.min_free_percent);
     let tiering = config.remote.as_ref().zip(store).map(|(remote, store)| {
         let config = tiering_config(remote, store);
         let tiering = LogTiering::new(Arc::clone(&replicas), config, network);
@@ -255,11 +256,7 @@ fn start_maintenance_tasks(
     tasks.run_forever("log directories", stop, directories);
     let watch = Arc::clone(replicas).watch_free_space();
     tasks.run_forever("free space", stop, watch);
-    tasks.run_forever(
-        "disk space",
-        stop,
-        Arc::clone(replicas).measure_space(logs.min_free_percent),
-    );
+    tasks.run_forever("disk space", stop, Arc::clone(replicas).measure_space());
     tasks.run_forever(
         "directory moves",
         stop,

@@ -46,7 +46,7 @@ impl RebalanceArguments {
             .await
             .ok()
             .as_ref()
-            .and_then(plan_text::out_of_service);
+            .and_then(plan_text::omissions);
         printer.result(&json!({ "moved": moved }), |_| match (moved, warning) {
             (_, Some(warning)) => format!("{moved} partitions have moved. {warning}"),
             (0, _) => "the cluster is balanced; nothing had to move".to_owned(),

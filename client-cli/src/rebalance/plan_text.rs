@@ -24,7 +24,7 @@ pub(super) fn format_plan(plan: &RebalancePlan) -> String {
     let header = ["NODE", "RACK", "REPLICAS", "LEADS", "DATA"];
     let mut text = table(&header, plan.brokers.iter().map(row).collect());
     let moves = &plan.plan.data;
-    if let Some(warning) = out_of_service(plan) {
+    if let Some(warning) = omissions(plan) {
         text.push_str(&format!("\n\n{warning}"));
     } else if moves.is_empty() {
         text.push_str("\n\nThe cluster is balanced; nothing has to move.");
@@ -57,8 +57,20 @@ pub(super) fn format_plan(plan: &RebalancePlan) -> String {
     text
 }
 
+/// Says what the plan leaves undone.
+pub(super) fn omissions(plan: &RebalancePlan) -> Option<String> {
+    let mut lines = Vec::from_iter(out_of_service(plan));
+    if !plan.waiting.is_empty() {
+        lines.push(
+            "Some moves wait for space. Free some or add a broker, and rebalance again:".to_owned(),
+        );
+        lines.extend(plan.waiting.iter().map(|reason| format!("  {reason}")));
+    }
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
 /// Says which brokers keep replicas although they are out of service.
-pub(super) fn out_of_service(plan: &RebalancePlan) -> Option<String> {
+fn out_of_service(plan: &RebalancePlan) -> Option<String> {
     let first = plan.out_of_service.first()?;
     Some(format!(
         "Replicas stay on brokers that are out of service: {}. Start them, or if one is lost: \

@@ -30,5 +30,6 @@ mod topics;
 pub(crate) use access::AccessControl;
 pub(crate) use app::{App, Node};
 pub(crate) use codec::REQUEST_BYTES_MAX;
+pub(crate) use partitions::fetch_loads;
 pub(crate) use router::router;
 pub(crate) use status::readiness_reasons;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use futures_util::future::join_all;
 use trimaran_api::controller::{
-    AlterPartitionsRequest, ElectLeadersRequest, ElectLeadersResponse, ElectionType,
+    AlterPartitionsRequest, ElectLeadersRequest, ElectLeadersResponse, ElectionType, LoadReport,
     ReassignRequest, RebalanceRequest, UncleanElection,
 };
 use trimaran_api::replica::ReplicaEnd;
@@ -23,7 +23,7 @@ use crate::decide::partitions::{self, ReplicaEnds, ReportedLogs, UncleanElection
 use crate::decide::{Decision, DecisionError, FollowUp, rebalance};
 use crate::proposer::Confirm;
 
-/// The timeout for fetching a broker's log ends.
+/// The timeout for fetching a broker's log ends or load.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 type PartitionFilter = Arc<Option<BTreeSet<TopicIdPartition>>>;
@@ -205,6 +205,7 @@ pub(super) async fn plan(State(app): State<Arc<App>>, request: Request) -> Handl
         let request: RebalanceRequest = call.message()?;
         ensure_active(&call.node)?;
         let image = call.node.raft.published().image();
+        let loads = fetch_loads(&call.node, &image).await;
         // Planning iterates over all partitions many times, which takes seconds for 100,000
         // partitions, so it runs on a blocking thread.
         let full_replicas = call.node.sessions.lock().full_replicas();
@@ -213,9 +214,14 @@ pub(super) async fn plan(State(app): State<Arc<App>>, request: Request) -> Handl
             &image,
             call.node.raft.clock().now(),
         );
-        let planned = trimaran_runtime::spawn_blocking(move || {
-            rebalance::plan(&image, &full_replicas, &lost, &request)
-        });
+        let observed = rebalance::Observations {
+            lost,
+            loads,
+            full_replicas,
+            slow: Vec::new(),
+        };
+        let planned =
+            trimaran_runtime::spawn_blocking(move || rebalance::plan(&image, &observed, &request));
         let planned = planned
             .await
             .map_err(|error| ApiError::new(500, format!("the planning task failed: {error}")))?;
@@ -224,4 +230,31 @@ pub(super) async fn plan(State(app): State<Arc<App>>, request: Request) -> Handl
         call.respond(&plan)
     })
     .await
+}
+
+/// Returns the reports of the active brokers that respond.
+pub(crate) async fn fetch_loads(
+    node: &Node,
+    image: &MetadataImage,
+) -> BTreeMap<BrokerId, LoadReport> {
+    let mut queries = Vec::new();
+    for broker in image.brokers.iter().filter(|broker| broker.is_active()) {
+        let request = rpc::Request::get(paths::LOAD_REPORT)
+            .header(
+                headers::CLUSTER_ID,
+                node.raft.identity().cluster_id.to_string(),
+            )
+            .header(headers::TARGET_NODE, format!("broker-{}", broker.broker_id))
+            .timeout(QUERY_TIMEOUT);
+        queries.push(async move {
+            Some((
+                broker.broker_id,
+                request
+                    .call(&node.connector, &broker.inter_node_address)
+                    .await
+                    .ok()?,
+            ))
+        });
+    }
+    join_all(queries).await.into_iter().flatten().collect()
 }

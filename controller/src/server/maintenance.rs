@@ -5,25 +5,25 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-use trimaran_api::controller::{BootstrapStatus, LoadReport, VoterStatus};
+use trimaran_api::controller::{BootstrapStatus, VoterStatus};
+use trimaran_api::paths;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_api::rpc::Request;
-use trimaran_api::{headers, paths};
 use trimaran_metadata::settings::{HealingMode, MaintenanceSettings};
-use trimaran_metadata::{BrokersImage, MetadataImage, PartitionState};
-use trimaran_types::{BrokerId, TopicIdPartition};
+use trimaran_metadata::{BrokersImage, PartitionState};
+use trimaran_types::TopicIdPartition;
 
 use crate::config::{controller_name, pinning_headers};
 use crate::decide::Decision;
 use crate::decide::rebalance::{Healer, HealingMove, Observations, start_moves};
 use crate::decide::topics::purge_due;
-use crate::http::Node;
+use crate::http::{Node, fetch_loads};
 use crate::proposer::Confirm;
 use crate::raft::quorum_status;
 
 const TICK: Duration = Duration::from_secs(1);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+const HEALING_KINDS: [&str; 2] = [kinds::SELF_HEALING, kinds::PLACEMENT];
 
 /// Runs the work during each term in which this controller is active, until it shuts down.
 pub(super) async fn maintain(node: Arc<Node>) {
@@ -39,9 +39,9 @@ pub(super) async fn maintain(node: Arc<Node>) {
     }
 }
 
-fn report(node: &Node, kind: &str, problems: Vec<Problem>) {
+fn report(node: &Node, replaced_kinds: &[&str], problems: Vec<Problem>) {
     let mut current = node.problems.lock();
-    current.retain(|it| it.kind != kind);
+    current.retain(|problem| !replaced_kinds.contains(&problem.kind.as_str()));
     current.extend(problems);
 }
 
@@ -80,7 +80,7 @@ async fn heal(node: &Node) {
             (brokers, stable_since, inputs) = (image.brokers.clone(), now, None);
         }
         if settings.mode == HealingMode::Off || node.raft.has_lost_quorum() {
-            report(node, kinds::SELF_HEALING, Vec::new());
+            report(node, &HEALING_KINDS, Vec::new());
             inputs = None;
             continue;
         }
@@ -115,7 +115,7 @@ async fn heal(node: &Node) {
             trimaran_runtime::spawn_blocking(move || (healer.plan(&image, &observed, now), healer));
         let plan;
         (plan, healer) = planning.await.unwrap_or_default();
-        report(node, kinds::SELF_HEALING, plan.notes);
+        report(node, &HEALING_KINDS, plan.notes);
         planned_at = now;
         if has_completed {
             moving.clear();
@@ -145,29 +145,6 @@ async fn start(node: &Node, moves: Vec<HealingMove>) -> Vec<TopicIdPartition> {
             |error| tracing::warn!(%error, "cannot start the moves of self-healing; trying again"),
         )
         .unwrap_or_default()
-}
-
-async fn fetch_loads(node: &Node, image: &MetadataImage) -> BTreeMap<BrokerId, LoadReport> {
-    let mut queries = Vec::new();
-    for broker in image.brokers.iter().filter(|it| it.is_active()) {
-        let request = Request::get(paths::LOAD_REPORT)
-            .header(
-                headers::CLUSTER_ID,
-                node.raft.identity().cluster_id.to_string(),
-            )
-            .header(headers::TARGET_NODE, format!("broker-{}", broker.broker_id))
-            .timeout(QUERY_TIMEOUT);
-        queries.push(async move {
-            Some((
-                broker.broker_id,
-                request
-                    .call(&node.connector, &broker.inter_node_address)
-                    .await
-                    .ok()?,
-            ))
-        });
-    }
-    join_all(queries).await.into_iter().flatten().collect()
 }
 
 /// Reports the configured controllers that are not voters, and the voters that run with an empty
@@ -209,7 +186,7 @@ async fn watch_voters(node: &Node) {
                 Some(_) => {}
             }
         }
-        report(node, kinds::MISSING_VOTER, problems);
+        report(node, &[kinds::MISSING_VOTER], problems);
     }
 }
 

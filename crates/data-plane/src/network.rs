@@ -29,6 +29,15 @@ pub trait Network: Debug + Send + Sync {
         address: &'a str,
     ) -> BoxFuture<'a, Result<Box<dyn FetchStream>, RpcError>>;
 
+    /// Returns the bytes of the largest replicas of `broker`, or `None` if there is no response
+    /// within `timeout`.
+    fn largest_replicas<'a>(
+        &'a self,
+        broker: BrokerId,
+        address: &'a str,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Option<Vec<(TopicIdPartition, u64)>>>;
+
     /// Sends this broker's ISR proposals to the controllers, without retrying.
     fn alter_isr<'a>(
         &'a self,

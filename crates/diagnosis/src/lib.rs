@@ -15,6 +15,7 @@ mod losses;
 mod partition;
 mod problems;
 mod quorum;
+mod racks;
 mod reassignment;
 pub mod text;
 mod verdict;

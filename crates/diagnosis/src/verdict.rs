@@ -14,6 +14,7 @@ use crate::features::release_notes;
 use crate::partition::explain_partition;
 use crate::problems::{explain_node_problem, explain_problem, has_disk_trouble, reported_problems};
 use crate::quorum::explain_quorum;
+use crate::racks::rack_problem;
 use crate::text::{counted, grouped};
 use crate::{ClusterFacts, Explanation, QuorumHealth};
 
@@ -99,8 +100,9 @@ impl Verdict {
         let mut notes = release_notes(facts);
         notes.extend(informational.iter().map(explain_reported));
 
-        // If no broker follows the controllers, no metadata change takes effect.
-        for problem in facts.active_quorum().iter().flat_map(|it| &it.problems) {
+        let racks = rack_problem(&facts.image);
+        let of_quorum = facts.active_quorum().into_iter();
+        for problem in of_quorum.flat_map(|status| &status.problems).chain(&racks) {
             let list = if problem.severity == Severity::Note {
                 &mut notes
             } else {
@@ -108,6 +110,7 @@ impl Verdict {
             };
             list.push(explain_node_problem("cluster", problem));
         }
+        // If no broker follows the controllers, no metadata change takes effect.
         let is_frozen = quorum.is_none() || brokers.in_service == brokers.stale_metadata.len();
         let state = if is_frozen || is_critical || partitions.unusable() > 0 {
             HealthState::Critical

@@ -11,8 +11,8 @@
 //! rejected). `delta` compares two images, `snapshot` converts an image back to records, `settings`
 //! lists the settings, and `metadata_version` limits the log to what older nodes can read.
 //!
-//! This crate makes no policy decisions. The active controller decides on a change before it writes
-//! the record.
+//! Replay makes no policy decisions. The active controller decides on a change before it writes the
+//! record. `placement` has the rules for new replicas, which controllers and brokers share.
 
 mod delta;
 mod directory_choice;
@@ -21,6 +21,7 @@ mod history;
 mod image;
 mod image_file;
 mod metadata_version;
+pub mod placement;
 pub mod record;
 mod replay;
 pub mod settings;

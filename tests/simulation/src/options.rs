@@ -84,6 +84,9 @@ pub(crate) struct Scenario {
     /// Uses tiered storage in every seed, instead of two in five. A fault of the store implies it.
     #[arg(long, conflicts_with_all = ["mirrors", "partitions"])]
     pub(crate) tiered: bool,
+    /// Uses racks, and loses one while the disks are small, in every seed instead of one in five.
+    #[arg(long, conflicts_with_all = ["mirrors", "brokers", "tiered"])]
+    pub(crate) racks: bool,
 }
 
 impl Options {
@@ -121,7 +124,11 @@ impl Scenario {
         settings.heals |= is_requested(FaultKind::DestroyedBroker);
         let is_ordinary = self.partitions.is_none() && !self.mirrors;
         let needs_store = self.tiered || FaultKind::OF_STORE.into_iter().any(is_requested);
-        if is_ordinary && (needs_store || matches!(seed % 5, 2 | 4)) {
+        let is_drawn =
+            is_ordinary && !needs_store && self.brokers.is_none() && self.faults.is_none();
+        if self.racks || (is_drawn && seed % 5 == 3) {
+            settings.use_racks();
+        } else if is_ordinary && (needs_store || matches!(seed % 5, 2 | 4)) {
             settings.draw_tiering();
         }
         settings.brokers = self.brokers.unwrap_or(settings.brokers);
@@ -134,6 +141,7 @@ impl Scenario {
         let mut arguments = vec![format!("--seed={seed}")];
         arguments.extend(self.mirrors.then(|| "--mirrors".to_owned()));
         arguments.extend(self.tiered.then(|| "--tiered".to_owned()));
+        arguments.extend(self.racks.then(|| "--racks".to_owned()));
         if self.duration != DURATION_DEFAULT {
             arguments.push(format!("--duration={}", self.duration));
         }

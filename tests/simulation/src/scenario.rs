@@ -12,7 +12,7 @@ use trimaran_tests::checker;
 
 use crate::checks::replicas::{self, Writes};
 use crate::checks::{
-    MetadataModel, Probe, WRITE_LIMIT, check_in_sync, growth, hygiene, tiering, wait_for,
+    MetadataModel, Probe, WRITE_LIMIT, check_in_sync, growth, hygiene, placement, tiering, wait_for,
 };
 use crate::cluster::{Cluster, KAFKA_PORT, Settings};
 use crate::faults::{FaultKind, Injector};
@@ -44,6 +44,9 @@ pub(crate) async fn run(
         check_in_sync(&cluster)
     })
     .await?;
+    if cluster.settings.has_racks {
+        Box::pin(placement::lose_rack(&cluster)).await?;
+    }
     let probe = Probe::create(&cluster).await?;
     probe.start();
     let workloads = Workloads::new(plan(seed, &cluster, enabled), results.recorder.clone());
@@ -60,6 +63,9 @@ pub(crate) async fn run(
     );
     injector.run(Duration::from_secs(scenario.duration)).await?;
     expect_progress(&workloads).await?;
+    if cluster.settings.has_racks {
+        placement::expect_all_racks(&cluster).await?;
+    }
 
     let successes = workloads.progress().successes;
     tracing::info!(target: "simulation", ?successes, "stopping the workloads");

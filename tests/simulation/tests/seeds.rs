@@ -42,3 +42,8 @@ fn scale_mode_measures_each_failover() {
     let failovers = output.lines().filter(|line| line.starts_with("failover"));
     assert_eq!(failovers.count(), 3, "{output}");
 }
+
+#[test]
+fn lost_rack_is_repaired_without_filling_a_disk() {
+    simulate("--racks --duration 0 --faults --workloads");
+}

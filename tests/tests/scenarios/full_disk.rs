@@ -25,11 +25,11 @@ const OLD_REQUESTS: usize = 60;
 const OLD_RECORDS: usize = 100;
 
 /// A small tmpfs that is unmounted on drop.
-struct SmallDisk(PathBuf);
+pub(super) struct SmallDisk(pub(super) PathBuf);
 
 impl SmallDisk {
     /// Mounts a tmpfs. If mounting is not possible, prints the reason and returns `None`.
-    fn mount(at: &Path, mebibytes: u32) -> Result<Option<Self>> {
+    pub(super) fn mount(at: &Path, mebibytes: u32) -> Result<Option<Self>> {
         std::fs::create_dir_all(at)?;
         let mut mount = Command::new("mount");
         let mounted = mount
@@ -51,7 +51,7 @@ impl SmallDisk {
     }
 
     /// Fills all but `free_bytes` of the space.
-    fn fill(&self, free_bytes: u64) -> Result<()> {
+    pub(super) fn fill(&self, free_bytes: u64) -> Result<()> {
         let mut filler = File::options()
             .create(true)
             .append(true)

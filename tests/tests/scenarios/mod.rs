@@ -51,6 +51,7 @@ mod outdated_disk;
 mod partition_leader_killed;
 mod pause_then_kill;
 mod paused_nodes;
+mod placement;
 mod queue_cli;
 mod queues;
 mod queues_bad_input;

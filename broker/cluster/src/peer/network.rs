@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
 use trimaran_api::controller::{
-    AlterPartitionsRequest, AlterPartitionsResponse, IsrMember, PartitionAlteration, TopicStatus,
+    AlterPartitionsRequest, AlterPartitionsResponse, IsrMember, PartitionAlteration, PartitionSize,
+    TopicStatus,
 };
 use trimaran_api::controller::{RemoteChange, RemoteChanged};
 use trimaran_api::replica::{LeadershipsQuery, LeadershipsResponse};
@@ -71,6 +72,25 @@ impl Network for NodeNetwork {
         super::leader_stream::open(&self.peers, leader, address)
             .map(|stream| stream.map_err(rpc_error))
             .boxed()
+    }
+
+    fn largest_replicas<'a>(
+        &'a self,
+        broker: BrokerId,
+        address: &'a str,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Option<Vec<(TopicIdPartition, u64)>>> {
+        let request = Request::get(paths::LARGE_REPLICAS).timeout(timeout);
+        async move {
+            let sizes: Vec<PartitionSize> = self.peers.call(broker, address, request).await.ok()?;
+            Some(
+                sizes
+                    .iter()
+                    .map(|size| (size.partition, size.bytes))
+                    .collect(),
+            )
+        }
+        .boxed()
     }
 
     fn alter_isr<'a>(

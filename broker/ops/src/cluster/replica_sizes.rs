@@ -9,15 +9,12 @@ use trimaran_api::controller::{PartitionSize, RebalancePlan, RebalanceRequest};
 use trimaran_api::paths;
 use trimaran_api::replica::ReplicaSize;
 use trimaran_metadata::MetadataImage;
+use trimaran_metadata::placement::MEASURED_REPLICAS_MAX;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, TopicIdPartition};
 
 use super::{ClusterOps, ReassignmentStatus};
 use crate::{OpResult, RequestContext};
-
-/// Maximum number of replicas that a broker reports. Those beyond its thousand largest hold little
-/// data.
-const REPORTED_REPLICAS_MAX: usize = 1_000;
 
 /// The sizes of replicas, by partition and broker.
 type ReplicaSizes = BTreeMap<(TopicIdPartition, BrokerId), ReplicaSize>;
@@ -96,7 +93,7 @@ impl ClusterOps {
             })
             .collect();
         sizes.sort_unstable_by_key(|replica| Reverse(replica.bytes));
-        sizes.truncate(REPORTED_REPLICAS_MAX);
+        sizes.truncate(MEASURED_REPLICAS_MAX);
         sizes
     }
 

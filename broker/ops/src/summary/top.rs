@@ -87,15 +87,19 @@ impl SummaryOps {
         }
     }
 
-    /// Returns what self-healing needs to know about this broker.
-    pub fn report_load(&self) -> LoadReport {
-        let spare = self.replicas.dirs().iter().filter_map(|dir| {
-            let space = self.replicas.space_of(dir)?;
-            Some((
-                dir.id(),
-                space.free_bytes.checked_signed_diff(space.target_bytes)?,
-            ))
-        });
+    /// Returns what the planner of moves needs to know about this broker.
+    pub async fn report_load(&self) -> LoadReport {
+        // The sizes come first, so that no byte of a running copy is missed.
+        let sizes = self.cluster.largest_local_replicas();
+        let moving = self.replicas.dir_move_bytes_left();
+        let mut directories = self.replicas.measure_headroom().await;
+        for (target, bytes) in moving {
+            directories
+                .entry(target)
+                .and_modify(|headroom| headroom.subtract(bytes));
+        }
+        let waiting = self.replicas.waiting_replicas().into_iter();
+        let moves = self.replicas.dir_moves().into_iter();
         let mut traffic: Vec<_> = self
             .traffic
             .rates()
@@ -105,8 +109,23 @@ impl SummaryOps {
         traffic.sort_unstable_by_key(|(_, rate)| Reverse(*rate));
         traffic.truncate(REPORTED_MAX);
         LoadReport {
-            spare_bytes: spare.collect(),
-            sizes: self.cluster.largest_local_replicas(),
+            spare_bytes: directories
+                .iter()
+                .map(|(id, headroom)| (*id, headroom.wide))
+                .collect(),
+            usable_bytes: directories
+                .iter()
+                .map(|(id, headroom)| (*id, headroom.narrow))
+                .collect(),
+            waiting: waiting
+                .map(|replica| replica.id)
+                .take(REPORTED_MAX)
+                .collect(),
+            directory_moves: moves
+                .map(|queued| queued.partition)
+                .take(REPORTED_MAX)
+                .collect(),
+            sizes,
             traffic,
         }
     }

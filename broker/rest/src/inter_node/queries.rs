@@ -114,7 +114,7 @@ async fn mirror_report(StartedOps(ops): StartedOps) -> NodeResult {
 }
 
 async fn load_report(StartedOps(ops): StartedOps) -> Json<LoadReport> {
-    Json(ops.summary.report_load())
+    Json(ops.summary.report_load().await)
 }
 
 async fn log_levels(_: StartedOps) -> Json<LogLevels> {

@@ -28,6 +28,15 @@ impl Network for TestNetwork {
         Box::pin(std::future::pending())
     }
 
+    fn largest_replicas<'a>(
+        &'a self,
+        _: BrokerId,
+        _: &'a str,
+        _: Duration,
+    ) -> BoxFuture<'a, Option<Vec<(TopicIdPartition, u64)>>> {
+        Box::pin(std::future::ready(Some(Vec::new())))
+    }
+
     fn alter_isr<'a>(
         &'a self,
         _: BrokerEpoch,

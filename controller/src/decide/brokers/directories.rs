@@ -48,7 +48,7 @@ pub(super) fn directory_records(
 }
 
 /// Records a replica's directory and starts a leader epoch. A replica that counts as lost keeps
-/// that mark.
+/// that mark, unless it can be copied from a leader and the partition does not rely on it.
 fn assign(
     view: &MetadataImage,
     broker: &BrokerRegistration,
@@ -61,10 +61,11 @@ fn assign(
     let mut directories = state.directories.clone();
     let index = state.replicas.iter().position(|it| *it == broker_id)?;
     let previous = std::mem::replace(&mut directories[index], request.directory);
-    if ![previous, request.directory]
-        .iter()
-        .all(|it| broker.directories.contains(it))
-    {
+    let is_spare = state.leader.is_some()
+        && !state.isr.contains(&broker_id)
+        && !state.eligible_leader_replicas.contains(&broker_id);
+    let is_online = |directory| broker.directories.contains(&directory);
+    if !is_online(request.directory) || !(is_online(previous) || is_spare) {
         return None;
     }
     let [from, to] = [previous, request.directory].map(|id| {

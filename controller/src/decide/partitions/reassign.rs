@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use trimaran_api::controller::{
     ReassignRequest, ReassignResponse, ReassignedPartition, Reassignment,
 };
+use trimaran_metadata::placement::check_broker;
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{
     ChangeReason, MetadataImage, MetadataRecord, MetadataVersion, PartitionRef, PartitionState,
@@ -242,19 +243,17 @@ fn check_target(
 }
 
 /// Checks that `broker` can host a new replica of the partition. As in Kafka, it need not be running.
+/// The broker itself checks the size of the replica, which waits there until it fits.
 fn check_receiver(
     view: &MetadataImage,
     full_replicas: &FullReplicas,
     broker: BrokerId,
     name: &str,
 ) -> Result<(), DecisionError> {
-    let registered = view.brokers.get(broker);
-    let cause = if registered.is_some_and(|it| it.directories.is_empty()) {
-        "has no online log directory"
-    } else if view.is_cordoned(broker) {
-        "is cordoned and gets no new replicas"
+    let cause = if let Err(obstacle) = check_broker(view, broker) {
+        obstacle.to_string()
     } else if full_replicas.is_full(view, broker) {
-        "has no free space on its disks"
+        "has no free space on its disks".to_owned()
     } else {
         return Ok(());
     };

@@ -1,27 +1,26 @@
 //! [`Healer`]: decides the moves of self-healing, with the steps of the rebalance planner (ADR 0052).
 //!
-//! A round addresses only the most urgent of these: a lost broker, a filling disk, a broker with
-//! too few replicas, uneven traffic. Every move is an ordinary reassignment, which removes a
-//! replica only after its replacement is in sync.
+//! A round repairs lost replicas, filling disks and racks, even while other moves run. Only an idle
+//! cluster is balanced. Every move is an ordinary reassignment, which removes a replica only after
+//! its replacement is in sync.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trimaran_api::controller::{LoadReport, PartitionSize, ReassignRequest, Reassignment};
-use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_api::controller::{LoadReport, ReassignRequest, Reassignment};
+use trimaran_api::problems::{Problem, kinds};
+use trimaran_metadata::MetadataImage;
+use trimaran_metadata::placement::{Headroom, Measurements};
 use trimaran_metadata::record::Annotation;
 use trimaran_metadata::settings::{HealingMode, MaintenanceSettings};
-use trimaran_metadata::{MetadataImage, PartitionRef};
-use trimaran_types::heartbeat::SpaceLevel;
 use trimaran_types::{BrokerId, MonotonicTime, PartitionEpoch, TopicIdPartition};
 
-use super::layout::{ReplicaLayout, can_complete};
+use super::layout::ReplicaLayout;
+use super::round::{CONCURRENT_MOVES_MAX, Round, is_settled, note};
 use crate::decide::partitions::{Connectivity, FullReplicas, elect_preferred, reassign};
 use crate::decide::{Decision, DecisionError, view_with};
 
-/// The most reassignments that run at once.
-const CONCURRENT_MOVES_MAX: usize = 50;
-
-/// For this many intervals after a move, a partition moves again only to leave a lost broker.
+/// For this many intervals after a move, a partition moves again only to replace a lost replica
+/// or to reach another rack.
 const COOLDOWN_INTERVALS: u64 = 30;
 
 /// For how many intervals the traffic must stay uneven before leaders change.
@@ -37,6 +36,22 @@ pub(crate) struct Observations {
     pub loads: BTreeMap<BrokerId, LoadReport>,
     pub full_replicas: FullReplicas,
     pub slow: Vec<BrokerId>,
+}
+
+impl Observations {
+    pub(super) fn measurements(&self) -> Measurements {
+        let mut measured = Measurements::default();
+        for (broker, load) in &self.loads {
+            let sizes = load.sizes.iter().map(|size| (size.partition, size.bytes));
+            measured.add_replicas(*broker, &sizes.collect::<Vec<_>>());
+            for &(directory, wide) in &load.spare_bytes {
+                let usable = load.usable_bytes.iter().find(|(id, _)| *id == directory);
+                let narrow = usable.map_or(wide, |(_, bytes)| *bytes);
+                measured.add_directory(*broker, directory, Headroom { wide, narrow });
+            }
+        }
+        measured
+    }
 }
 
 /// A planned reassignment. It starts only if the partition is still in `partition_epoch`.
@@ -104,6 +119,7 @@ impl Healer {
             );
             plan.notes.extend(lost.first().map(|id| {
                 note(
+                    kinds::SELF_HEALING,
                     "self-healing is paused".to_owned(),
                     cause,
                     format!(
@@ -122,29 +138,18 @@ impl Healer {
         {
             return plan;
         }
-        let running = view
-            .partitions()
-            .filter(|it| {
-                it.state.is_reassigning() && can_complete(view, it.state, &BTreeSet::new())
-            })
-            .count();
-        let mut planned = None;
-        if !lost.is_empty() {
-            planned = restore(view, observed, &lost, running, &mut plan.notes);
+        let mut round = Round::new(view, observed);
+        round.restore(&lost);
+        round.relocate_waiting();
+        round.relieve_disks(|partition| self.moved_at.contains_key(&partition));
+        round.repair_racks();
+        if round.is_idle()
+            && observed.loads.len() == active
+            && let Some((layout, cause)) = self.balance(&round, missing.is_empty(), now)
+        {
+            round.accept(layout, cause);
         }
-        if planned.is_none() && running == 0 && observed.loads.len() == active {
-            planned = self.balance(view, observed, missing.is_empty(), now);
-        }
-        let Some((layout, cause)) = planned else {
-            return plan;
-        };
-        let moves = describe_moves(view, &layout, &cause);
-        if settings.mode == HealingMode::Auto {
-            plan.moves = moves;
-        } else {
-            plan.notes.extend(suggestion(&layout, cause));
-        }
-        plan
+        round.plan
     }
 
     /// Starts the cooldown of partitions whose moves may have been committed.
@@ -158,32 +163,21 @@ impl Healer {
         self.uneven_since = None;
     }
 
-    /// Plans the moves that do not repair a loss, and returns their cause.
+    /// Plans the moves that even out replicas or traffic, and returns their cause.
     fn balance(
         &mut self,
-        view: &MetadataImage,
-        observed: &Observations,
+        round: &Round<'_>,
         has_all_brokers: bool,
         now: MonotonicTime,
     ) -> Option<(ReplicaLayout, String)> {
-        let is_pinned = |it: PartitionRef<'_>| {
-            // A replica that is out of sync because its disk is full does not prevent its own move.
-            let is_lagging = |broker: &BrokerId| {
-                !it.state.isr.contains(broker) && view.has_sufficient_space(*broker)
-            };
-            self.moved_at.contains_key(&it.id())
-                || it.state.is_reassigning()
-                || !can_complete(view, it.state, &BTreeSet::new())
-                || it.state.replicas.iter().any(is_lagging)
-        };
-        let mut layout = layout_for(view, observed, is_pinned, CONCURRENT_MOVES_MAX);
-        if let Some(cause) = relieve_disks(view, observed, &mut layout) {
-            return Some((layout, cause));
-        }
+        let Round { view, observed, .. } = *round;
         let uneven_since = self.uneven_since.take().unwrap_or(now);
         if !has_all_brokers {
             return None;
         }
+        let mut layout = round.layout(CONCURRENT_MOVES_MAX, |partition| {
+            is_settled(view, partition) && !self.moved_at.contains_key(&partition.id())
+        });
         if let Some(cause) = fill_broker(&mut layout) {
             return Some((layout, cause));
         }
@@ -194,119 +188,6 @@ impl Healer {
             .saturating_mul(UNEVEN_INTERVALS);
         (now.ms_since(uneven_since) >= wait_ms).then_some((layout, cause))
     }
-}
-
-fn layout_for(
-    view: &MetadataImage,
-    observed: &Observations,
-    is_pinned: impl Fn(PartitionRef<'_>) -> bool,
-    moves_max: usize,
-) -> ReplicaLayout {
-    // The largest replica of a partition comes last, and so counts.
-    let mut sizes: Vec<PartitionSize> = observed
-        .loads
-        .values()
-        .flat_map(|it| &it.sizes)
-        .copied()
-        .collect();
-    sizes.sort_by_key(|it| it.bytes);
-    let is_excluded = |broker| {
-        !view.has_sufficient_space(broker)
-            || observed.full_replicas.is_full(view, broker)
-            || observed.slow.contains(&broker)
-    };
-    let mut layout = ReplicaLayout::new(view, &sizes, is_excluded, is_pinned, moves_max);
-    for (broker, load) in &observed.loads {
-        if let Some(spare) = spare_bytes(view, *broker, load) {
-            layout.limit_bytes(*broker, spare);
-        }
-    }
-    layout
-}
-
-/// Returns the bytes that the broker's emptiest open directory can take.
-fn spare_bytes(view: &MetadataImage, broker: BrokerId, load: &LoadReport) -> Option<u64> {
-    let open = load
-        .spare_bytes
-        .iter()
-        .filter(|(id, _)| view.open_directories(broker).any(|it| it == *id));
-    open.map(|(_, spare)| u64::try_from(*spare).unwrap_or(0))
-        .max()
-}
-
-/// Replaces the replicas of lost brokers, also in the targets of reassignments that wait for them.
-fn restore(
-    view: &MetadataImage,
-    observed: &Observations,
-    lost: &BTreeSet<BrokerId>,
-    running: usize,
-    notes: &mut Vec<Problem>,
-) -> Option<(ReplicaLayout, String)> {
-    let is_pinned = |it: PartitionRef<'_>| !can_complete(view, it.state, lost);
-    let mut layout = layout_for(
-        view,
-        observed,
-        is_pinned,
-        CONCURRENT_MOVES_MAX.saturating_sub(running),
-    );
-    for broker in lost {
-        let stuck = layout.drain(*broker).into_iter().next();
-        notes.extend(stuck.map(|cause| {
-            note(
-                format!("self-healing cannot restore all replicas of broker {broker}"),
-                cause,
-                format!("start broker {broker}, or add a broker"),
-            )
-        }));
-    }
-    layout.moves().next()?;
-    let seconds = MaintenanceSettings::from_image(view).broker_timeout_ms / 1_000;
-    Some((
-        layout,
-        format!(
-            "broker {} has sent no heartbeat for more than {seconds} s",
-            join(lost)
-        ),
-    ))
-}
-
-fn relieve_disks(
-    view: &MetadataImage,
-    observed: &Observations,
-    layout: &mut ReplicaLayout,
-) -> Option<String> {
-    for (broker, load) in &observed.loads {
-        for (id, spare) in &load.spare_bytes {
-            let Some(directory) = view
-                .log_directory(*broker, *id)
-                .filter(|it| it.space > SpaceLevel::Sufficient && *spare < 0)
-            else {
-                continue;
-            };
-            let is_inside = |partition| {
-                view.partition(partition)
-                    .and_then(|it| it.directory_of(*broker))
-                    == Some(*id)
-            };
-            // The broker itself moves the replicas that fit into another of its directories.
-            let local_spare = spare_bytes(view, *broker, load).unwrap_or(0);
-            if load
-                .sizes
-                .iter()
-                .any(|it| is_inside(it.partition) && (1..=local_spare).contains(&it.bytes))
-            {
-                continue;
-            }
-            layout.free_space(*broker, spare.unsigned_abs(), is_inside);
-            if layout.moves().next().is_some() {
-                return Some(format!(
-                    "{} on broker {broker} is short of space",
-                    directory.path
-                ));
-            }
-        }
-    }
-    None
 }
 
 /// Balances the replica counts if a broker has less than four fifths of the average.
@@ -347,66 +228,6 @@ fn even_out_traffic(observed: &Observations, layout: &mut ReplicaLayout) -> Opti
         "broker {broker} leads {} % of the traffic",
         load * 100 / traffic.values().sum::<u64>()
     ))
-}
-
-fn describe_moves(view: &MetadataImage, layout: &ReplicaLayout, cause: &str) -> Vec<HealingMove> {
-    layout
-        .moves()
-        .filter_map(|it| {
-            Some(HealingMove {
-                partition: it.id(),
-                partition_epoch: view.partition(it.id())?.partition_epoch,
-                to: it.replicas.clone(),
-                explanation: format!(
-                    "self-healing moves {}-{} from brokers {} to {}, because {cause}",
-                    it.topic,
-                    it.partition,
-                    join(&it.original_replicas),
-                    join(&it.replicas)
-                ),
-            })
-        })
-        .collect()
-}
-
-fn suggestion(layout: &ReplicaLayout, cause: String) -> Option<Problem> {
-    let first = layout.moves().next()?;
-    let others = match layout.moves().count() - 1 {
-        0 => String::new(),
-        count if layout.is_at_move_limit() => format!(", and at least {count} more"),
-        count => format!(", and {count} more"),
-    };
-    let summary = format!(
-        "self-healing suggests moving {}-{} from brokers {} to {}{others}",
-        first.topic,
-        first.partition,
-        join(&first.original_replicas),
-        join(&first.replicas)
-    );
-    Some(note(
-        summary,
-        cause,
-        "trimaran config set self.healing.mode=auto".to_owned(),
-    ))
-}
-
-fn note(summary: String, cause: String, remedy: String) -> Problem {
-    Problem {
-        kind: kinds::SELF_HEALING.to_owned(),
-        severity: Severity::Note,
-        summary,
-        cause,
-        remedy,
-        partitions: 0,
-    }
-}
-
-fn join<'a>(brokers: impl IntoIterator<Item = &'a BrokerId>) -> String {
-    brokers
-        .into_iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(",")
 }
 
 /// Starts the moves that are still valid, each after its explanation, and returns their partitions.

@@ -1,7 +1,7 @@
 //! Tests what self-healing moves, and when it holds back.
 
 use proptest::prelude::*;
-use trimaran_api::controller::{LoadReport, PartitionSize};
+use trimaran_api::controller::{LoadReport, PartitionSize, RebalancePlan, RebalanceRequest};
 use trimaran_types::heartbeat::SpaceLevel;
 use trimaran_types::{BrokerId, MonotonicTime};
 
@@ -21,19 +21,10 @@ impl Fixture {
     fn new(mut cluster: TestCluster, replicas: &[&[u32]]) -> Self {
         cluster.configure("", "self.healing.mode", "auto");
         cluster.create_topic("t", replicas, &[]);
-        let loads = cluster
-            .image
-            .brokers
-            .iter()
-            .map(|it| (it.broker_id, LoadReport::default()))
-            .collect();
         Self {
+            observed: cluster.observations(),
             cluster,
             healer: Healer::default(),
-            observed: Observations {
-                loads,
-                ..Observations::default()
-            },
             minutes: 0,
         }
     }
@@ -46,6 +37,41 @@ impl Fixture {
 
     fn load(&mut self, broker: u32) -> &mut LoadReport {
         self.observed.loads.get_mut(&BrokerId(broker)).unwrap()
+    }
+
+    /// Makes the in-sync replicas report these sizes, by partition index.
+    fn set_sizes(&mut self, sizes: &[u64]) {
+        for (broker, load) in &mut self.observed.loads {
+            let replicas = self.cluster.image.partitions_in_sync_on(*broker);
+            load.sizes = replicas
+                .map(|replica| PartitionSize {
+                    partition: replica.id(),
+                    bytes: sizes[replica.partition.0 as usize],
+                })
+                .collect();
+        }
+    }
+
+    fn set_spare(&mut self, broker: u32, bytes: i64) {
+        self.load(broker).spare_bytes = vec![(id(broker), bytes)];
+    }
+
+    /// Runs a round whose moves make no progress, and returns their number.
+    fn start_round(&mut self) -> usize {
+        let plan = self.plan();
+        if plan.moves.is_empty() {
+            0
+        } else {
+            self.start(plan)
+        }
+    }
+
+    fn rebalance(&self, drained: Option<u32>) -> RebalancePlan {
+        let request = RebalanceRequest {
+            without: drained.map(BrokerId),
+            sizes: Vec::new(),
+        };
+        super::plan(&self.cluster.image, &self.observed, &request).unwrap()
     }
 
     fn set_traffic(&mut self, rates: &[u64]) {
@@ -253,8 +279,126 @@ fn leaders_change_only_after_the_traffic_has_stayed_uneven() {
     );
 }
 
+#[test]
+fn slow_copies_keep_their_space_in_later_rounds() {
+    let mut fixture = Fixture::new(TestCluster::with_brokers(4), &[&[1, 2, 3][..]; 4]);
+    fixture.lose(3);
+    fixture.set_sizes(&[100; 4]);
+    fixture.set_spare(4, 250);
+    assert_eq!(fixture.start_round(), 2);
+    assert_eq!(fixture.start_round(), 0);
+    assert!(
+        fixture.plan().notes[0]
+            .cause
+            .contains("broker 4 has no space for 100 bytes")
+    );
+    fixture.set_spare(4, 400);
+    assert_eq!(fixture.start_round(), 2);
+}
+
+#[test]
+fn slow_moves_do_not_delay_the_relief_of_a_disk_which_happens_once() {
+    let replicas = [&[&[1, 2, 3][..]; 60][..], &[&[5, 1, 2][..]; 3]].concat();
+    let mut fixture = Fixture::new(TestCluster::with_brokers(5), &replicas);
+    fixture.lose(3);
+    fixture.set_sizes(&[100; 63]);
+    fixture.set_spare(4, 10_000);
+    assert_eq!(fixture.start_round(), 50);
+    fixture.cluster.report_space(5, SpaceLevel::Critical);
+    fixture.set_spare(5, -150);
+    assert_eq!(fixture.start_round(), 2);
+    assert_eq!(fixture.start_round(), 0);
+}
+
+#[test]
+fn replica_that_its_broker_cannot_create_moves_to_another() {
+    let mut fixture = Fixture::new(TestCluster::with_brokers(4), &[&[1, 2, 3]]);
+    fixture.cluster.set_isr("t", 0, &[1, 2]);
+    assert_eq!(fixture.run(1), 0);
+    fixture.load(3).waiting = vec![fixture.cluster.partition_id("t", 0)];
+    assert_eq!(fixture.run(1), 1);
+    assert_eq!(fixture.replicas(0), ids(&[1, 2, 4]));
+}
+
+#[test]
+fn all_partitions_return_to_a_rack_without_a_cooldown() {
+    let mut fixture = Fixture::new(
+        TestCluster::in_racks(&["a", "a", "b", "c"]),
+        &[&[1, 3, 4][..]; 80],
+    );
+    fixture.lose(4);
+    assert_eq!(fixture.run(2), 80);
+    fixture.cluster.unfence(4);
+    fixture.observed = fixture.cluster.observations();
+    assert_eq!(fixture.run(2), 80);
+    assert!((0..80).all(|partition| fixture.replicas(partition)[1..] == ids(&[3, 4])));
+}
+
+#[test]
+fn drain_waits_for_space_in_the_rack_and_uses_the_narrow_margin() {
+    let mut fixture = Fixture::new(TestCluster::in_racks(&["a", "b", "a", "b"]), &[&[1, 2]]);
+    fixture.set_sizes(&[100]);
+    fixture.set_spare(3, 1_000);
+    fixture.set_spare(4, -1_000);
+    assert!(fixture.rebalance(Some(2)).stuck[0].starts_with("t-0: broker 4 has no space"));
+    fixture.load(4).usable_bytes = vec![(id(4), 100)];
+    assert_eq!(
+        fixture.rebalance(Some(2)).plan.data[0].replicas,
+        Some(ids(&[1, 4]))
+    );
+}
+
+#[test]
+fn rebalance_names_the_moves_that_do_not_fit() {
+    let mut fixture = Fixture::new(TestCluster::with_brokers(2), &[&[1][..]; 6]);
+    fixture.set_sizes(&[100; 6]);
+    fixture.set_spare(2, 150);
+    let plan = fixture.rebalance(None);
+    assert_eq!((plan.plan.data.len(), plan.waiting.len()), (1, 2));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn running_and_planned_moves_never_exceed_a_disk(
+        racks in prop::collection::vec(prop::sample::select(&["a", "b", "c"][..]), 5),
+        spare in prop::collection::vec(-200..600_i64, 5),
+        partitions in prop::collection::vec((Just(vec![1, 2, 3, 4]).prop_shuffle(), 0..200_u64), 1..16),
+        loses_broker: bool,
+        drained in prop::option::of(2..5_u32),
+    ) {
+        let replicas: Vec<&[u32]> = partitions.iter().map(|(brokers, _)| &brokers[..2]).collect();
+        let sizes: Vec<u64> = partitions.iter().map(|(_, bytes)| *bytes).collect();
+        let mut fixture = Fixture::new(TestCluster::in_racks(&racks), &replicas);
+        fixture.set_sizes(&sizes);
+        for (broker, bytes) in (1..).zip(&spare) {
+            fixture.set_spare(broker, *bytes);
+            if *bytes < 0 {
+                fixture.cluster.report_space(broker, SpaceLevel::Low);
+            }
+        }
+        if loses_broker {
+            fixture.lose(1);
+        }
+        for _ in 0..3 {
+            fixture.start_round();
+        }
+        let plan = fixture.rebalance(drained).plan;
+        for (broker, spare) in (1..).zip(spare) {
+            let running = fixture.cluster.image.partitions_hosted_on(BrokerId(broker));
+            let planned = plan.data.iter().filter(|planned| {
+                planned.replicas.as_ref().unwrap().contains(&BrokerId(broker))
+            });
+            let received: u64 = running
+                .map(|partition| partition.partition.0 as usize)
+                .chain(planned.map(|planned| planned.partition_id.0 as usize))
+                .filter(|index| !replicas[*index].contains(&broker))
+                .map(|index| sizes[index])
+                .sum();
+            prop_assert!(received <= spare.max(0).unsigned_abs(), "broker {broker} gets {received}");
+        }
+    }
 
     #[test]
     fn steady_cluster_stops_moving(
@@ -266,5 +410,9 @@ proptest! {
         it.set_traffic(&partitions.iter().map(|it| it.1).collect::<Vec<_>>());
         it.run(180);
         prop_assert_eq!(it.run(70), 0);
+        for partition in it.cluster.image.partitions() {
+            let rack = |index: usize| racks[partition.state.replicas[index].0 as usize - 1];
+            prop_assert!(rack(0) != rack(1) || racks.iter().all(|other| *other == rack(0)));
+        }
     }
 }

@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trimaran_api::controller::PartitionSize;
+use trimaran_metadata::placement::{Margin, Measurements, Obstacle, Placement, check_broker};
 use trimaran_metadata::{MetadataImage, PartitionRef, PartitionState};
-use trimaran_types::{BrokerId, PartitionIndex, TopicId, TopicIdPartition, TopicName};
+use trimaran_types::{BrokerId, DirectoryId, PartitionIndex, TopicId, TopicIdPartition, TopicName};
+
+/// The maximum number of unmovable partitions that a plan lists.
+pub(super) const STUCK_MAX: usize = 10;
 
 /// The current and planned replicas of one partition.
 #[derive(Debug, Clone)]
@@ -15,8 +18,10 @@ pub(super) struct PlannedPartition {
     pub(super) original_replicas: Vec<BrokerId>,
     /// The planned replicas, with the preferred leader first.
     pub(super) replicas: Vec<BrokerId>,
-    /// The size of one replica.
+    /// The size of one replica, or 0 if it is not among the largest of any broker.
     pub(super) bytes: u64,
+    /// The space that a new replica needs.
+    needed_bytes: Result<u64, Obstacle>,
     /// The partition is already being reassigned, or a reassignment could not complete.
     is_pinned: bool,
 }
@@ -47,22 +52,27 @@ pub(super) struct ReplicaLayout {
     racks: BTreeMap<BrokerId, Option<String>>,
     moved: BTreeSet<usize>,
     moves_max: usize,
-    /// The bytes that a broker may still receive. A broker without an entry has no limit.
-    spare_bytes: BTreeMap<BrokerId, u64>,
+    /// The space that the running and the planned moves leave.
+    pub(super) placement: Placement,
+    /// The free space that the next moves must leave.
+    pub(super) margin: Margin,
+    /// In a trial that ignores space, the descriptions of the moves that do not fit.
+    waiting: Option<Vec<String>>,
 }
 
 impl ReplicaLayout {
     pub(super) fn new(
         view: &MetadataImage,
-        sizes: &[PartitionSize],
+        measured: &Measurements,
+        placement: Placement,
         is_excluded: impl Fn(BrokerId) -> bool,
         is_pinned: impl Fn(PartitionRef<'_>) -> bool,
         moves_max: usize,
     ) -> Self {
-        let sizes = sizes.iter().map(|size| (size.partition, size.bytes));
-        let sizes: BTreeMap<TopicIdPartition, u64> = sizes.collect();
         let usable = view.brokers.iter().filter(|broker| {
-            broker.is_active() && !broker.directories.is_empty() && !is_excluded(broker.broker_id)
+            broker.is_active()
+                && check_broker(view, broker.broker_id).is_ok()
+                && !is_excluded(broker.broker_id)
         });
         let mut layout = Self {
             partitions: Vec::new(),
@@ -74,7 +84,9 @@ impl ReplicaLayout {
                 .map(|broker| (broker.broker_id, broker.rack.clone()))
                 .collect(),
             moved: BTreeSet::new(),
-            spare_bytes: BTreeMap::new(),
+            placement,
+            margin: Margin::Wide,
+            waiting: None,
             moves_max,
         };
         for partition_ref in view.partitions() {
@@ -92,7 +104,8 @@ impl ReplicaLayout {
                 partition: partition_ref.partition,
                 original_replicas: partition_ref.state.replicas.clone(),
                 replicas,
-                bytes: sizes.get(&partition_ref.id()).copied().unwrap_or(0),
+                bytes: measured.reported_bytes(partition_ref.id()),
+                needed_bytes: measured.needed_bytes(partition_ref),
                 is_pinned: is_pinned(partition_ref),
             });
         }
@@ -107,14 +120,37 @@ impl ReplicaLayout {
         }
     }
 
-    pub(super) fn limit_bytes(&mut self, broker: BrokerId, spare_bytes: u64) {
-        self.spare_bytes.insert(broker, spare_bytes);
+    /// Runs the placement check, and returns the directory and the bytes of the new replica.
+    pub(super) fn check_placement(
+        &self,
+        index: usize,
+        broker: BrokerId,
+        margin: Margin,
+    ) -> Result<(DirectoryId, u64), Obstacle> {
+        let partition = &self.partitions[index];
+        let bytes = if partition.original_replicas.contains(&broker) {
+            0
+        } else {
+            partition.needed_bytes?
+        };
+        Ok((
+            self.placement.choose_directory(broker, bytes, margin)?,
+            bytes,
+        ))
     }
 
     pub(super) fn has_space_for(&self, index: usize, broker: BrokerId) -> bool {
-        self.spare_bytes
-            .get(&broker)
-            .is_none_or(|spare| *spare >= self.partitions[index].bytes)
+        self.waiting.is_some() || self.check_placement(index, broker, self.margin).is_ok()
+    }
+
+    /// Describes the first moves that `steps` would add to the plan if there were enough space.
+    pub(super) fn waiting_moves(&self, steps: impl FnOnce(&mut Self)) -> Vec<String> {
+        let mut trial = self.clone();
+        trial.waiting = Some(Vec::new());
+        steps(&mut trial);
+        let mut waiting = trial.waiting.unwrap_or_default();
+        waiting.truncate(STUCK_MAX);
+        waiting
     }
 
     fn broker_replicas_mut(&mut self, broker: BrokerId) -> &mut BrokerReplicas {
@@ -123,6 +159,10 @@ impl ReplicaLayout {
 
     pub(super) fn brokers(&self) -> impl Iterator<Item = BrokerId> {
         self.usable.iter().copied()
+    }
+
+    pub(super) fn has_several_racks(&self) -> bool {
+        self.racks.values().min() != self.racks.values().max()
     }
 
     pub(super) fn is_usable(&self, broker: BrokerId) -> bool {
@@ -224,8 +264,18 @@ impl ReplicaLayout {
             return;
         };
         replicas[position] = to;
-        if let Some(spare) = self.spare_bytes.get_mut(&to) {
-            *spare = spare.saturating_sub(self.partitions[index].bytes);
+        match self.check_placement(index, to, self.margin) {
+            Ok((directory, bytes)) => self.placement.reserve(to, directory, bytes),
+            Err(obstacle) => {
+                let PlannedPartition {
+                    topic, partition, ..
+                } = &self.partitions[index];
+                let waiting = self
+                    .waiting
+                    .as_mut()
+                    .expect("only a trial moves a replica that does not fit");
+                waiting.push(format!("{topic}-{partition}: broker {to} {obstacle}"));
+            }
         }
         self.moved.insert(index);
         self.broker_replicas_mut(from).replicas.remove(&index);

@@ -10,6 +10,7 @@
 
 mod healing;
 mod layout;
+mod round;
 mod steps;
 
 pub(crate) use healing::{Healer, HealingMove, Observations, start_moves};
@@ -18,35 +19,34 @@ use std::collections::BTreeSet;
 
 use trimaran_api::controller::{BrokerLoad, RebalancePlan, RebalanceRequest};
 use trimaran_api::rest::{PlannedReassignment, ReassignmentPlan};
+use trimaran_metadata::placement::{Margin, Placement};
 use trimaran_metadata::{MetadataImage, PartitionRef};
 use trimaran_types::{BrokerId, KafkaError};
 
 use self::layout::{ReplicaLayout, can_complete};
+use self::steps::RackPolicy;
 use super::DecisionError;
-use super::partitions::FullReplicas;
 
 /// The maximum number of partitions that one plan moves. It bounds concurrent replication and
 /// planning time.
 const MOVES_MAX: usize = 500;
 
-/// Plans the next moves towards a balanced cluster, draining `request.without` and the `lost`
-/// brokers. Cordoned brokers and brokers with full disks get no new replicas.
+/// Plans the next moves towards a balanced cluster, draining `request.without` and the lost
+/// brokers. Every move passes the placement check, and the plan names those that do not.
 ///
 /// # Errors
 /// Fails if the broker to drain does not exist, or if no other active broker accepts replicas.
 pub(crate) fn plan(
     view: &MetadataImage,
-    full_replicas: &FullReplicas,
-    lost: &BTreeSet<BrokerId>,
+    observed: &Observations,
     request: &RebalanceRequest,
 ) -> Result<RebalancePlan, DecisionError> {
-    plan_with_limit(view, full_replicas, lost, request, MOVES_MAX)
+    plan_with_limit(view, observed, request, MOVES_MAX)
 }
 
 fn plan_with_limit(
     view: &MetadataImage,
-    full_replicas: &FullReplicas,
-    lost: &BTreeSet<BrokerId>,
+    observed: &Observations,
     request: &RebalanceRequest,
     moves_max: usize,
 ) -> Result<RebalancePlan, DecisionError> {
@@ -60,16 +60,22 @@ fn plan_with_limit(
             message,
         ));
     }
+    let lost = &observed.lost;
     let leaving: BTreeSet<BrokerId> = lost.iter().copied().chain(drained).collect();
-    let accepts = |broker: BrokerId| {
-        Some(broker) != drained && !view.is_cordoned(broker) && !full_replicas.is_full(view, broker)
-    };
+    let is_excluded =
+        |broker| Some(broker) == drained || observed.full_replicas.is_full(view, broker);
+    let mut measured = observed.measurements();
+    for size in &request.sizes {
+        measured.add_partition(size.partition, size.bytes);
+    }
+    let placement = Placement::new(view, &measured);
     let is_pinned =
         |it: PartitionRef<'_>| it.state.is_reassigning() || !can_complete(view, it.state, &leaving);
     let mut layout = ReplicaLayout::new(
         view,
-        &request.sizes,
-        |it| !accepts(it),
+        &measured,
+        placement,
+        is_excluded,
         is_pinned,
         moves_max,
     );
@@ -81,24 +87,35 @@ fn plan_with_limit(
         ));
     }
     let before = layout.clone();
-    let stuck = drained.map(|it| layout.drain(it)).unwrap_or_default();
-    for broker in lost {
-        layout.drain(*broker);
+    layout.margin = Margin::Narrow;
+    let mut stuck = Vec::new();
+    if let Some(broker) = drained {
+        let racks = if view.brokers.is_active(broker) {
+            RackPolicy::Preserve
+        } else {
+            RackPolicy::Prefer
+        };
+        stuck = layout.drain(broker, racks, |_| true);
     }
+    let repair = |layout: &mut ReplicaLayout| {
+        for broker in lost {
+            layout.drain(*broker, RackPolicy::Prefer, |_| true);
+        }
+    };
+    repair(&mut layout);
+    let mut waiting = layout.waiting_moves(repair);
     layout.pin_replicas_of(lost);
-    // Brokers that are short of space take part in a drain, but receive no data for the sake of
-    // balance.
-    for broker in before
-        .brokers()
-        .filter(|it| !view.has_sufficient_space(*it))
-    {
-        layout.limit_bytes(broker, 0);
-    }
-    layout.use_all_racks();
-    layout.balance_replicas();
-    layout.balance_bytes();
+    let balance = |layout: &mut ReplicaLayout| {
+        layout.margin = Margin::Narrow;
+        layout.use_all_racks();
+        layout.margin = Margin::Wide;
+        layout.balance_replicas();
+        layout.balance_bytes();
+    };
+    balance(&mut layout);
+    waiting.extend(layout.waiting_moves(balance));
     layout.balance_leaders();
-    Ok(describe_plan(view, &before, &layout, stuck))
+    Ok(describe_plan(view, &before, &layout, stuck, waiting))
 }
 
 fn describe_plan(
@@ -106,6 +123,7 @@ fn describe_plan(
     before: &ReplicaLayout,
     layout: &ReplicaLayout,
     stuck: Vec<String>,
+    waiting: Vec<String>,
 ) -> RebalancePlan {
     let out_of_service = view
         .brokers
@@ -141,10 +159,13 @@ fn describe_plan(
         has_more: layout.is_at_move_limit(),
         brokers: registered.collect(),
         stuck,
+        waiting,
     }
 }
 
 #[cfg(test)]
 mod healing_test;
+#[cfg(test)]
+mod placement_test;
 #[cfg(test)]
 mod rebalance_test;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use trimaran_api::controller::{PartitionSize, ReassignRequest, Reassignment};
+use trimaran_api::controller::{LoadReport, PartitionSize, ReassignRequest, Reassignment};
 
 use super::*;
 use crate::decide::partitions::reassign;
@@ -47,6 +47,18 @@ fn new_replica_count(plan: &RebalancePlan) -> usize {
 }
 
 impl TestCluster {
+    /// Returns an empty report from each broker.
+    pub(super) fn observations(&self) -> Observations {
+        let brokers = self.image.brokers.iter();
+        Observations {
+            loads: brokers
+                .map(|broker| (broker.broker_id, LoadReport::default()))
+                .collect(),
+            full_replicas: self.full_replicas.clone(),
+            ..Observations::default()
+        }
+    }
+
     /// Creates brokers from id 1 up, in the given racks.
     pub(super) fn in_racks(racks: &[&str]) -> Self {
         let mut cluster = Self::with_brokers(0);
@@ -101,13 +113,7 @@ impl TestCluster {
 fn balanced_cluster_needs_no_moves() {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.create_topic("t", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], &[]);
-    let plan = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &balance_request(),
-    )
-    .unwrap();
+    let plan = plan(&cluster.image, &cluster.observations(), &balance_request()).unwrap();
     assert_eq!(moves(&plan), []);
     assert!(!plan.has_more);
 }
@@ -117,28 +123,14 @@ fn new_broker_gets_its_share_with_minimal_moves() {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.create_topic("t", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2], &[1, 3, 2]], &[]);
     cluster.start(4);
-    let plan = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &balance_request(),
-    )
-    .unwrap();
+    let plan = plan(&cluster.image, &cluster.observations(), &balance_request()).unwrap();
     assert_eq!(new_replica_count(&plan), 3, "{:?}", moves(&plan));
     for broker in &plan.brokers {
         assert_eq!((broker.replicas_after, broker.preferred_after), (3, 1));
     }
     cluster.execute_plan(&plan);
     assert_eq!(
-        moves(
-            &super::plan(
-                &cluster.image,
-                &cluster.full_replicas,
-                &BTreeSet::new(),
-                &balance_request()
-            )
-            .unwrap()
-        ),
+        moves(&super::plan(&cluster.image, &cluster.observations(), &balance_request()).unwrap()),
         []
     );
 }
@@ -160,13 +152,7 @@ fn bytes_are_balanced_with_few_moves() {
             bytes: if partition % 2 == 0 { 3 << 30 } else { 0 },
         });
     }
-    let plan = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &large,
-    )
-    .unwrap();
+    let plan = plan(&cluster.image, &cluster.observations(), &large).unwrap();
     assert_eq!(new_replica_count(&plan), 2, "{:?}", plan.plan.data);
     let bytes: Vec<u64> = plan
         .brokers
@@ -176,13 +162,7 @@ fn bytes_are_balanced_with_few_moves() {
     assert_eq!(bytes, [6, 3]);
     assert!(plan.brokers.iter().all(|broker| broker.replicas_after == 3));
     cluster.execute_plan(&plan);
-    let second_plan = super::plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &large,
-    )
-    .unwrap();
+    let second_plan = super::plan(&cluster.image, &cluster.observations(), &large).unwrap();
     assert_eq!(moves(&second_plan), []);
 }
 
@@ -190,13 +170,7 @@ fn bytes_are_balanced_with_few_moves() {
 fn leaders_are_balanced_by_reordering_replicas() {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.create_topic("t", &[&[1, 2, 3], &[1, 2, 3], &[1, 2, 3]], &[]);
-    let plan = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &balance_request(),
-    )
-    .unwrap();
+    let plan = plan(&cluster.image, &cluster.observations(), &balance_request()).unwrap();
     assert_eq!(new_replica_count(&plan), 0);
     assert!(
         plan.brokers
@@ -209,13 +183,7 @@ fn leaders_are_balanced_by_reordering_replicas() {
 fn each_rack_gets_a_replica() {
     let mut cluster = TestCluster::in_racks(&["a", "a", "b", "c"]);
     cluster.create_topic("t", &[&[1, 2, 3]], &[]);
-    let plan = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &balance_request(),
-    )
-    .unwrap();
+    let plan = plan(&cluster.image, &cluster.observations(), &balance_request()).unwrap();
     let (_, _, to) = moves(&plan).remove(0);
     let to: BTreeSet<u32> = to.into_iter().collect();
     assert!(to.contains(&3) && to.contains(&4), "{to:?}");
@@ -225,48 +193,22 @@ fn each_rack_gets_a_replica() {
 fn drain_reports_replicas_that_no_broker_can_accept() {
     let mut cluster = TestCluster::with_brokers(4);
     cluster.create_topic("t", &[&[1, 2, 3], &[4, 3, 1], &[2, 3, 4]], &[]);
-    let drained = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &drain_request(4),
-    )
-    .unwrap();
+    let drained = plan(&cluster.image, &cluster.observations(), &drain_request(4)).unwrap();
     let load = drained.brokers.last().unwrap();
     assert_eq!((load.replicas, load.replicas_after), (2, 0));
     assert_eq!(drained.stuck, Vec::<String>::new());
     cluster.execute_plan(&drained);
 
-    let three_targets = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &drain_request(3),
-    )
-    .unwrap();
+    let three_targets = plan(&cluster.image, &cluster.observations(), &drain_request(3)).unwrap();
     cluster.fence(4);
-    let two_targets = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &drain_request(3),
-    )
-    .unwrap();
+    let two_targets = plan(&cluster.image, &cluster.observations(), &drain_request(3)).unwrap();
     assert!(three_targets.stuck.is_empty());
     assert_eq!(two_targets.stuck.len(), 3, "{two_targets:?}");
     assert!(
         two_targets.stuck[0].contains("already has a replica"),
         "{two_targets:?}"
     );
-    assert!(
-        plan(
-            &cluster.image,
-            &cluster.full_replicas,
-            &BTreeSet::new(),
-            &drain_request(9)
-        )
-        .is_err()
-    );
+    assert!(plan(&cluster.image, &cluster.observations(), &drain_request(9)).is_err());
 }
 
 #[test]
@@ -280,13 +222,7 @@ fn brokers_that_are_cordoned_or_full_get_nothing() {
     cluster.create_topic("large", &[&[5]], &[]);
     let large = cluster.partition_id("large", 0);
     cluster.full_replicas.update(BrokerId(5), &[large]);
-    let plan = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &balance_request(),
-    )
-    .unwrap();
+    let plan = plan(&cluster.image, &cluster.observations(), &balance_request()).unwrap();
     let after = |broker: usize| plan.brokers[broker - 1].replicas_after;
     assert_eq!((after(4), after(5), after(6)), (0, 1, 2), "{plan:?}");
 }
@@ -297,26 +233,14 @@ fn partitions_on_a_fenced_broker_move_only_to_drain_it() {
     cluster.create_topic("t", &[&[1, 2], &[1, 2], &[1, 2], &[1, 3]], &[]);
     cluster.start(4);
     cluster.fence(3);
-    let plan = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &balance_request(),
-    )
-    .unwrap();
+    let plan = plan(&cluster.image, &cluster.observations(), &balance_request()).unwrap();
     let moved: Vec<u32> = moves(&plan)
         .into_iter()
         .map(|(partition, ..)| partition)
         .collect();
     assert!(!moved.is_empty() && !moved.contains(&3), "{moved:?}");
     // The fenced broker itself can be drained.
-    let drained = super::plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &drain_request(3),
-    )
-    .unwrap();
+    let drained = super::plan(&cluster.image, &cluster.observations(), &drain_request(3)).unwrap();
     assert_eq!(drained.stuck, Vec::<String>::new());
     assert!(
         moves(&drained)
@@ -335,8 +259,7 @@ fn large_rebalance_is_split_into_several_plans() {
     loop {
         let part = plan_with_limit(
             &cluster.image,
-            &cluster.full_replicas,
-            &BTreeSet::new(),
+            &cluster.observations(),
             &balance_request(),
             4,
         )
@@ -349,13 +272,7 @@ fn large_rebalance_is_split_into_several_plans() {
         parts += 1;
         assert!(parts < 20, "rebalancing does not converge");
     }
-    let end = plan(
-        &cluster.image,
-        &cluster.full_replicas,
-        &BTreeSet::new(),
-        &balance_request(),
-    )
-    .unwrap();
+    let end = plan(&cluster.image, &cluster.observations(), &balance_request()).unwrap();
     assert!(
         end.brokers
             .iter()
@@ -386,7 +303,7 @@ proptest! {
             let partition = cluster.partition_id(&format!("t{number}"), 0);
             request.sizes.push(PartitionSize { partition, bytes: u64::from(*seed) * 8 });
         }
-        let plan = plan(&cluster.image, &cluster.full_replicas, &BTreeSet::new(), &request).unwrap();
+        let plan = plan(&cluster.image, &cluster.observations(), &request).unwrap();
         for (_, from, to) in moves(&plan) {
             let distinct: BTreeSet<u32> = to.iter().copied().collect();
             prop_assert_eq!((to.len(), distinct.len()), (from.len(), from.len()));

@@ -4,42 +4,81 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
+use trimaran_metadata::placement::Margin;
 use trimaran_types::{BrokerId, TopicId, TopicIdPartition};
 
-use super::layout::ReplicaLayout;
+use super::layout::{ReplicaLayout, STUCK_MAX};
 
-/// The maximum number of unmovable partitions that a plan lists.
-const STUCK_MAX: usize = 10;
+/// What happens to a replica if only the racks of the partition's other replicas have space for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RackPolicy {
+    /// It waits for space, because it still works where it is.
+    Preserve,
+    /// It moves there, because a copy in any rack is better than none.
+    Prefer,
+}
 
 impl ReplicaLayout {
-    /// Moves all replicas off `broker`, and returns descriptions of those that cannot move.
-    pub(super) fn drain(&mut self, broker: BrokerId) -> Vec<String> {
+    /// Moves the selected replicas off `broker`, and returns descriptions of those that cannot move.
+    pub(super) fn drain(
+        &mut self,
+        broker: BrokerId,
+        racks: RackPolicy,
+        is_selected: impl Fn(TopicIdPartition) -> bool,
+    ) -> Vec<String> {
         let mut stuck = Vec::new();
-        let hosted: Vec<usize> = self.hosted_by(broker).collect();
+        let mut hosted: Vec<usize> = self
+            .hosted_by(broker)
+            .filter(|index| is_selected(self.partition(*index).id()))
+            .collect();
+        // Small replicas fit into the space that large ones leave, but not the reverse.
+        hosted.sort_by_key(|index| Reverse(self.partition(*index).bytes));
         for index in hosted {
             if self.is_at_move_limit() {
                 break;
             }
-            let planned = self.partition(index);
-            let name = format!("{}-{}", planned.topic, planned.partition);
-            let reason = if !self.may_change(index) {
-                "it is being moved, has no leader, or has another replica on a broker that is \
-                 out of service"
-            } else if let Some(to) = self.best_destination(index, broker) {
-                self.move_replica(index, broker, to);
-                continue;
-            } else {
-                "every other broker in service already has a replica, or cannot take one"
-            };
-            if stuck.len() < STUCK_MAX {
-                stuck.push(format!("{name}: {reason}"));
+            match self.drain_destination(index, broker, racks) {
+                Ok(to) => self.move_replica(index, broker, to),
+                Err(reason) => {
+                    let planned = self.partition(index);
+                    stuck.push(format!("{}-{}: {reason}", planned.topic, planned.partition));
+                }
             }
         }
+        stuck.truncate(STUCK_MAX);
         stuck
     }
 
-    /// Returns the best destination for a replica: preferably in an unused rack, then with the
-    /// fewest replicas.
+    fn drain_destination(
+        &self,
+        index: usize,
+        from: BrokerId,
+        racks: RackPolicy,
+    ) -> Result<BrokerId, String> {
+        if !self.may_change(index) {
+            let reason = "it is being moved, has no leader, or has another replica on a broker \
+                          that is out of service";
+            return Err(reason.to_owned());
+        }
+        let replicas = &self.partition(index).replicas;
+        let shares_rack = |broker| self.has_other_replica_in_rack(index, from, broker);
+        let ideal = self
+            .brokers()
+            .filter(|broker| !replicas.contains(broker))
+            .min_by_key(|broker| shares_rack(*broker))
+            .ok_or("every other broker in service already has a replica, or cannot take one")?;
+        let may_share = racks == RackPolicy::Prefer || shares_rack(from) || shares_rack(ideal);
+        match self.best_destination(index, from) {
+            Some(to) if may_share || !shares_rack(to) => Ok(to),
+            _ => self
+                .check_placement(index, ideal, self.margin)
+                .map(|_| ideal)
+                .map_err(|obstacle| format!("broker {ideal} {obstacle}")),
+        }
+    }
+
+    /// Returns the best destination for a replica: preferably in an unused rack, then with ample
+    /// space, then with the fewest replicas.
     fn best_destination(&self, index: usize, from: BrokerId) -> Option<BrokerId> {
         let replicas = &self.partition(index).replicas;
         let candidates = self
@@ -47,25 +86,28 @@ impl ReplicaLayout {
             .filter(|broker| !replicas.contains(broker) && self.has_space_for(index, *broker));
         candidates.min_by_key(|to| {
             let shares_rack = self.has_other_replica_in_rack(index, from, *to);
-            (shares_rack, self.replicas_on(*to), *to)
+            let is_tight = self.check_placement(index, *to, Margin::Wide).is_err();
+            (shares_rack, is_tight, self.replicas_on(*to), *to)
         })
     }
 
     /// Moves replicas from racks that host several replicas of a partition to racks that host none.
     pub(super) fn use_all_racks(&mut self) {
+        if !self.has_several_racks() {
+            return;
+        }
         for index in 0..self.partition_count() {
             loop {
                 if !self.may_change(index) {
                     break;
                 }
                 let replicas = self.partition(index).replicas.clone();
-                let usable = replicas
+                let sharing = replicas
                     .into_iter()
-                    .filter(|broker| self.is_usable(*broker));
-                let candidate_moves = usable.filter_map(|from| {
+                    .filter(|from| self.has_other_replica_in_rack(index, *from, *from));
+                let candidate_moves = sharing.filter_map(|from| {
                     let to = self.best_destination(index, from)?;
-                    let improves_rack_spread = self.has_other_replica_in_rack(index, from, from)
-                        && !self.has_other_replica_in_rack(index, from, to);
+                    let improves_rack_spread = !self.has_other_replica_in_rack(index, from, to);
                     improves_rack_spread.then(|| (Reverse(self.replicas_on(from)), from, to))
                 });
                 let Some((_, from, to)) = candidate_moves.min() else {

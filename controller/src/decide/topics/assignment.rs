@@ -6,7 +6,8 @@ use std::ops::Range;
 
 use trimaran_api::controller::CreateTopicRequest;
 use trimaran_metadata::MetadataImage;
-use trimaran_metadata::settings::{can_take_replicas, default_replication_factor};
+use trimaran_metadata::placement::brokers_for_new_partitions;
+use trimaran_metadata::settings::default_replication_factor;
 use trimaran_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use trimaran_types::{BrokerId, DirectoryId, KafkaError, PartitionIndex};
 
@@ -84,16 +85,7 @@ pub(super) fn place_replicas(
     replicas: usize,
     seed: u64,
 ) -> Result<Vec<Vec<BrokerId>>, DecisionError> {
-    let mut brokers = usable_brokers(view);
-    // A broker that is short of space is used only if too few others are in service.
-    if brokers
-        .iter()
-        .filter(|it| !it.fenced && view.has_sufficient_space(it.id))
-        .count()
-        >= replicas
-    {
-        brokers.retain(|it| view.has_sufficient_space(it.id));
-    }
+    let brokers = usable_brokers(view, replicas);
     let mut placer = Placer::new(&brokers, seed);
     (0..partitions)
         .map(|_| placer.next(replicas))
@@ -127,10 +119,9 @@ fn cluster_default(view: &MetadataImage, key: &str, built_in: i64) -> i64 {
 }
 
 /// Returns the brokers that can host new replicas. Fenced and stopping brokers may be followers.
-fn usable_brokers(view: &MetadataImage) -> Vec<UsableBroker> {
-    view.brokers
-        .iter()
-        .filter(|broker| can_take_replicas(view, broker))
+fn usable_brokers(view: &MetadataImage, replicas: usize) -> Vec<UsableBroker> {
+    brokers_for_new_partitions(view, replicas)
+        .into_iter()
         .map(|broker| UsableBroker {
             id: broker.broker_id,
             rack: broker.rack.clone(),

@@ -38,6 +38,9 @@ pub struct RebalancePlan {
     /// The brokers that are out of service and keep replicas. The plan leaves their partitions alone.
     #[serde(default)]
     pub out_of_service: Vec<BrokerId>,
+    /// The first few moves that the plan omits for lack of space, each with the reason.
+    #[serde(default)]
+    pub waiting: Vec<String>,
 }
 
 /// A broker's load before and after the plan.
@@ -63,12 +66,22 @@ pub struct BrokerLoad {
     pub bytes_after: u64,
 }
 
-/// What self-healing needs to know about a broker.
+/// What the planner of moves needs to know about a broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadReport {
     /// For each log directory, the bytes that it can take, or if negative, the bytes that it should
     /// lose.
     pub spare_bytes: Vec<(DirectoryId, i64)>,
+    /// For each log directory, the bytes that it can take at an operator's request. Earlier releases
+    /// omit it.
+    #[serde(default)]
+    pub usable_bytes: Vec<(DirectoryId, i64)>,
+    /// The assigned replicas that none of the broker's directories can take.
+    #[serde(default)]
+    pub waiting: Vec<TopicIdPartition>,
+    /// The replicas that are moving between the broker's directories.
+    #[serde(default)]
+    pub directory_moves: Vec<TopicIdPartition>,
     /// The sizes of the largest replicas.
     pub sizes: Vec<PartitionSize>,
     /// The bytes per second that the broker's clients produce to and fetch from the busiest

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use trimaran_commit_log::{
     Log, LogDir, LogDirError, OpenError, RecoveryReport, RetireReason, is_exhausted, parked_name,
 };
+use trimaran_metadata::placement::Obstacle;
 use trimaran_metadata::{MetadataImage, PartitionState, directory_for};
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
@@ -61,6 +62,22 @@ pub enum CreateError {
     /// restarts.
     #[error("the log directory of {partition} is out of service")]
     DirectoryOffline {
+        /// The partition.
+        partition: TopicPartition,
+    },
+    /// The log would have to be copied from the leader, and the placement check objects.
+    #[error("{partition} is not copied yet, because this broker {obstacle}")]
+    Placement {
+        /// The partition.
+        partition: TopicPartition,
+        /// The objection.
+        obstacle: Obstacle,
+    },
+    /// Only a directory other than the assigned one can take the log.
+    #[error(
+        "{partition} waits until the controllers assign it to a log directory that can take it"
+    )]
+    DirectoryRequested {
         /// The partition.
         partition: TopicPartition,
     },
@@ -214,9 +231,16 @@ impl Replicas {
         }: LogSource,
     ) -> Result<PartitionHandle, CreateError> {
         let local_id = self.context.broker_id;
-        if directory_id.is_none_or(|log_dir| self.dirs.get(log_dir).is_none_or(DataDir::has_failed))
-        {
+        let assigned = self
+            .dirs
+            .working()
+            .map(DataDir::id)
+            .find(|working| Some(*working) == directory_id);
+        let Some(assigned) = assigned else {
             return Err(CreateError::DirectoryOffline { partition: topic });
+        };
+        if origin == LogOrigin::New && !is_relied_on(state, local_id) {
+            Box::pin(self.prepare_copy(image, &topic, id, assigned, damage.is_some())).await?;
         }
         // An abandoned log counts as restored once it is open, so an empty one must not take its place.
         let is_abandoned = origin == LogOrigin::Abandoned;
@@ -225,22 +249,12 @@ impl Replicas {
         let settings =
             TopicSettings::from_image(image, &topic.topic, state, &self.context.log_defaults);
         let replicas = Arc::clone(self);
-        let (name, is_damaged) = (topic.clone(), damage.is_some());
+        let name = topic.clone();
         let opened = trimaran_runtime::spawn_blocking(move || {
             let offline = || CreateError::DirectoryOffline {
                 partition: name.clone(),
             };
-            let log_dir = directory_id.and_then(|log_dir| replicas.dirs.get(log_dir));
-            let log_dir = log_dir.ok_or_else(offline)?;
-            if is_damaged {
-                // The corrupt log may be in a different directory from its replacement.
-                for dir in replicas.dirs.working() {
-                    replicas.quarantine(dir, id.topic_id, &name)?;
-                }
-                // Remove the entry now, so that a retry does not quarantine the remains of a failed
-                // attempt.
-                replicas.table.remove(id);
-            }
+            let log_dir = replicas.dirs.get(assigned).ok_or_else(offline)?;
             let log_dir = replicas.prepare_log(log_dir, &name, id)?;
             if must_exist {
                 require_log(&log_dir.dir, &name)?;
@@ -283,6 +297,41 @@ impl Replicas {
             .directory_of(local_id)
             .is_some_and(|recorded| self.dirs.get(recorded).is_some());
         has_directory && is_relied_on(state, local_id) && state.history.joined.contains(&local_id)
+    }
+
+    /// Prepares a replica on which its partition does not rely: quarantines a damaged log, and runs
+    /// the placement check unless a log remains.
+    async fn prepare_copy(
+        self: &Arc<Self>,
+        image: &MetadataImage,
+        topic: &TopicPartition,
+        id: TopicIdPartition,
+        assigned: DirectoryId,
+        is_damaged: bool,
+    ) -> Result<(), CreateError> {
+        let replicas = Arc::clone(self);
+        let name = topic.clone();
+        let has_log = trimaran_runtime::spawn_blocking(move || {
+            if is_damaged {
+                // The corrupt log may be in a different directory from its replacement.
+                for dir in replicas.dirs.working() {
+                    replicas.quarantine(dir, id.topic_id, &name)?;
+                }
+                // Remove the entry now, so that a retry does not quarantine the remains of a failed
+                // attempt.
+                replicas.table.remove(id);
+            }
+            // If a directory cannot be read, the attempt to open the log reports that.
+            let holds_log = |dir: &DataDir| dir.dir.holds(id, &name).unwrap_or(true);
+            Ok(replicas.dirs.working().any(holds_log))
+        });
+        let has_log = has_log.await.map_err(|_| CreateError::Panicked {
+            partition: topic.clone(),
+        })??;
+        match image.partition_ref(id) {
+            Some(partition) if !has_log => self.admit(image, partition, assigned).await,
+            _ => Ok(()),
+        }
     }
 
     /// Frees the replica's name, returns its log to that name if it is parked, and returns the
@@ -409,6 +458,10 @@ impl OpenFailure {
             log_dir,
             reason: error_chain(error),
             lacks_space: lacks_space(error),
+            obstacle: match error {
+                CreateError::Placement { obstacle, .. } => Some(*obstacle),
+                _ => None,
+            },
         }
     }
 }

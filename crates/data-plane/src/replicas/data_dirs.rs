@@ -23,6 +23,8 @@ pub struct DataDir {
     pub(super) dir: LogDir,
     /// The state shared by the directory's replicas.
     pub(super) shared: Arc<DirShared>,
+    /// Locked during a measurement on request, so that a hung disk blocks only one thread.
+    pub(super) measuring: Arc<tokio::sync::Mutex<()>>,
     owner_threads: OwnerThreads,
     /// The last empty task that was given to `owner_threads`, with its start.
     thread_probe: Mutex<Option<(Instant, JoinHandle<()>)>>,
@@ -160,6 +162,7 @@ impl DataDirs {
                 }),
                 dir,
                 owner_threads: OwnerThreads::start(has_siblings)?,
+                measuring: Arc::default(),
                 thread_probe: Mutex::default(),
             })
         };

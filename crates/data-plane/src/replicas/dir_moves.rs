@@ -15,6 +15,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use trimaran_commit_log::{LogCopy, LogDirError, parked_name};
 use trimaran_metadata::MetadataImage;
+use trimaran_metadata::placement::{Margin, Obstacle};
 use trimaran_metadata::settings::{DIRECTORY_MOVE_RATE, HealingMode, MaintenanceSettings};
 use trimaran_types::heartbeat::{DirectoryAssignment, SpaceLevel};
 use trimaran_types::limits::REPLICAS_REPORTED_MAX;
@@ -95,6 +96,18 @@ impl Replicas {
             .collect()
     }
 
+    /// Returns the target of each queued or running move, and the bytes that it has yet to copy.
+    pub fn dir_move_bytes_left(&self) -> Vec<(DirectoryId, u64)> {
+        let bytes_left = |queued: DirMove| {
+            let bytes = self.log_bytes(queued.partition)?;
+            Some((queued.target, bytes.saturating_sub(queued.copied_bytes)))
+        };
+        self.dir_moves()
+            .into_iter()
+            .filter_map(bytes_left)
+            .collect()
+    }
+
     /// Returns the causes of the moves that have recently failed.
     pub fn failed_dir_moves(&self) -> BTreeMap<TopicIdPartition, String> {
         let mut failures = self.moves.failures.lock();
@@ -166,7 +179,7 @@ impl Replicas {
             } else if tokio::time::timeout(IDLE_INTERVAL, self.moves.changed.notified())
                 .await
                 .is_err()
-                && let Some((partition, target)) = self.move_that_frees_space()
+                && let Some((partition, target)) = self.move_that_frees_space().await
             {
                 self.queue_move(partition, target);
             }
@@ -217,20 +230,9 @@ impl Replicas {
         target: DirectoryId,
     ) -> io::Result<()> {
         let (id, reader, bytes) = (replica.id(), replica.reader().clone(), replica.size().bytes);
+        self.check_target_space(target, bytes).await?;
         let mut copy = self
             .in_directory(target, move |replicas, dir| {
-                if dir
-                    .dir
-                    .context()
-                    .disk
-                    .space(dir.dir.data_dir())
-                    .is_some_and(|(_, free)| free < bytes)
-                {
-                    return Err(io::Error::other(format!(
-                        "{} has no space for {bytes} bytes",
-                        dir.absolute_path()
-                    )));
-                }
                 replicas
                     .register_target(dir, id)
                     .map_err(io::Error::other)?;
@@ -283,6 +285,19 @@ impl Replicas {
         Ok(())
     }
 
+    async fn check_target_space(&self, target: DirectoryId, bytes: u64) -> io::Result<()> {
+        loop {
+            let path = self.working_dir(target)?.absolute_path();
+            let placement = self.survey(&self.context.current_image()).await.placement;
+            match placement.check_space(self.context.broker_id, target, bytes, Margin::Narrow) {
+                Ok(()) => return Ok(()),
+                // A slow disk delays the move, but does not fail it.
+                Err(Obstacle::UnknownSpace) => tokio::time::sleep(IDLE_INTERVAL).await,
+                Err(obstacle) => return Err(io::Error::other(format!("{path} {obstacle}"))),
+            }
+        }
+    }
+
     /// Registers the log in the target directory. If the source fails after the controllers have
     /// recorded the target, the replica then counts as lost, and is not created empty. Blocks.
     fn register_target(
@@ -321,12 +336,15 @@ impl Replicas {
                 directory,
             })
         });
+        let assignments = assignments
+            .chain(self.requested_directories(&image))
+            .take(REPLICAS_REPORTED_MAX);
         self.report_log_dirs(|report| report.assignments = assignments.collect());
     }
 
     /// With `self.healing.mode=auto`, returns the largest replica of a filling directory for which
     /// another has space.
-    fn move_that_frees_space(&self) -> Option<(TopicIdPartition, DirectoryId)> {
+    async fn move_that_frees_space(&self) -> Option<(TopicIdPartition, DirectoryId)> {
         let image = self.context.current_image();
         let space = |id: DirectoryId| self.space_of(self.dirs.get(id)?);
         let filling: Vec<_> = self
@@ -338,24 +356,21 @@ impl Replicas {
         if filling.is_empty() || MaintenanceSettings::from_image(&image).mode != HealingMode::Auto {
             return None;
         }
-        let targets = image
-            .open_directories(self.context.broker_id)
-            .filter(|id| !filling.contains(id));
-        let (spare, target) = targets
-            .filter_map(|id| Some((space(id)?.spare_bytes(), id)))
-            .max()?;
+        let placement = self.survey(&image).await.placement;
         let failed = self.failed_dir_moves();
         let replicas = self.table.open_where(|it| {
             filling.contains(&it.directory_id()) && !failed.contains_key(&it.id())
         });
-        let sizes = replicas.iter().map(|it| (it.size().bytes, it.id()));
-        Some((
-            sizes
-                .filter(|(bytes, _)| (1..=spare).contains(bytes))
-                .max()?
-                .1,
-            target,
-        ))
+        let moves = replicas.iter().filter_map(|replica| {
+            let bytes = replica.size().bytes;
+            let target = placement
+                .choose_directory(self.context.broker_id, bytes, Margin::Wide)
+                .ok()?;
+            (bytes > 0 && !filling.contains(&target)).then_some((bytes, replica.id(), target))
+        });
+        moves
+            .max()
+            .map(|(_, partition, target)| (partition, target))
     }
 
     /// Takes the waiting copy if `new` records its directory and starts a leader epoch. A leader

@@ -1,17 +1,23 @@
 //! Measures the free space of each log directory, estimates when it runs out, and reports its level
 //! to the controllers.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::Instant;
+use trimaran_metadata::placement::Headroom;
+use trimaran_types::DirectoryId;
 use trimaran_types::heartbeat::{LogDirectory, SpaceLevel};
 
 use super::{DataDir, Replicas};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long the placement check waits for the measurement of a directory.
+const MEASUREMENT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The period over which the fill rate is measured. Retention frees space every five minutes by
 /// default.
@@ -28,22 +34,12 @@ pub struct DirSpace {
     pub total_bytes: u64,
     /// The space that the broker can still use.
     pub free_bytes: u64,
-    /// The free space at which the level returns to sufficient. It lies above the threshold, so
-    /// that the level does not flap.
-    pub target_bytes: u64,
     /// How short of space the directory is.
     pub level: SpaceLevel,
     /// The time until it is full at the recent rate, if it is filling.
     pub time_left: Option<Duration>,
     /// Whether `health` warns about it.
     pub needs_attention: bool,
-}
-
-impl DirSpace {
-    /// Returns the bytes that a move may add without bringing the directory near its threshold.
-    pub const fn spare_bytes(&self) -> u64 {
-        self.free_bytes.saturating_sub(self.target_bytes)
-    }
 }
 
 /// The recent measurements of one directory. Performs no I/O.
@@ -87,7 +83,6 @@ impl SpaceHistory {
         DirSpace {
             total_bytes,
             free_bytes,
-            target_bytes: threshold + threshold / 2,
             level: self.level,
             time_left,
             needs_attention: is_full_soon || self.level > SpaceLevel::Sufficient,
@@ -108,6 +103,40 @@ impl DataDir {
 }
 
 impl Replicas {
+    /// Sets `log.dir.min.free.percent`. Call this before any replica is created.
+    pub fn set_min_free_percent(&self, percent: u8) {
+        self.min_free_percent.store(percent, Ordering::Relaxed);
+    }
+
+    /// Measures the working directories now, and omits those that do not respond in time. The
+    /// periodic measurement would miss what running copies have written since.
+    pub async fn measure_headroom(&self) -> BTreeMap<DirectoryId, Headroom> {
+        let percent = self.min_free_percent.load(Ordering::Relaxed);
+        let mut measurements = Vec::new();
+        for dir in self.dirs.working() {
+            let replicas = self
+                .table
+                .open_where(|replica| replica.directory_id() == dir.id());
+            let log_bytes = replicas.iter().map(|replica| replica.size().bytes).sum();
+            let disk = Arc::clone(&dir.dir.context().disk);
+            let path = dir.dir.data_dir().to_owned();
+            measurements.push(tokio::time::timeout(MEASUREMENT_TIMEOUT, async move {
+                let guard = Arc::clone(&dir.measuring).lock_owned().await;
+                let space = trimaran_runtime::spawn_blocking(move || {
+                    let _guard = guard;
+                    disk.usable_space(&path)
+                });
+                let headroom = match space.await.ok()? {
+                    Some((total, free)) => Headroom::new(total, free, log_bytes, percent),
+                    None => Headroom::UNLIMITED,
+                };
+                Some((dir.id(), headroom))
+            }));
+        }
+        let results = join_all(measurements).await;
+        results.into_iter().flatten().flatten().collect()
+    }
+
     /// Returns the last measurement of a directory that has not failed.
     pub fn space_of(&self, dir: &DataDir) -> Option<DirSpace> {
         self.space
@@ -118,7 +147,8 @@ impl Replicas {
     }
 
     /// Measures the directories independently of each other, until dropped.
-    pub async fn measure_space(self: Arc<Self>, min_free_percent: u8) {
+    pub async fn measure_space(self: Arc<Self>) {
+        let min_free_percent = self.min_free_percent.load(Ordering::Relaxed);
         join_all(
             self.dirs
                 .iter()

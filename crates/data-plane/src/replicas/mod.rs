@@ -8,6 +8,7 @@
 //! explain is set aside, never deleted (P-TOMBSTONE). A log whose deletion is committed is renamed
 //! immediately and removed in the background.
 
+mod admission;
 mod checkpoints;
 mod client;
 mod create;
@@ -35,7 +36,7 @@ mod table;
 mod timestamp_search;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -49,6 +50,7 @@ use crate::context::BrokerContext;
 use crate::isr_changes::IsrChanges;
 use crate::partition::{AppendObserver, BrokerShared, RemoteShared};
 
+pub use admission::WaitingReplica;
 pub use client::{MarkerWriter, ReplicaState, marker_in};
 pub use create::CreateError;
 pub(crate) use damage::CorruptionOutcome;
@@ -86,6 +88,9 @@ pub struct Replicas {
     /// The high watermarks of the logs that this process has parked, or whose owners have panicked.
     parked_high_watermarks: Mutex<BTreeMap<TopicIdPartition, Offset>>,
     moves: dir_moves::DirMoves,
+    admission: admission::Admission,
+    /// `log.dir.min.free.percent`.
+    min_free_percent: AtomicU8,
     /// The last measurement of each directory.
     space: Mutex<BTreeMap<DirectoryId, DirSpace>>,
     isr_shrinks: AtomicU64,
@@ -113,6 +118,8 @@ impl Replicas {
             marker_writer: OnceLock::new(),
             parked_high_watermarks: Mutex::default(),
             moves: dir_moves::DirMoves::default(),
+            admission: admission::Admission::default(),
+            min_free_percent: AtomicU8::new(0),
             space: Mutex::default(),
             isr_shrinks: AtomicU64::new(0),
             isr_expansions: AtomicU64::new(0),

@@ -211,7 +211,8 @@ impl Replicas {
         let status_of = |id: DirectoryId| {
             let open = handles.iter().filter(|entry| entry.directory_id() == id);
             let failed_opens = failures.iter().map(|(_, entry)| entry);
-            let failed_opens = failed_opens.filter(|entry| entry.log_dir == Some(id));
+            let failed_opens =
+                failed_opens.filter(|entry| entry.log_dir == Some(id) && entry.obstacle.is_none());
             DataDirStatus {
                 id: Some(id),
                 replicas: open.clone().count(),

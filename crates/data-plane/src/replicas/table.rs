@@ -5,6 +5,7 @@ use std::collections::hash_map::Entry;
 
 use parking_lot::RwLock;
 use tokio::sync::Notify;
+use trimaran_metadata::placement::Obstacle;
 use trimaran_types::{DirectoryId, LeaderEpoch, TopicIdPartition, TopicPartition};
 
 use super::create::LogOrigin;
@@ -48,6 +49,8 @@ pub(super) struct OpenFailure {
     pub(super) reason: String,
     /// Whether the cause was a lack of disk space or file descriptors.
     pub(super) lacks_space: bool,
+    /// The objection of the placement check, if that was the cause.
+    pub(super) obstacle: Option<Obstacle>,
 }
 
 impl Replica {

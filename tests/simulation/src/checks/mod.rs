@@ -11,6 +11,7 @@
 //! | `P-CORRUPT repair` | A corrupt segment is replaced. |
 //! | `P-MIRROR` | See [`crate::mirrors`]. |
 //! | `P-TIER` | See [`tiering`] and [`crate::store`]. |
+//! | `no-move-fills-a-disk`, `racks-converge` | See [`placement`]. |
 //! | `cluster-starts`, `cluster-recovers` | Without faults, all replicas get in sync and writes succeed. |
 //! | `writes-during-fault` | A fault of a minority stops writes only for a bounded time. |
 //! | `straggler-leaves` | A silent or very slow broker loses its leaderships and leaves the ISRs within seconds. |
@@ -24,6 +25,7 @@ pub(crate) mod growth;
 pub(crate) mod hygiene;
 mod liveness;
 mod metadata;
+pub(crate) mod placement;
 pub(crate) mod replicas;
 pub(crate) mod tiering;
 

@@ -128,6 +128,8 @@ pub(crate) struct Settings {
     pub(crate) has_two_dirs: bool,
     /// Whether `self.healing.mode` is `auto`.
     pub(crate) heals: bool,
+    /// Whether the brokers are in racks, of which one is lost before the clients start.
+    pub(crate) has_racks: bool,
     /// Whether the brokers have a bucket, and the topics that are not compacted are tiered.
     pub(crate) is_tiered: bool,
     /// The longest delay of a request to a healthy store, and of its response.
@@ -135,6 +137,8 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    pub(crate) const RACKS: [&str; 3] = ["a", "b", "c"];
+
     /// Draws all settings.
     pub(crate) fn draw() -> Self {
         Self::draw_with(if random::one_in(10) {
@@ -173,6 +177,24 @@ impl Settings {
         }
     }
 
+    /// Puts four or five brokers into three racks, and turns self-healing on.
+    pub(crate) fn use_racks(&mut self) {
+        self.has_racks = true;
+        self.heals = true;
+        self.brokers = self.brokers.clamp(4, 5);
+        // Two directories would each count the free space of the disk that they share.
+        self.has_two_dirs = false;
+        self.socket_buffer_bytes = 256 << 10;
+        // The journal alone would exceed the margin of these tiny disks.
+        self.broker.retain(|(key, _)| key != "log.journal.bytes");
+        self.broker
+            .push(("log.journal.bytes".to_owned(), "0".to_owned()));
+    }
+
+    pub(crate) const fn rack_of(broker: u32) -> &'static str {
+        Self::RACKS[(broker as usize - 1) % Self::RACKS.len()]
+    }
+
     /// Turns tiered storage on, and draws its settings.
     pub(crate) fn draw_tiering(&mut self) {
         let property = |key: &str, value: &str| (key.to_owned(), value.to_owned());
@@ -197,6 +219,7 @@ impl Settings {
             first_producer_id: 0,
             has_two_dirs: false,
             heals: false,
+            has_racks: false,
             is_tiered: false,
             store_latency_max: Duration::from_millis(1),
             tick: Duration::from_millis(5),
@@ -268,6 +291,10 @@ impl Settings {
         let controllers: Vec<String> = (1..=self.controllers).map(address).collect();
         let dirs = LOG_DIRS[..=usize::from(self.has_two_dirs)].join(",");
         let healing = if self.heals { "auto" } else { "suggest" };
+        let mut properties = self.broker.clone();
+        if self.has_racks {
+            properties.push(("broker.rack".to_owned(), Self::rack_of(id).to_owned()));
+        }
         format!(
             "node.id={id}\n\
              allow_insecure=true\n\
@@ -282,7 +309,7 @@ impl Settings {
              initial.broker.registration.timeout.ms=86400000\n\
              controller.quorum.bootstrap.servers={}\n{}",
             controllers.join(","),
-            lines(&self.broker)
+            lines(&properties)
         )
     }
 }

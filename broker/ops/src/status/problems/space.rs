@@ -1,4 +1,5 @@
-//! The problems of log directories that are filling, and of failed moves between them.
+//! The problems of log directories that are filling, of failed moves between them, and of replicas
+//! that none of them can take.
 
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_data_plane::replicas::{DirSpace, Replicas};
@@ -25,6 +26,22 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
             remedy: "remove the cause, and request the move again".to_owned(),
             partitions: failed.len(),
         })
+    }));
+    let waiting = replicas.waiting_replicas();
+    problems.extend(waiting.first().map(|first| {
+        Problem {
+            kind: kinds::PLACEMENT.to_owned(),
+            severity: Severity::Degraded,
+            summary: format!(
+                "replicas wait for a log directory that can take them: {} in total",
+                waiting.len()
+            ),
+            cause: format!("{}: the broker {}", first.name, first.obstacle),
+            remedy: "free space, add or uncordon a directory, or choose another broker with \
+                 `trimaran reassign`"
+                .to_owned(),
+            partitions: waiting.len(),
+        }
     }));
     problems
 }

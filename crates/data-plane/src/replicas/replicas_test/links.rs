@@ -80,6 +80,18 @@ impl Network for Links {
         std::future::ready(stream.ok_or_else(unreachable)).boxed()
     }
 
+    /// A leader that the test has not started counts as empty.
+    fn largest_replicas<'a>(
+        &'a self,
+        _broker: BrokerId,
+        address: &'a str,
+        _timeout: Duration,
+    ) -> BoxFuture<'a, Option<Vec<(TopicIdPartition, u64)>>> {
+        let leader = self.brokers.lock().get(address).and_then(Weak::upgrade);
+        let sizes = leader.map(|replicas| replicas.replica_sizes());
+        std::future::ready(Some(sizes.unwrap_or_default())).boxed()
+    }
+
     fn alter_isr<'a>(
         &'a self,
         _broker_epoch: BrokerEpoch,
