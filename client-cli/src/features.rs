@@ -8,7 +8,7 @@ use trimaran_metadata::MetadataVersion;
 
 use crate::connection::Connection;
 use crate::failure::Result;
-use crate::output::{Printer, table};
+use crate::output::{Printer, notice, table};
 
 /// The `features` subcommands.
 #[derive(Debug, Subcommand)]
@@ -65,6 +65,9 @@ impl FeaturesCommand {
             .map_err(|failure| {
                 failure.try_next("trimaran features describe   (shows what each node supports)")
             })?;
+        if updated.from >= MetadataVersion::V8 && updated.to < MetadataVersion::V8 {
+            notice("a downgrade below metadata.version 8 purges all deleted topics");
+        }
         printer.result(&updated, |updated| {
             format_update(updated, request.validate_only)
         })

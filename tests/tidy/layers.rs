@@ -38,7 +38,7 @@ const OPERATIONS: Layering = Layering {
         &["leaders", "security"],
         &["forwarding", "memory", "schemas", "topics"],
         &["groups", "settings"],
-        &["transactions"],
+        &["transactions", "undelete"],
         &["records"],
         &["consumers", "mirrors", "queues"],
         &["backup"],

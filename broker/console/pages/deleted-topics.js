@@ -1,7 +1,7 @@
 /** The deleted topics that can be restored. */
 
 import { path, request } from "../core/api.js";
-import { integer, timestamp } from "../core/format.js";
+import { integer, sentence, timestamp } from "../core/format.js";
 import { html } from "../core/html.js";
 import { usePoll } from "../core/poll.js";
 import { searched } from "../ui/controls.js";
@@ -17,8 +17,8 @@ import { figures, table } from "../ui/table.js";
  */
 function actions({ name, topic_id }, replace) {
   const restore = async () => {
-    await request("POST", path`/v1/deleted-topics/${name}/undelete`, { topic_id, replace });
-    return `Restored ${name}.`;
+    const { warnings = [] } = await request("POST", path`/v1/deleted-topics/${name}/undelete`, { topic_id, replace });
+    return [`Restored ${name}.`, ...warnings.map(sentence)].join(" ");
   };
   const purge = async () => {
     await request("DELETE", path`/v1/deleted-topics/${name}`);
@@ -26,7 +26,7 @@ function actions({ name, topic_id }, replace) {
   };
   const restoring = html`<${FormDialog} title="Restore the topic" action="Restore" danger=${replace} confirmName=${replace ? name : undefined} onSubmit=${restore}>
     <p><strong>${name}</strong> returns with its records, settings and committed offsets.</p>
-    ${replace && html`<${Notice} tone="warning">This deletes the topic that has the name now.<//>`}
+    ${replace && html`<${Notice} tone="warning">This deletes the topic that has the name now. Stop its clients first.<//>`}
   <//>`;
   const purging = html`<${FormDialog} title="Purge the topic" action="Purge" danger confirmName=${name} onSubmit=${purge}>
     <${Notice} tone="warning">This permanently removes every deleted topic named <strong>${name}</strong>.<//>

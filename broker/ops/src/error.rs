@@ -62,6 +62,8 @@ pub enum Reason {
     MirrorConflict,
     /// The broker has no bucket, or the backup does not allow the request.
     BackupConflict,
+    /// Running clients prevent the restoration of a topic.
+    TopicInUse,
     /// A request to a mirror's source failed.
     SourceFailed,
     /// The schema registry rejected the request.
@@ -192,7 +194,7 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
         Reason::NoController => (50302, true),
         Reason::ConsumerExists => (40902, true),
         Reason::ConsumerConflict => (40903, true),
-        Reason::MirrorConflict | Reason::BackupConflict => (409, false),
+        Reason::MirrorConflict | Reason::BackupConflict | Reason::TopicInUse => (409, false),
         Reason::SourceFailed => (502, false),
         Reason::Registry { error_code } => (error_code, false),
         Reason::Relayed {

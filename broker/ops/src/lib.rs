@@ -48,6 +48,7 @@ mod summary;
 pub mod topics;
 mod traffic;
 pub mod transactions;
+pub mod undelete;
 
 pub use app::App;
 pub use config::{ReplicaSelector, RequestsConfig, TopicDefaults};

@@ -37,6 +37,7 @@ use crate::status::StatusOps;
 use crate::summary::SummaryOps;
 use crate::topics::TopicOps;
 use crate::transactions::TransactionOps;
+use crate::undelete::UndeleteOps;
 use crate::{RequestsConfig, TopicDefaults};
 
 /// Maximum number of concurrent produce streams. Each may buffer a few MiB.
@@ -96,6 +97,7 @@ pub struct Ops {
     pub schemas: Arc<SchemaOps>,
     pub groups: Arc<GroupOps>,
     pub transactions: Arc<TransactionOps>,
+    pub undelete: Arc<UndeleteOps>,
     pub records: Arc<RecordOps>,
     pub consumers: Arc<ConsumerOps>,
     pub queues: Arc<QueueOps>,
@@ -166,6 +168,7 @@ impl Ops {
             topic_defaults: parts.topic_defaults,
             has_bucket: parts.tiering.is_some(),
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
+            users: Arc::default(),
         });
         let settings = Arc::new(SettingsOps {
             metadata: Arc::clone(&metadata),
@@ -192,6 +195,7 @@ impl Ops {
             peers: parts.peers.clone(),
             group_coordinators: Arc::clone(&parts.groups),
             transaction_coordinators: Arc::clone(&parts.transactions),
+            topics: Arc::clone(&topics),
             unread_scans: Arc::default(),
         });
         let transactions = Arc::new(TransactionOps {
@@ -204,6 +208,16 @@ impl Ops {
             group_coordinators: Arc::clone(&parts.groups),
             transaction_coordinators: Arc::clone(&parts.transactions),
             producer_ids: parts.producer_ids,
+        });
+        let undelete = Arc::new(UndeleteOps {
+            metadata: Arc::clone(&metadata),
+            controllers: Arc::clone(&controllers),
+            authorizer: Arc::clone(&authorizer),
+            topics: Arc::clone(&topics),
+            groups: Arc::clone(&groups),
+            replicas: Arc::clone(router.local()),
+            peers: parts.peers.clone(),
+            measurement: Arc::new(Semaphore::new(1)),
         });
         let records = Arc::new(RecordOps {
             metadata: Arc::clone(&metadata),
@@ -323,6 +337,7 @@ impl Ops {
             schemas,
             groups,
             transactions,
+            undelete,
             records,
             consumers,
             queues,

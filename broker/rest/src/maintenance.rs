@@ -43,7 +43,7 @@ async fn undelete(
     OptionalStrictBody(request): OptionalStrictBody<UndeleteTopicRequest>,
 ) -> HttpResult {
     json_response(
-        &ops.topics
+        &ops.undelete
             .undelete_topic(&context, &topic_name(&path.topic)?, &request)
             .await?,
     )

@@ -69,14 +69,19 @@ pub(super) async fn run(
     } else {
         delete(connection, topic, purge).await?;
     }
-    printer.result(&serde_json::json!({ "deleted": topic }), |_| {
-        format!("topic '{topic}' was deleted")
-    })?;
-    match deleted().await {
+    let latest = deleted().await;
+    let kept = latest
+        .as_ref()
+        .filter(|kept| earlier.as_ref() != Some(kept));
+    let until = kept.map(|kept| kept.expires_at);
+    let result = serde_json::json!({ "deleted": topic, "restorable_until": until });
+    printer.result(&result, |_| format!("topic '{topic}' was deleted"))?;
+    match latest {
         _ if printer.format() == OutputFormat::Json => {}
-        Some(kept) if earlier.as_ref() != Some(&kept) => notice(&format!(
-            "it can be restored until {}: trimaran topic undelete {topic}",
-            timestamp(Some(kept.expires_at))
+        Some(_) if until.is_some() => notice(&format!(
+            "it can be restored until {}, unless a nearly full disk needs its space: trimaran \
+             topic undelete {topic}",
+            timestamp(until)
         )),
         Some(_) => notice(
             "it cannot be restored, but an earlier topic of this name is still kept: trimaran \

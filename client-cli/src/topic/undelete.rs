@@ -2,7 +2,7 @@
 
 use clap::Args;
 use reqwest::Method;
-use trimaran_api::controller::{DeletedTopicStatus, DeletedTopics, UndeleteTopicRequest};
+use trimaran_api::controller::{DeletedTopics, RestoredTopic, UndeleteTopicRequest};
 use trimaran_api::paths;
 use trimaran_types::{TopicId, TopicName};
 
@@ -18,9 +18,12 @@ pub(crate) struct UndeleteArguments {
     /// The topic's id, if several deleted topics had this name.
     #[arg(long, allow_hyphen_values = true)]
     id: Option<TopicId>,
-    /// Delete a topic that has taken the name. That one can be restored in turn.
+    /// Delete a topic that has taken the name, provided that it can be restored in turn.
     #[arg(long)]
     replace: bool,
+    /// Restore even if clients of another topic of this name run; they can lose records.
+    #[arg(long)]
+    force: bool,
 }
 
 impl UndeleteArguments {
@@ -28,19 +31,36 @@ impl UndeleteArguments {
         let request = UndeleteTopicRequest {
             topic_id: self.id,
             replace: self.replace,
+            force: self.force,
         };
         let path = paths::fill(paths::UNDELETE_TOPIC, &[&self.topic]);
-        let restored: DeletedTopicStatus = connection
+        let restored: RestoredTopic = connection
             .send_mutation(Method::POST, &path, Some(&request))
             .await?;
-        printer.result(&restored, |it| {
-            format!(
-                "topic '{}' was restored as it was at {}",
-                it.name,
-                timestamp(Some(it.deleted_at))
-            )
-        })
+        printer.result(&restored, format_restored)
     }
+}
+
+fn format_restored(restored: &RestoredTopic) -> String {
+    let mut lines = vec![format!(
+        "topic '{}' was restored as it was at {}",
+        restored.topic.name,
+        timestamp(Some(restored.topic.deleted_at))
+    )];
+    if let Some(replaced) = &restored.replaced {
+        lines.push(format!(
+            "the replaced topic has the id {}, and can be restored until {}",
+            replaced.topic_id,
+            timestamp(Some(replaced.expires_at))
+        ));
+    }
+    lines.extend(
+        restored
+            .warnings
+            .iter()
+            .map(|warning| format!("warning: {warning}")),
+    );
+    lines.join("\n")
 }
 
 pub(super) async fn fetch_deleted(connection: &Connection) -> Result<DeletedTopics> {

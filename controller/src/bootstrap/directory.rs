@@ -124,6 +124,31 @@ pub enum Storage {
     Memory(MemoryDisk),
 }
 
+impl Storage {
+    /// Returns the text of a file in the controller's `directory`, if it can be read. Blocks.
+    pub(crate) fn read_file(&self, directory: &Path, name: &str) -> Option<String> {
+        match self {
+            Self::FileSystem => fs::read_to_string(directory.join(name)).ok(),
+            Self::Memory(disk) => disk.read_file(name),
+        }
+    }
+
+    /// Atomically and durably replaces a file in the controller's `directory`. Blocks.
+    pub(crate) fn replace_file(
+        &self,
+        directory: &Path,
+        name: &str,
+        text: String,
+    ) -> Result<(), DirectoryError> {
+        match self {
+            Self::FileSystem => replace_file(directory, name, &text),
+            Self::Memory(disk) => disk
+                .replace_file(name, text)
+                .map_err(io_error("write", &directory.join(name))),
+        }
+    }
+}
+
 /// A locked metadata directory and its identity.
 #[derive(Debug)]
 pub(crate) struct MetadataDirectory {
@@ -365,10 +390,14 @@ fn parse_properties(text: &str, file: &Path) -> Result<MetaProperties, Directory
 }
 
 fn replace_properties(directory: &Path, properties: &MetaProperties) -> Result<(), DirectoryError> {
-    let temp_path = directory.join("meta.properties.new");
-    let target = directory.join(META_PROPERTIES);
+    replace_file(directory, META_PROPERTIES, &properties.to_string())
+}
+
+fn replace_file(directory: &Path, name: &str, text: &str) -> Result<(), DirectoryError> {
+    let temp_path = directory.join(format!("{name}.new"));
+    let target = directory.join(name);
     let mut file = File::create(&temp_path).map_err(io_error("create", &temp_path))?;
-    file.write_all(properties.to_string().as_bytes())
+    file.write_all(text.as_bytes())
         .map_err(io_error("write", &temp_path))?;
     file.sync_all().map_err(io_error("sync", &temp_path))?;
     fs::rename(&temp_path, &target).map_err(io_error("rename", &temp_path))?;

@@ -1,5 +1,4 @@
-//! The slow periodic work of the active controller: self-healing, purging deleted topics, and
-//! looking for missing voters.
+//! The slow periodic work of the active controller: self-healing, and looking for missing voters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,9 +13,7 @@ use trimaran_metadata::{BrokersImage, PartitionState};
 use trimaran_types::TopicIdPartition;
 
 use crate::config::{controller_name, pinning_headers};
-use crate::decide::Decision;
 use crate::decide::rebalance::{Healer, HealingMove, Observations, start_moves};
-use crate::decide::topics::purge_due;
 use crate::http::{Node, fetch_loads};
 use crate::proposer::Confirm;
 use crate::raft::quorum_status;
@@ -34,36 +31,15 @@ pub(super) async fn maintain(node: Arc<Node>) {
         tokio::select! {
             () = stopping.cancelled() => return,
             changed = active_term.changed() => if changed.is_err() { return },
-            _ = async { tokio::join!(heal(&node), purge(&node), watch_voters(&node)) }, if is_active => {}
+            _ = async { tokio::join!(heal(&node), watch_voters(&node)) }, if is_active => {}
         }
     }
 }
 
-fn report(node: &Node, replaced_kinds: &[&str], problems: Vec<Problem>) {
+pub(super) fn report(node: &Node, replaced_kinds: &[&str], problems: Vec<Problem>) {
     let mut current = node.problems.lock();
     current.retain(|problem| !replaced_kinds.contains(&problem.kind.as_str()));
     current.extend(problems);
-}
-
-async fn purge(node: &Node) {
-    loop {
-        tokio::time::sleep(TICK).await;
-        let now = node.raft.clock().wall();
-        if purge_due(&node.raft.published().image(), now).is_empty() {
-            continue;
-        }
-        let proposal = node.proposer.propose(Confirm::Nothing, move |view| {
-            Ok(Decision {
-                records: purge_due(view, now),
-                response: (),
-            })
-        });
-        if let Err(error) = proposal.await {
-            tracing::warn!(%error, "cannot purge deleted topics; trying again");
-        }
-        // Let the brokers report the freed space before another topic is purged for it.
-        tokio::time::sleep(2 * TICK).await;
-    }
 }
 
 /// Plans a round after each interval, when the brokers or the settings change, and when the

@@ -129,6 +129,8 @@ impl RunningNode {
             self.stop.clone(),
         ));
         tasks.spawn(super::maintenance::maintain(Arc::clone(&self.node)));
+        let purging = super::deleted_topics::watch_deleted_topics(self.node(), bootstrap.storage());
+        tasks.spawn(self.stop.clone().run_until_cancelled_owned(purging));
         tasks.spawn(watch_leader(Arc::clone(raft), self.stop.clone()));
         let node = self.node();
         tasks.spawn(self.stop.clone().run_until_cancelled_owned(async move {

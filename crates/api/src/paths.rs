@@ -103,6 +103,10 @@ pub const USAGE_REPORT: &str = "/v1/reports/usage";
 pub const TOP_REPORT: &str = "/v1/reports/top";
 /// A broker's disk space, replica sizes and traffic, for self-healing.
 pub const LOAD_REPORT: &str = "/v1/reports/load";
+/// `GET` returns what deleted topics occupy on a broker's nearly full disks.
+pub const DELETED_LOGS_REPORT: &str = "/v1/reports/deleted-logs";
+/// `POST` returns the clients of a broker that the restoration of a topic affects.
+pub const TOPIC_USERS_REPORT: &str = "/v1/reports/topic-users";
 /// Stores a transaction marker for a deleted topic, on a controller.
 pub const DEFERRED_MARKERS: &str = "/v1/deferred-markers";
 /// `GET` returns the settings in a broker's configuration file to another broker.

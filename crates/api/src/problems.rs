@@ -24,6 +24,8 @@ pub mod kinds {
     pub const STRAGGLER: &str = "straggler";
     /// A log directory is short of space, or will be soon.
     pub const DISK_SPACE: &str = "disk-space";
+    /// Deleted topics were purged before the end of their grace period.
+    pub const EARLY_PURGE: &str = "early-purge";
     /// Self-healing has work, or cannot do it.
     pub const SELF_HEALING: &str = "self-healing";
     /// A configured controller does not take part in the quorum.

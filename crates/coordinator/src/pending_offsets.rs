@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trimaran_types::{ProducerEpoch, ProducerId, TopicPartition};
+use trimaran_types::{ProducerEpoch, ProducerId, TopicId, TopicPartition};
 
 use crate::{CommittedOffset, GroupId};
 
@@ -18,6 +18,15 @@ pub(crate) struct OpenTransaction {
     /// Partitions for which a later commit has replaced this transaction's offset. Kafka reports them as
     /// unstable until the transaction ends.
     superseded: BTreeSet<OffsetKey>,
+}
+
+impl OpenTransaction {
+    /// Returns the topic of each offset.
+    pub(crate) fn topic_ids(&self) -> impl Iterator<Item = TopicId> {
+        self.offsets
+            .values()
+            .filter_map(|(_, offset)| offset.topic_id)
+    }
 }
 
 /// Offsets that take effect when their transactions commit. Of several offsets for one partition,

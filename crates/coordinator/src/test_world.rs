@@ -108,7 +108,7 @@ impl World {
         Uuid::from_u128(self.last_id)
     }
 
-    fn apply_metadata(&mut self, records: &[MetadataRecord]) {
+    pub(crate) fn apply_metadata(&mut self, records: &[MetadataRecord]) {
         let next = self
             .image
             .replay_pending(records)

@@ -32,6 +32,8 @@ const ROUTES: &[(Method, &str, Caller)] = &[
     (Method::POST, paths::REPLICA_ENDS, Caller::Controller),
     (Method::GET, paths::LOAD_REPORT, Caller::Controller),
     (Method::GET, paths::TOP_REPORT, Caller::Broker),
+    (Method::GET, paths::DELETED_LOGS_REPORT, Caller::Controller),
+    (Method::POST, paths::TOPIC_USERS_REPORT, Caller::Broker),
     (Method::GET, paths::MIRROR_REPORT, Caller::Broker),
     (Method::POST, paths::LOG_LEVELS, Caller::Broker),
     (Method::POST, paths::LOG_DIRS, Caller::Broker),

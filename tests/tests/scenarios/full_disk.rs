@@ -107,11 +107,19 @@ fn filling_disk_is_reported_and_avoided_and_relieved() {
         let (rest, admin) = cluster.clients()?;
         write_old_records(&rest, &admin).await?;
         admin.create_topic("deleted", 1, 3, &[]).await?;
-        for partition in ["old-0", "deleted-0"] {
+        admin.create_topic("empty", 1, 3, &[]).await?;
+        let body = json!({ "records": [{ "value": "A".repeat(500_000) }] });
+        for _ in 0..5 {
+            rest.post("/topics/deleted", &body)
+                .await?
+                .success::<Value>()?;
+        }
+        for partition in ["old-0", "deleted-0", "empty-0"] {
             cluster
                 .trimaran(&["broker", "move", "1", partition, &path])
                 .await?;
         }
+        cluster.trimaran(&["topic", "delete", "empty"]).await?;
         cluster.trimaran(&["topic", "delete", "deleted"]).await?;
 
         disk.fill(3 << 20)?;
@@ -137,7 +145,9 @@ fn filling_disk_is_reported_and_avoided_and_relieved() {
         cluster
             .trimaran(&["config", "set", "self.healing.mode=auto"])
             .await?;
-        cluster.wait_for_health(2, "HEALTHY", &[]).await?;
+        let note = ["purged early", "deleted, because"];
+        cluster.wait_for_health(2, "HEALTHY", &note).await?;
+        cluster.trimaran(&["topic", "undelete", "empty"]).await?;
         ensure!(logs_in(&spare.0)?.contains(&"old-0".to_owned()));
         Ok(())
     });

@@ -4,10 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use trimaran_records::{BatchBuilder, BatchProducer, TimestampType};
+use trimaran_tests::client::KafkaConnection;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
+use trimaran_types::{ProducerEpoch, ProducerId};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+const REPLACE: &str = "topic undelete orders --replace";
 
 async fn run(cluster: &Cluster, line: &str) -> Result<String> {
     cluster.trimaran(&line.split(' ').collect::<Vec<_>>()).await
@@ -96,7 +100,7 @@ fn topic_returns_whole_after_its_name_was_reused_and_every_process_was_killed() 
         cluster
             .wait_for_output("topic undelete orders", &["has taken the name"])
             .await?;
-        run(cluster, "topic undelete orders --replace").await?;
+        cluster.wait_for_output(REPLACE, &["was restored"]).await?;
         expect(cluster, &["old1", "old2"], Some(2)).await?;
         cluster
             .wait_for_output("topic describe orders --json", &["987654321"])
@@ -208,6 +212,106 @@ fn directory_that_returns_with_an_old_copy_replaces_neither_a_live_nor_a_deleted
             })
             .await?;
         }
+        Ok(())
+    });
+}
+
+/// Requires that the first attempt to replace `orders` fails with all of these phrases.
+async fn expect_rejection(cluster: &Cluster, phrases: &[&str]) -> Result<()> {
+    let result = run(cluster, REPLACE).await;
+    let text = format!("{result:?}");
+    ensure!(
+        result.is_err() && phrases.iter().all(|phrase| text.contains(phrase)),
+        "{text}"
+    );
+    Ok(())
+}
+
+#[test]
+fn replacement_is_rejected_while_clients_use_the_name_or_cannot_be_checked() {
+    let spec = ClusterSpec::new(1, 2)
+        .broker_setting("offsets.topic.num.partitions", 2)
+        .broker_setting("offsets.topic.replication.factor", 1);
+    scenario(&spec, async |cluster| {
+        let (rest, _) = cluster.clients()?;
+        create(cluster, 2, &["old0"]).await?;
+        run(cluster, "topic delete orders").await?;
+        create(cluster, 2, &["new0"]).await?;
+        let assignment = json!({ "partitions": [{ "topic": "orders", "partition": 0 }] });
+        for (group, resource, body) in [
+            ("billing", "subscription", json!({ "topics": ["orders"] })),
+            ("audit", "assignments", assignment),
+            ("unrelated", "subscription", json!({ "topics": ["other"] })),
+        ] {
+            let path = format!("/consumers/{group}");
+            rest.post(&path, &json!({ "name": "a" }))
+                .await?
+                .success::<Value>()?;
+            rest.post(&format!("{path}/instances/a/{resource}"), &body)
+                .await?
+                .success::<Value>()?;
+        }
+        let servers = cluster.node(NodeName::Broker(1))?.kafka_address();
+        let (_, mut kafka) = KafkaConnection::to_leader(servers, "orders", 0).await?;
+        kafka.fetch_batch("orders", 0).await?;
+        let builder = BatchBuilder::new(TimestampType::CreateTime).producer(BatchProducer {
+            id: ProducerId(7),
+            epoch: ProducerEpoch(0),
+            base_sequence: 0,
+        });
+        kafka.produce_with(builder, "orders", b"1").await?;
+        expect_rejection(
+            cluster,
+            &["group 'audit', group 'billing', consumer '", "producer '"],
+        )
+        .await?;
+
+        drop(kafka);
+        for group in ["billing", "audit"] {
+            rest.delete(&format!("/consumers/{group}/instances/a"))
+                .await?;
+        }
+        cluster
+            .wait_for_output(REPLACE, &["was restored", "the replaced topic has the id"])
+            .await?;
+        expect(cluster, &["old0"], None).await?;
+
+        run(cluster, "config set delete.topic.grace.ms=0").await?;
+        expect_rejection(cluster, &["delete.topic.grace.ms is 0"]).await?;
+        run(cluster, "config set delete.topic.grace.ms=1h").await?;
+        cluster.kill(NodeName::Broker(2))?;
+        expect_rejection(cluster, &["cannot check whether clients use"]).await?;
+        let output = run(cluster, &format!("{REPLACE} --force")).await?;
+        ensure!(output.contains("warning: not all clients"), "{output}");
+        Ok(())
+    });
+}
+
+#[test]
+fn restarted_controller_continues_the_grace_period() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        create(cluster, 1, &["old0"]).await?;
+        run(cluster, "topic delete orders").await?;
+        let controller = NodeName::Controller(1);
+        let file = cluster
+            .node(controller)?
+            .data_path()
+            .join("deletion-ages.json");
+        until("the saved age", TIMEOUT, async || {
+            Ok(file.exists().then_some(()))
+        })
+        .await?;
+        cluster.kill(controller)?;
+        let mut ages: serde_json::Map<String, Value> =
+            serde_json::from_slice(&std::fs::read(&file)?)?;
+        for age in ages.values_mut() {
+            age["age_ms"] = json!(899_000);
+        }
+        std::fs::write(&file, serde_json::to_vec(&ages)?)?;
+        cluster.restart(controller).await?;
+        cluster
+            .wait_for_output("metadata log", &["its grace period has ended"])
+            .await?;
         Ok(())
     });
 }

@@ -1,12 +1,12 @@
 //! Administrative requests: listing, describing and deleting groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use trimaran_coordinator::{
     CommittedOffset, GroupDescription, GroupError, GroupId, RejectedOffset,
 };
-use trimaran_types::TopicPartition;
+use trimaran_types::{TopicId, TopicName, TopicPartition};
 
 use super::shard::Shard;
 use crate::runtime::{CoordinationError, Request};
@@ -29,6 +29,30 @@ impl Request<Shard> for ListGroups {
 
     fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
         Ok(shard.all_groups())
+    }
+}
+
+/// Lists the groups whose running consumers may hold positions in a topic of this name.
+#[derive(Debug)]
+pub struct ListTopicReaders {
+    /// The name.
+    pub topic: TopicName,
+    /// The topic that is about to get the name. A manual assignment of this one does not count.
+    pub restored: TopicId,
+}
+
+impl Request<Shard> for ListTopicReaders {
+    type Response = BTreeSet<GroupId>;
+
+    fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
+        let mut groups = shard.groups.readers_of(&self.topic);
+        for (group, id) in shard.consumers.manually_assigned_topics() {
+            let topic = shard.image.live_or_deleted_topic(id);
+            if id != self.restored && topic.is_some_and(|topic| topic.name == self.topic) {
+                groups.insert(group.clone());
+            }
+        }
+        Ok(groups)
     }
 }
 

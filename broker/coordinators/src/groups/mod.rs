@@ -38,8 +38,8 @@ pub use http_consumers::{
     HTTP_HOST, OffsetReset, PositionToCommit, ReadPlan,
 };
 pub use inspection::{
-    DeleteGroup, DescribeGroup, GroupSnapshot, ListGroups, SnapshotGroup, SnapshotGroups,
-    ensure_none_rejected,
+    DeleteGroup, DescribeGroup, GroupSnapshot, ListGroups, ListTopicReaders, SnapshotGroup,
+    SnapshotGroups, ensure_none_rejected,
 };
 pub use members::{ConsumerHeartbeat, HeartbeatSubscription};
 pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics};

@@ -122,7 +122,9 @@ impl Request<Shard> for ApplyMarker {
                 shard
                     .pending_writes
                     .push(PendingWrite::Marker(writer, marker));
-                shard.groups.end_transaction(writer.producer, marker.end);
+                shard.decide(|groups, context| {
+                    groups.complete_transaction(context, writer.producer, marker.end)
+                });
                 Ok(())
             }
         }

@@ -22,7 +22,7 @@ pub use markers::MarkerSender;
 pub use metrics::TransactionMetrics;
 pub use requests::{
     AddPartitions, AddedBy, CheckPartition, DescribeTransaction, InitProducer, ListStates,
-    ListTransactions, PrepareEnd, TransactionListing,
+    ListTopicWriters, ListTransactions, PrepareEnd, TransactionListing,
 };
 pub use runtime::TRANSACTIONS_TOPIC;
 pub use shard::{TransactionShard, TransactionsConfig, TransactionsContext};

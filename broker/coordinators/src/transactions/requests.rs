@@ -6,7 +6,7 @@ use trimaran_coordinator::{
     EndTransaction, Initialize, Pattern, ProducerIdentity, Transaction, TransactionError,
     TransactionState, TransactionVersion, TransactionalId,
 };
-use trimaran_types::{ProducerId, Timestamp, TopicPartition};
+use trimaran_types::{ProducerId, Timestamp, TopicName, TopicPartition};
 
 use super::connection_order::ConnectionId;
 use super::shard::TransactionShard;
@@ -220,6 +220,25 @@ impl Request<TransactionShard> for ListTransactions {
             state: transaction.state,
         });
         Ok(listings.collect())
+    }
+}
+
+/// Lists the transactional ids whose open transactions include a topic of this name.
+#[derive(Debug)]
+pub struct ListTopicWriters(pub TopicName);
+
+impl Request<TransactionShard> for ListTopicWriters {
+    type Response = Vec<TransactionalId>;
+
+    fn apply(self, shard: &mut TransactionShard) -> Result<Self::Response, CoordinationError> {
+        let writers = shard.transactions.iter().filter(|(_, transaction)| {
+            transaction.state == TransactionState::Ongoing
+                && transaction
+                    .partitions
+                    .iter()
+                    .any(|partition| partition.topic == self.0)
+        });
+        Ok(writers.map(|(id, _)| id.clone()).collect())
     }
 }
 

@@ -32,6 +32,7 @@ use trimaran_broker_coordinators::transactions::TransactionCoordinators;
 use crate::forwarding::Forwarder;
 use crate::metadata::BrokerMetadata;
 use crate::security::Authorizer;
+use crate::topics::TopicOps;
 
 pub(crate) use access::caller_identity;
 pub use classic::{GroupSender, JoinGroup, JoinOutcome, SyncGroup};
@@ -62,6 +63,7 @@ pub struct GroupOps {
     pub(crate) metadata: Arc<BrokerMetadata>,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) forwarder: Arc<Forwarder>,
+    pub(crate) topics: Arc<TopicOps>,
     pub(crate) router: Arc<PartitionRouter>,
     pub(crate) peers: PeerClient,
     pub(crate) group_coordinators: Arc<GroupCoordinators>,

@@ -29,7 +29,7 @@ use crate::forwarding::GroupOperation;
 use crate::security::{
     Access, AuthorizerMode, is_topic_visible, partition_details, require_on_topics,
 };
-use crate::topics::TopicRef;
+use crate::topics::{TopicRef, TopicUse};
 use crate::{OpError, OpResult, RequestContext};
 
 /// A consumer's request to commit offsets.
@@ -78,8 +78,16 @@ impl GroupOps {
         if let Err(error) = access.require(Operation::Read, Resource::group(&request.group)) {
             return reject_partitions(request.topics, error.code);
         }
-        let (requested, offsets) =
-            RequestedPartitions::resolve(&self.metadata.image(), &access, request.topics);
+        let image = self.metadata.image();
+        let (requested, offsets) = RequestedPartitions::resolve(&image, &access, request.topics);
+        for of_topic in offsets.chunk_by(|left, right| left.0.topic == right.0.topic) {
+            if let Some(topic) = image.topics.by_name(&of_topic[0].0.topic) {
+                let usage = TopicUse::Commit {
+                    group: &request.group,
+                };
+                self.topics.users.record(context, &image, topic, usage);
+            }
+        }
         let outcome = self
             .commit_existing(&request.group, request.committer, request.options, offsets)
             .await;
@@ -136,6 +144,9 @@ impl GroupOps {
             let partitions = entries.filter_map(|(_, partition)| partition.clone().ok()?);
             partitions.collect::<BTreeSet<_>>()
         });
+        if let Some(partitions) = &partitions {
+            self.wait_for_restorations(&image, partitions).await?;
+        }
         let fetch = FetchOffsets {
             group,
             member: request.member,
@@ -150,6 +161,40 @@ impl GroupOps {
         }
         let topics = topics.unwrap_or_else(|| all_topics(&image, &stored, request.uses_topic_ids));
         Ok(topics.into_iter().map(|it| look_up(&stored, it)).collect())
+    }
+
+    /// Confirms with the controllers that the deleted topics among `partitions` are still deleted.
+    /// A consumer may have learnt of a restoration from another broker, and would reset its position
+    /// if it were told that it has no offset.
+    async fn wait_for_restorations(
+        &self,
+        image: &MetadataImage,
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> OpResult<()> {
+        let mut missing: BTreeSet<_> = partitions
+            .iter()
+            .map(|partition| &partition.topic)
+            .collect();
+        missing.retain(|name| image.topics.by_name(name).is_none());
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let deleted: BTreeSet<_> = image
+            .deleted_topics
+            .iter()
+            .map(|deleted| &deleted.topic.name)
+            .collect();
+        for name in missing.intersection(&deleted) {
+            if let Err(error) = Box::pin(self.topics.resolve_topic(name)).await
+                && error.is_retriable
+            {
+                return Err(OpError::new(
+                    KafkaError::CoordinatorLoadInProgress,
+                    error.message,
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Deletes offsets, except those of topics to which the group subscribes.

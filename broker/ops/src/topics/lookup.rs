@@ -9,18 +9,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::Instant;
 use trimaran_api::controller::TopicStatus;
 use trimaran_api::paths;
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_broker_coordinators::runtime::internal_topic_kind;
 use trimaran_metadata::{MetadataImage, TopicImage};
-use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
+use trimaran_types::{Backoff, KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
 
 use super::TopicOps;
 use crate::{OpError, OpResult, Reason};
 
 /// Timeout of the controller query.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
+/// Timeout of each query for an operation that cannot continue without the result.
+const CATCH_UP_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A topic and the metadata image in which it was resolved.
 #[derive(Debug, Clone)]
@@ -70,7 +73,7 @@ impl TopicOps {
         if let Some(resolved) = ResolvedTopic::from_image(self.metadata.image(), name) {
             return Ok(resolved);
         }
-        let lookup = query_controllers(self, name).await;
+        let lookup = query_controllers(self, name, LOOKUP_TIMEOUT).await;
         if let ControllerLookup::Exists(topic_id) = lookup {
             let is_in_metadata = |image: &MetadataImage| image.topics.get(topic_id).is_some();
             self.metadata.wait_until(is_in_metadata).await;
@@ -84,6 +87,37 @@ impl TopicOps {
                 not_found(Reason::UnknownTopic, message).with_retriable(true)
             }
         })
+    }
+
+    /// Waits until this broker agrees with the controllers on which topic has the name, if any.
+    ///
+    /// # Errors
+    /// Returns a retriable error if no controller responds, or if this broker does not catch up.
+    pub(crate) async fn catch_up_on_name(&self, name: &TopicName) -> OpResult<()> {
+        let unconfirmed = || {
+            let message =
+                format!("cannot confirm the state of topic {name} with the controllers; try again");
+            OpError::new(KafkaError::BrokerNotAvailable, message).with_retriable(true)
+        };
+        let deadline = Instant::now() + self.controllers.request_timeout;
+        let mut backoff = Backoff::from_millis(50, 1_000);
+        let current = loop {
+            match query_controllers(self, name, CATCH_UP_LOOKUP_TIMEOUT).await {
+                ControllerLookup::Exists(id) => break Some(id),
+                ControllerLookup::NotFound => break None,
+                ControllerLookup::Inconclusive if Instant::now() >= deadline => {
+                    return Err(unconfirmed());
+                }
+                ControllerLookup::Inconclusive => tokio::time::sleep(backoff.next_delay()).await,
+            }
+        };
+        let agrees = |image: &MetadataImage| {
+            image.topics.by_name(name).map(|topic| topic.topic_id) == current
+        };
+        self.metadata.wait_until(agrees).await;
+        agrees(&self.metadata.image())
+            .then_some(())
+            .ok_or_else(unconfirmed)
     }
 
     /// Resolves a topic that a client is about to write to.
@@ -116,16 +150,20 @@ enum ControllerLookup {
     Inconclusive,
 }
 
-async fn query_controllers(ops: &TopicOps, name: &TopicName) -> ControllerLookup {
+async fn query_controllers(
+    ops: &TopicOps,
+    name: &TopicName,
+    timeout: Duration,
+) -> ControllerLookup {
     // Above the concurrency limit, rely on the local image, so that unknown names cannot flood the
     // controllers.
     let Ok(_permit) = ops.lookups.try_acquire() else {
         return ControllerLookup::Inconclusive;
     };
     let path = paths::fill(paths::TOPIC, &[name]);
-    let request = Request::get(path).timeout(LOOKUP_TIMEOUT);
+    let request = Request::get(path).timeout(timeout);
     let query = ops.controllers.client.call::<TopicStatus>(request);
-    match tokio::time::timeout(LOOKUP_TIMEOUT, query).await {
+    match tokio::time::timeout(timeout, query).await {
         Ok(Ok(status)) => ControllerLookup::Exists(status.topic_id),
         Ok(Err(CallError::Refused(error)))
             if error.body.kafka_error == Some(KafkaError::UnknownTopicOrPartition) =>

@@ -8,6 +8,7 @@ mod mutation_quota;
 mod permissions;
 mod topic_ref;
 mod undelete;
+mod users;
 
 use std::sync::Arc;
 
@@ -24,6 +25,7 @@ pub use delete::TopicIdentifier;
 pub use describe::{MetadataQuery, PageCursor, PageRequest, Replica, TopicPage, is_internal_topic};
 pub(super) use lookup::check_writable;
 pub use topic_ref::TopicRef;
+pub(crate) use users::{TopicUse, TopicUser, TopicUsers};
 
 /// The operations on topics.
 #[derive(Debug, Clone)]
@@ -38,6 +40,7 @@ pub struct TopicOps {
     pub(crate) has_bucket: bool,
     /// One permit for each controller lookup of an unknown topic.
     pub(crate) lookups: Arc<Semaphore>,
+    pub(crate) users: Arc<TopicUsers>,
 }
 
 pub(crate) use topic_ref::partition_id;

@@ -1,9 +1,9 @@
-//! Lists, restores and purges the deleted topics that are in their grace period.
+//! Lists and purges the deleted topics in their grace period, and authorises their restoration.
 
 use std::cmp::Reverse;
 
 use serde_json::json;
-use trimaran_api::controller::{DeletedTopicStatus, DeletedTopics, UndeleteTopicRequest};
+use trimaran_api::controller::{DeletedTopics, UndeleteTopicRequest};
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
 use trimaran_security::acl::{Operation, Resource};
@@ -28,37 +28,19 @@ impl TopicOps {
         }
     }
 
-    /// Restores a deleted topic.
-    ///
-    /// # Errors
-    /// Fails unless the caller may both create and delete the topic, or if the controllers reject
-    /// the request.
-    pub async fn undelete_topic(
+    /// Requires that the caller may both create and delete the topic.
+    pub(crate) fn authorize_undelete(
         &self,
         context: &RequestContext,
         name: &TopicName,
         request: &UndeleteTopicRequest,
-    ) -> OpResult<DeletedTopicStatus> {
+    ) -> OpResult<()> {
         self.require_creation(context, name.as_str())?;
         self.require_deletion(context, name)?;
         if request.replace {
             self.check_deletion_enabled()?;
         }
-        let path = paths::fill(paths::UNDELETE_TOPIC, &[name]);
-        let result: OpResult<DeletedTopicStatus> =
-            self.controllers.post_change(context, &path, request).await;
-        self.authorizer.audit_change(
-            context,
-            "undelete_topic",
-            Resource::topic(name.as_str()),
-            json!(request),
-            &result,
-        );
-        let restored = result?;
-        self.metadata
-            .wait_until(|image| image.topics.get(restored.topic_id).is_some())
-            .await;
-        Ok(restored)
+        Ok(())
     }
 
     /// Permanently removes the deleted topics of this name, and returns them.

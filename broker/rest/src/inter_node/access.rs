@@ -37,7 +37,10 @@ impl Audience {
             paths::HEALTHZ => Self::Anyone,
             paths::READYZ | paths::METRICS | paths::PROBLEMS => Self::NodesAndSuperUsers,
             // Controllers query a broker's features, and its log ends for an unclean election.
-            paths::CLUSTER | paths::REPLICA_ENDS | paths::LOAD_REPORT => Self::Nodes,
+            paths::CLUSTER
+            | paths::REPLICA_ENDS
+            | paths::LOAD_REPORT
+            | paths::DELETED_LOGS_REPORT => Self::Nodes,
             _ => Self::Brokers,
         }
     }

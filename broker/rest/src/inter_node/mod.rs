@@ -1,6 +1,7 @@
 //! The routes for the requests of other nodes that need the operations.
 //!
 //! - `access` checks the certificate of every caller of the listener.
+//! - `deleted_topics` reports the clients and the sizes that concern deleted topics.
 //! - `forwarded` runs the operations on groups and consumers that another broker forwards to their
 //!   coordinator.
 //! - `queries` reports the state that only this broker has, such as its settings and its groups.
@@ -9,6 +10,7 @@
 //! listener. Requests are never forwarded from here.
 
 mod access;
+mod deleted_topics;
 mod forwarded;
 mod queries;
 
@@ -35,6 +37,7 @@ pub fn router(app: &Arc<App>) -> Router {
         .routes_with(
             forwarded::routes()
                 .merge(queries::routes())
+                .merge(deleted_topics::routes())
                 .nest(paths::COORDINATOR, group_routes),
         )
         .merge(queries::open_routes())

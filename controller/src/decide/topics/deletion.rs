@@ -13,8 +13,8 @@ use super::lifecycle::check_size;
 use crate::decide::partitions::restoration_change;
 use crate::decide::{Decision, DecisionError, view_with};
 
-/// The most deleted topics that are kept. Each further deletion purges the oldest.
-const DELETED_TOPICS_MAX: usize = 5_000;
+/// Starts the annotation of every purge.
+pub(super) const PURGE_PREFIX: &str = "purging topic ";
 
 /// How a topic is deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,21 +62,13 @@ pub(crate) fn delete_topic(
     let is_internal = matches!(name.as_str(), "__consumer_offsets" | "__transaction_state");
     let records = match deletion {
         Deletion::Restorable(deleted_at) if grace_ms > 0 && !is_internal => {
-            match space_shortage(view, topic) {
-                Some(cause) => purge(topic, &cause).into(),
-                None => {
-                    let expires_at = Timestamp(deleted_at.0.saturating_add_unsigned(grace_ms));
-                    vec![
-                        SoftDeleteTopic {
-                            topic_id,
-                            deleted_at,
-                            offset: view.position.next_offset,
-                            expires_at,
-                        }
-                        .into(),
-                    ]
-                }
-            }
+            let deletion = SoftDeleteTopic {
+                topic_id,
+                deleted_at,
+                offset: view.position.next_offset,
+                expires_at: Timestamp(deleted_at.0.saturating_add_unsigned(grace_ms)),
+            };
+            vec![deletion.into()]
         }
         _ => vec![RemoveTopic { topic_id }.into()],
     };
@@ -108,7 +100,9 @@ pub(crate) fn undelete_topic(
     let mut records = match view.topics.colliding_name(name) {
         None => Vec::new(),
         Some(existing) if existing == name && request.replace => {
-            delete_topic(view, name, None, Deletion::Restorable(now))?.records
+            let deletion = delete_topic(view, name, None, Deletion::Restorable(now))?;
+            check_stays_restorable(view, deletion.response)?;
+            deletion.records
         }
         Some(existing) => {
             let remedy = if existing == name {
@@ -147,6 +141,24 @@ pub(crate) fn undelete_topic(
     })
 }
 
+/// Rejects the replacement of a topic that would be purged at once, or might be within seconds.
+fn check_stays_restorable(view: &MetadataImage, id: TopicId) -> Result<(), DecisionError> {
+    let topic = view.topics.get(id).expect("the caller has found the topic");
+    let obstacle = if MaintenanceSettings::from_image(view).deletion_grace_ms == 0 {
+        "delete.topic.grace.ms is 0; raise it".to_owned()
+    } else if let Some(shortage) = space_shortage(view, topic) {
+        format!("{shortage}; free space there")
+    } else {
+        return Ok(());
+    };
+    let message = format!(
+        "the topic that has the name '{}' now might not stay restorable, because {obstacle}, or \
+         delete that topic first if its records may be lost",
+        topic.name
+    );
+    Err(DecisionError::new(KafkaError::PolicyViolation, message))
+}
+
 /// Purges the deleted topics of this name.
 ///
 /// # Errors
@@ -165,31 +177,6 @@ pub(crate) fn purge_deleted(
             topics: deleted.into_iter().map(Into::into).collect(),
         },
     })
-}
-
-/// Purges the deleted topics that have expired or are too many, and the oldest one on a disk that
-/// is nearly full.
-pub(crate) fn purge_due(view: &MetadataImage, now: Timestamp) -> Vec<MetadataRecord> {
-    let mut deleted: Vec<&DeletedTopic> = view.deleted_topics.iter().collect();
-    deleted.sort_by_key(|it| it.deletion.offset);
-    let excess = deleted.len().saturating_sub(DELETED_TOPICS_MAX);
-    let mut lacks_space = view
-        .log_directories
-        .values()
-        .flatten()
-        .any(|it| it.space == SpaceLevel::Critical);
-    let mut records = Vec::new();
-    for (index, it) in deleted.into_iter().enumerate().take(DELETED_TOPICS_MAX) {
-        if it.deletion.expires_at <= now {
-            records.extend(purge(&it.topic, "its grace period has ended"));
-        } else if index < excess {
-            records.extend(purge(&it.topic, "too many deleted topics are kept"));
-        } else if lacks_space && let Some(cause) = space_shortage(view, &it.topic) {
-            records.extend(purge(&it.topic, &cause));
-            lacks_space = false;
-        }
-    }
-    records
 }
 
 /// Stores the marker of a transaction for a deleted partition.
@@ -243,10 +230,10 @@ fn find_deleted<'a>(
     Ok(found)
 }
 
-fn purge(topic: &TopicImage, cause: &str) -> [MetadataRecord; 2] {
+pub(super) fn purge(topic: &TopicImage, cause: &str) -> [MetadataRecord; 2] {
     [
         Annotation {
-            text: format!("purging topic {}, because {cause}", topic.name),
+            text: format!("{PURGE_PREFIX}{}, because {cause}", topic.name),
         }
         .into(),
         RemoveTopic {

@@ -1,11 +1,14 @@
 //! Tests the grace period of deleted topics.
 
-use trimaran_api::controller::UndeleteTopicRequest;
+use std::collections::{BTreeMap, BTreeSet};
+
+use trimaran_api::controller::{DeletedLogs, UndeleteTopicRequest};
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::heartbeat::SpaceLevel;
-use trimaran_types::{KafkaError, Timestamp, TopicId, TopicName};
+use trimaran_types::{BrokerId, KafkaError, Timestamp, TopicId, TopicName};
 
-use super::deletion::{Deletion, delete_topic, purge_due, undelete_topic};
+use super::deletion::{Deletion, delete_topic, undelete_topic};
+use super::purging::{DeletionAges, SizeReport, early_purge_in, purge_due};
 use crate::decide::Decision;
 use crate::decide::test_cluster::{TestCluster, expect_error, leader_and_isr};
 
@@ -32,46 +35,162 @@ fn undelete(
     let decision = undelete_topic(
         &cluster.image,
         &name(),
-        &UndeleteTopicRequest { topic_id, replace },
+        &UndeleteTopicRequest {
+            topic_id,
+            replace,
+            force: false,
+        },
         NOW,
     );
     Ok(cluster.commit(decision.map_err(|it| it.error)?).topic_id)
 }
 
-/// Purges what is due, and returns the topics that remain restorable.
-fn purge_at(cluster: &mut TestCluster, now: i64) -> Vec<TopicId> {
+/// Lets time pass, purges what is due, and returns the topics that remain restorable.
+fn purge_after(
+    cluster: &mut TestCluster,
+    ages: &mut DeletionAges,
+    elapsed_ms: u64,
+    report: Option<SizeReport>,
+) -> Vec<TopicId> {
+    ages.advance(&cluster.image, 0);
+    ages.advance(&cluster.image, elapsed_ms);
+    let reports = BTreeMap::from_iter(report.map(|report| (BrokerId(1), report)));
+    let records = purge_due(&cluster.image, ages, &reports);
+    if let Some(annotation) = records.first() {
+        let early = (!reports.is_empty()).then_some("t, because /data on broker 1 is nearly full");
+        assert_eq!(early_purge_in(annotation), early);
+    }
     cluster.commit(Decision {
-        records: purge_due(&cluster.image, Timestamp(now)),
+        records,
         response: (),
     });
-    cluster
-        .image
-        .deleted_topics
-        .iter()
-        .map(|it| it.topic.topic_id)
-        .collect()
+    let kept = cluster.image.deleted_topics.iter();
+    kept.map(|deleted| deleted.topic.topic_id).collect()
+}
+
+/// Describes a directory of broker 1 that needs 100 MiB of free space.
+fn deleted_logs(free_mib: u64, sizes_mib: impl IntoIterator<Item = (TopicId, u64)>) -> DeletedLogs {
+    DeletedLogs {
+        directory: crate::decide::test_cluster::id(1),
+        free_bytes: free_mib << 20,
+        required_bytes: 100 << 20,
+        topic_bytes: sizes_mib
+            .into_iter()
+            .map(|(id, mib)| (id, mib << 20))
+            .collect(),
+        unparked: BTreeSet::new(),
+    }
 }
 
 #[test]
-fn topic_is_purged_when_its_grace_period_ends() {
+fn grace_period_is_independent_of_the_wall_clock_and_continues_after_a_restart() {
+    for wall_time in [0, i64::MAX / 2] {
+        let mut cluster = TestCluster::with_brokers(1);
+        cluster.create_topic("t", &[&[1]], &[]);
+        let snapshot = cluster.image.clone();
+        let deletion = Deletion::Restorable(Timestamp(wall_time));
+        let id = cluster.commit(delete_topic(&cluster.image, &name(), None, deletion).unwrap());
+        let mut ages = DeletionAges::default();
+        assert_eq!(purge_after(&mut cluster, &mut ages, 899_999, None), [id]);
+        ages = serde_json::from_str(&serde_json::to_string(&ages).unwrap()).unwrap();
+        ages.advance(&snapshot, 1_000);
+        assert_eq!(purge_after(&mut cluster, &mut ages, 1, None), []);
+        assert_eq!(
+            undelete(&mut cluster, None, false),
+            Err(KafkaError::UnknownTopicOrPartition)
+        );
+    }
+}
+
+#[test]
+fn second_deletion_has_a_whole_grace_period() {
+    let mut cluster = TestCluster::with_brokers(1);
+    let mut ages = DeletionAges::default();
+    let id = create_and_delete(&mut cluster, &[1], &[]);
+    purge_after(&mut cluster, &mut ages, 899_999, None);
+    undelete(&mut cluster, None, false).unwrap();
+    cluster.commit(delete_topic(&cluster.image, &name(), None, Deletion::Restorable(NOW)).unwrap());
+    ages.advance(&cluster.image, 900_000);
+    assert_eq!(purge_after(&mut cluster, &mut ages, 899_999, None), [id]);
+}
+
+#[test]
+fn nearly_full_disk_purges_only_the_topics_that_relieve_it() {
+    for (free_mib, sizes, is_kept) in [
+        (40, [1, 500, 70], [true, true, false]),
+        (40, [1, 35, 30], [true, false, false]),
+        (40, [1, 2, 3], [true, true, true]),
+        (10, [1, 30, 3], [true, false, true]),
+        (0, [0, 0, 0], [true, true, true]),
+        (100, [1, 500, 70], [true, true, true]),
+    ] {
+        let mut cluster = TestCluster::with_brokers(1);
+        let ids = sizes.map(|_| create_and_delete(&mut cluster, &[1], &[]));
+        cluster.report_space(1, SpaceLevel::Critical);
+        let mut ages = DeletionAges::default();
+        let mut kept = purge_after(&mut cluster, &mut ages, 0, None);
+        // The broker lags, and keeps reporting the logs of the purged topics.
+        for _ in ids {
+            let logs = deleted_logs(free_mib, ids.into_iter().zip(sizes));
+            kept = purge_after(
+                &mut cluster,
+                &mut ages,
+                0,
+                Some(SizeReport::Measured(vec![logs])),
+            );
+        }
+        assert_eq!(ids.map(|id| kept.contains(&id)), is_kept, "{sizes:?}");
+    }
+}
+
+#[test]
+fn topic_that_a_full_disk_cannot_park_is_purged() {
     let mut cluster = TestCluster::with_brokers(1);
     let id = create_and_delete(&mut cluster, &[1], &[]);
-    assert_eq!(purge_at(&mut cluster, 900_999), [id]);
-    assert_eq!(purge_at(&mut cluster, 901_000), []);
+    cluster.report_space(1, SpaceLevel::Critical);
+    let mut logs = deleted_logs(0, [(id, 0)]);
+    logs.unparked.insert(id);
+    let report = Some(SizeReport::Measured(vec![logs]));
+    let mut ages = DeletionAges::default();
     assert_eq!(
-        undelete(&mut cluster, None, false),
-        Err(KafkaError::UnknownTopicOrPartition)
+        purge_after(&mut cluster, &mut ages, 4_999, report.clone()),
+        [id]
     );
+    assert_eq!(purge_after(&mut cluster, &mut ages, 1, report), []);
 }
 
 #[test]
-fn only_topics_on_a_nearly_full_disk_are_purged_early() {
+fn older_broker_loses_the_oldest_topic_on_its_nearly_full_disk() {
     let mut cluster = TestCluster::with_brokers(2);
-    let kept = create_and_delete(&mut cluster, &[1], &[]);
-    create_and_delete(&mut cluster, &[2], &[]);
-    cluster.report_space(1, SpaceLevel::Low);
-    cluster.report_space(2, SpaceLevel::Critical);
-    assert_eq!(purge_at(&mut cluster, NOW.0), [kept]);
+    let ids = [2, 1, 1].map(|broker| create_and_delete(&mut cluster, &[broker], &[]));
+    for (space, is_kept) in [
+        (SpaceLevel::Low, [true; 3]),
+        (SpaceLevel::Critical, [true, false, true]),
+    ] {
+        cluster.report_space(1, space);
+        let kept = purge_after(
+            &mut cluster,
+            &mut DeletionAges::default(),
+            0,
+            Some(SizeReport::Unsupported),
+        );
+        assert_eq!(ids.map(|id| kept.contains(&id)), is_kept);
+    }
+}
+
+#[test]
+fn topic_on_a_nearly_full_disk_is_not_replaced_and_its_deletion_is_restorable() {
+    let mut cluster = TestCluster::with_brokers(1);
+    create_and_delete(&mut cluster, &[1], &[]);
+    cluster.create_topic("t", &[&[1]], &[]);
+    cluster.report_space(1, SpaceLevel::Critical);
+    assert_eq!(
+        undelete(&mut cluster, None, true),
+        Err(KafkaError::PolicyViolation)
+    );
+    let id = cluster
+        .commit(delete_topic(&cluster.image, &name(), None, Deletion::Restorable(NOW)).unwrap());
+    assert_eq!(undelete(&mut cluster, Some(id), false), Ok(id));
 }
 
 #[test]
@@ -128,5 +247,5 @@ fn protected_topic_is_neither_deleted_nor_replaced() {
 fn deletion_is_permanent_below_metadata_version_8() {
     let mut cluster = TestCluster::at_level(MetadataVersion::V7, 1);
     create_and_delete(&mut cluster, &[1], &[]);
-    assert_eq!(purge_at(&mut cluster, NOW.0), []);
+    assert!(cluster.image.deleted_topics.is_empty());
 }

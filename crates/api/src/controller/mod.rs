@@ -63,6 +63,6 @@ pub use snapshot_stream::{
 };
 pub use topics::{
     AddPartitionsRequest, AlterTopicConfigsRequest, ConfigEntry, CreateTopicRequest,
-    CreateTopicResponse, DeletedTopicStatus, DeletedTopics, PartitionStatus, TopicStatus,
-    TopicsResponse, UndeleteTopicRequest,
+    CreateTopicResponse, DeletedLogs, DeletedTopicStatus, DeletedTopics, PartitionStatus,
+    RestoredTopic, TopicStatus, TopicsResponse, UndeleteTopicRequest,
 };

@@ -1,12 +1,13 @@
 //! The messages that create, list, describe and change topics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::DeletedTopic;
 use trimaran_types::{
-    BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, Timestamp, TopicId, TopicName,
+    BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, PartitionIndex, Timestamp, TopicId,
+    TopicName,
 };
 
 use crate::rest::lenient;
@@ -134,6 +135,39 @@ pub struct UndeleteTopicRequest {
     pub topic_id: Option<TopicId>,
     /// Whether to delete a topic that has taken the name. That topic can then be restored in turn.
     pub replace: bool,
+    /// Whether to restore the topic although clients of another topic of this name are running, or
+    /// cannot be checked. Such clients can skip or lose records.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+}
+
+/// The result of a restoration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RestoredTopic {
+    /// The topic, as it was listed while it was deleted.
+    #[serde(flatten)]
+    pub topic: DeletedTopicStatus,
+    /// The topic that had taken the name, and can now be restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<DeletedTopicStatus>,
+    /// The clients that need a restart, and what could not be checked.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// What deleted topics occupy in a nearly full log directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeletedLogs {
+    /// The directory.
+    pub directory: DirectoryId,
+    /// The free space, including that of the logs whose files are being removed.
+    pub free_bytes: u64,
+    /// The free space at which the directory is no longer nearly full.
+    pub required_bytes: u64,
+    /// The size of each deleted topic's logs.
+    pub topic_bytes: BTreeMap<TopicId, u64>,
+    /// The deleted topics that have a log which the broker has not parked yet.
+    pub unparked: BTreeSet<TopicId>,
 }
 
 /// A deleted topic that can be restored.
@@ -147,7 +181,7 @@ pub struct DeletedTopicStatus {
     pub partitions: usize,
     /// When it was deleted.
     pub deleted_at: Timestamp,
-    /// When it is purged, unless a disk runs short earlier.
+    /// When it is purged, unless a disk runs short earlier. Downtime of the controllers postpones it.
     pub expires_at: Timestamp,
 }
 

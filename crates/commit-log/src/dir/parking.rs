@@ -9,7 +9,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use trimaran_types::{TopicIdPartition, TopicName, TopicPartition};
+use trimaran_types::{TopicId, TopicIdPartition, TopicName, TopicPartition};
 
 use super::{LogDir, LogDirError, RecoveryPoints, io_error_at};
 use crate::disk::ignore_not_found;
@@ -74,9 +74,12 @@ impl LogDir {
         if !self.is_registered(&parked) && !self.is_registered(name) {
             return Ok(false);
         }
-        Ok(self.has_segments(&parked)?
-            || partition_metadata::read(self.context.disk.as_ref(), &self.partition_dir(name))
-                == Some(id.topic_id))
+        Ok(self.has_segments(&parked)? || self.stored_topic_id(name) == Some(id.topic_id))
+    }
+
+    /// Returns the topic id that is stored in the log of this name.
+    pub fn stored_topic_id(&self, name: &TopicPartition) -> Option<TopicId> {
+        partition_metadata::read(self.context.disk.as_ref(), &self.partition_dir(name))
     }
 
     /// The recovery points come last, because they register a log.

@@ -40,7 +40,8 @@ pub enum RetireReason {
 }
 
 impl RetireReason {
-    const fn suffix(self) -> &'static str {
+    /// Returns the end of the names of the logs that were retired for this reason.
+    pub const fn suffix(self) -> &'static str {
         match self {
             Self::Delete => "-delete",
             Self::Stray => "-stray",

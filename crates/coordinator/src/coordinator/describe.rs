@@ -1,5 +1,9 @@
 //! Listing and describing groups.
 
+use std::collections::BTreeSet;
+
+use trimaran_types::TopicName;
+
 use super::Coordinator;
 use crate::classic::ClassicGroup;
 use crate::consumer::{ConsumerGroup, preferred_assignor};
@@ -21,6 +25,30 @@ impl Coordinator {
     /// Returns whether a group with this id exists.
     pub fn contains(&self, id: &GroupId) -> bool {
         self.classic.contains_key(id) || self.groups.get(id).is_some()
+    }
+
+    /// Returns the groups whose members subscribe to `topic`, or that have an offset of it in an
+    /// open transaction.
+    pub fn readers_of(&self, topic: &TopicName) -> BTreeSet<GroupId> {
+        let consumer = self
+            .groups
+            .iter()
+            .filter(|(_, group)| group.consumer.is_subscribed_to(topic));
+        let classic = self
+            .classic
+            .iter()
+            .filter(|(_, group)| group.subscribed_topics().contains(topic));
+        let pending = self
+            .groups
+            .pending_offsets
+            .unstable()
+            .filter(|(_, partition)| partition.topic == *topic);
+        consumer
+            .map(|(id, _)| id)
+            .chain(classic.map(|(id, _)| id))
+            .chain(pending.map(|(id, _)| id))
+            .cloned()
+            .collect()
     }
 
     /// Describes a group, or returns `None` if it does not exist.

@@ -122,7 +122,7 @@ impl Coordinator {
             );
         }
         for (topic_id, topic) in &delta.topics_removed {
-            crate::offsets::delete_topic_offsets(&mut changes, *topic_id, topic);
+            crate::offsets::delete_topic_offsets(&mut changes, context.image, *topic_id, topic);
         }
         for group in affected {
             consumer::refresh_target(&mut changes, context, &group);

@@ -45,6 +45,27 @@ impl Coordinator {
         self.groups.end_transaction(producer, end);
     }
 
+    /// Applies the end of a transaction whose marker has just been queued, and parks its offsets of
+    /// the topics that were deleted while it was open.
+    pub fn complete_transaction(
+        &mut self,
+        context: Context<'_>,
+        producer: ProducerId,
+        end: TransactionEnd,
+    ) -> Decision<()> {
+        let open = self.groups.pending_offsets.open_transaction(producer);
+        let has_deleted_topic = open.is_some_and(|open| {
+            open.topic_ids()
+                .any(|id| context.image.deleted_topics.get(id).is_some())
+        });
+        self.end_transaction(producer, end);
+        let mut changes = Changes::new(&mut self.groups);
+        if has_deleted_topic {
+            offsets::park_or_restore_offsets(&mut changes, context.image, &[]);
+        }
+        changes.into_decision(())
+    }
+
     /// Applies a transactional record from the log.
     pub fn replay_in_transaction(
         &mut self,

@@ -83,9 +83,10 @@ pub(crate) fn delete_group_metadata(changes: &mut Changes<'_>, id: &GroupId) {
 }
 
 /// Deletes the offsets of a deleted topic. Offsets of a newer topic with the same name are
-/// retained.
+/// retained. If the topic can be restored, so are those that an open transaction may still commit.
 pub(crate) fn delete_topic_offsets(
     changes: &mut Changes<'_>,
+    image: &MetadataImage,
     topic_id: TopicId,
     topic: &TopicName,
 ) {
@@ -107,7 +108,13 @@ pub(crate) fn delete_topic_offsets(
     let pending_offsets = pending_offsets.filter(|((_, pending_partition), offset)| {
         pending_partition.topic == *topic && is_for_deleted_topic(offset)
     });
-    to_delete.extend(pending_offsets.map(|(key, _)| key.clone()));
+    for (key, _) in pending_offsets {
+        if image.deleted_topics.get(topic_id).is_some() {
+            to_delete.remove(key);
+        } else {
+            to_delete.insert(key.clone());
+        }
+    }
     for (id, partition) in to_delete {
         changes.write(&id, Payload::Offset(partition, None));
     }
@@ -140,7 +147,18 @@ pub(crate) fn park_or_restore_offsets(
                 (true, false) => image.topics.get(topic_id).map(|it| it.name.clone()),
                 _ => continue,
             };
-            old_keys.push((id.clone(), partition.clone()));
+            // Any record under the topic's own name would discard the offset of an open transaction.
+            // Such a key therefore keeps its value, and is not written again by the restoration.
+            let key = (id.clone(), partition.clone());
+            old_keys.extend((!changes.pending_offsets().contains(&key)).then_some(key));
+            let name = name.filter(|name| {
+                let target = TopicPartition {
+                    topic: name.clone(),
+                    partition: partition.partition,
+                };
+                let kept_id = group.offsets.get(&target).and_then(|kept| kept.topic_id);
+                parked.is_none() || kept_id != Some(topic_id)
+            });
             moved.extend(name.map(|topic| {
                 (
                     (

@@ -1,7 +1,8 @@
 //! Tests of when transactional offsets take effect, and which one wins.
 
+use trimaran_metadata::record::{RestoreTopic, SoftDeleteTopic};
 use trimaran_records::TransactionEnd::{self, Abort, Commit};
-use trimaran_types::{Offset, ProducerEpoch, ProducerId, TopicPartition};
+use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp, TopicPartition};
 
 use crate::test_world::{World, context, group, partition};
 use crate::{Committer, OffsetCommit, OffsetToCommit, ProducerIdentity};
@@ -45,7 +46,12 @@ fn perform(world: &mut World, topic_partition: &TopicPartition, perform: Action)
             assert_eq!(result, Ok(Vec::new()));
         }
         Action::End(producer, end) => {
-            world.coordinator.end_transaction(ProducerId(producer), end);
+            let context = context(&world.image, world.now);
+            let decision =
+                world
+                    .coordinator
+                    .complete_transaction(context, ProducerId(producer), end);
+            world.append(decision);
         }
     }
 }
@@ -143,4 +149,35 @@ fn members_are_checked_and_a_transaction_stays_open_until_it_ends() {
         .coordinator
         .commit_in_transaction(context, writer(1), &request);
     assert!(result.is_err());
+}
+
+#[test]
+fn offset_of_a_transaction_that_spans_a_deletion_is_restored_with_the_topic() {
+    for (end, expected) in [(Commit, 5), (Abort, 3)] {
+        for ends_while_deleted in [true, false] {
+            let mut world = World::new(&[("t", 1)]);
+            let input = partition("t", 0);
+            let topic_id = world.topic_id("t");
+            perform(&mut world, &input, Action::NonTransactional(3));
+            perform(&mut world, &input, Action::Write(1, 5));
+            assert_eq!(
+                world.coordinator.readers_of(&input.topic),
+                [group("g")].into()
+            );
+            let deletion = SoftDeleteTopic {
+                topic_id,
+                deleted_at: Timestamp(0),
+                offset: world.image.position.next_offset,
+                expires_at: Timestamp(1),
+            };
+            world.apply_metadata(&[deletion.into()]);
+            if ends_while_deleted {
+                perform(&mut world, &input, Action::End(1, end));
+                assert_eq!(world.committed(&input), None);
+            }
+            world.apply_metadata(&[RestoreTopic { topic_id }.into()]);
+            perform(&mut world, &input, Action::End(1, end));
+            assert_eq!(world.committed(&input), Some(expected));
+        }
+    }
 }

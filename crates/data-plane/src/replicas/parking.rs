@@ -2,13 +2,18 @@
 //! it is purged (ADR 0051).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use trimaran_commit_log::{DiscoveredLog, LogDirError, RetireReason, parked_name};
+use trimaran_api::controller::DeletedLogs;
+use trimaran_commit_log::{
+    DiscoveredLog, LogDirError, RetireReason, parked_name, parse_partition_dir,
+};
 use trimaran_metadata::{MetadataImage, PartitionState};
-use trimaran_types::{BrokerId, DirectoryId, TopicIdPartition, TopicPartition};
+use trimaran_types::heartbeat::SpaceLevel;
+use trimaran_types::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicPartition};
 
 use super::table::Replica;
 use super::{DataDir, Replicas};
@@ -145,6 +150,63 @@ impl Replicas {
             self.remove_deleted_in(dir.id());
         }
         Ok(())
+    }
+
+    /// Measures what purging each deleted topic would free in a directory. Returns `None` unless the
+    /// directory is nearly full and can be read. Blocks.
+    pub fn deleted_logs(&self, data_dir: &DataDir) -> Option<DeletedLogs> {
+        let image = self.context.current_image();
+        let space = self
+            .space_of(data_dir)
+            .filter(|space| space.level == SpaceLevel::Critical)?;
+        let dir = &data_dir.dir;
+        let disk = &dir.context().disk;
+        // A log that is renamed meanwhile fails the measurement, because it would be missing from it.
+        let bytes_in = |path: &Path| {
+            Some(
+                disk.list(path)
+                    .ok()?
+                    .iter()
+                    .map(|file| file.bytes)
+                    .sum::<u64>(),
+            )
+        };
+        let mut topic_bytes: BTreeMap<TopicId, u64> = BTreeMap::new();
+        let mut unparked = BTreeSet::new();
+        let mut removed_bytes = 0;
+        for entry in disk
+            .list(dir.logs_dir())
+            .ok()?
+            .iter()
+            .filter(|entry| entry.is_dir)
+        {
+            let path = dir.logs_dir().join(&entry.name);
+            if entry.name.ends_with(RetireReason::Delete.suffix()) {
+                removed_bytes += bytes_in(&path)?;
+            }
+            let Some(log) = parse_partition_dir(&entry.name) else {
+                continue;
+            };
+            let parked_id = parked_id(&image, &log).map(|id| id.topic_id);
+            let unparked_id = image
+                .deleted_topics
+                .named(&log.topic)
+                .map(|deleted| deleted.topic.topic_id)
+                .find(|id| dir.stored_topic_id(&log) == Some(*id));
+            unparked.extend(unparked_id);
+            if let Some(id) = parked_id.or(unparked_id) {
+                *topic_bytes.entry(id).or_default() += bytes_in(&path)?;
+            }
+        }
+        // The free space is read last, so a concurrent removal can only make it appear too large.
+        let (total_bytes, free_bytes) = disk.usable_space(dir.data_dir())?;
+        Some(DeletedLogs {
+            directory: data_dir.id(),
+            free_bytes: free_bytes + removed_bytes,
+            required_bytes: (space.target_bytes / 2).max(total_bytes / 100),
+            topic_bytes,
+            unparked,
+        })
     }
 
     /// Deletes, in the background, the parked logs whose topics have been purged.

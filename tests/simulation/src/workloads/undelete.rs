@@ -90,12 +90,7 @@ pub(super) async fn restore(client: &mut Client) -> CallResult<bool> {
         _ => false,
     };
     client.close_http();
-    let restored = client
-        .post(
-            &paths::fill(paths::UNDELETE_TOPIC, &[&TOPIC]),
-            &json!({ "topic_id": id, "replace": true }),
-        )
-        .await;
+    let restored = Box::pin(request_restoration(client, id)).await;
     if !is_missing(&restored) {
         return restored.map(|_| true);
     }
@@ -111,4 +106,30 @@ pub(super) async fn restore(client: &mut Client) -> CallResult<bool> {
     });
     client.shared.undeleted_id.set(None);
     Ok(false)
+}
+
+/// Requests the restoration, and overcomes a rejection as an operator would.
+async fn request_restoration(client: &mut Client, id: TopicId) -> CallResult<Value> {
+    let path = paths::fill(paths::UNDELETE_TOPIC, &[&TOPIC]);
+    let mut request = json!({ "topic_id": id, "replace": true });
+    let mut result = client.post(&path, &request).await;
+    // A fault has left the producer's transaction open, or a coordinator unavailable. The producer
+    // never writes to the topic that took the name, so it comes to no harm.
+    if matches!(&result, Err(CallError::Http(response)) if matches!(response.status, 409 | 503)) {
+        request["force"] = true.into();
+        result = client.post(&path, &request).await;
+    }
+    // A nearly full disk prevents the replacement.
+    if matches!(&result, Err(CallError::Http(response)) if response.body["kafka_error"] == "POLICY_VIOLATION")
+    {
+        let topic = client.describe_topic(TOPIC).await?;
+        check(topic.error_code)?;
+        if topic.topic_id != id.as_uuid() {
+            delete(client, TopicId::from_uuid(topic.topic_id)).await?;
+        }
+        return Err(CallError::Unavailable(
+            "the name was still taken".to_owned(),
+        ));
+    }
+    result
 }

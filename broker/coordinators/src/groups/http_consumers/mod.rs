@@ -26,12 +26,12 @@ pub mod requests;
 mod settings;
 pub(super) mod stored;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use consumer::HttpConsumer;
 use serde::{Deserialize, Serialize};
 use trimaran_coordinator::GroupId;
-use trimaran_types::MonotonicTime;
+use trimaran_types::{MonotonicTime, TopicId};
 
 use crate::runtime::CoordinationError;
 
@@ -88,6 +88,19 @@ impl ConsumerName {
 impl HttpConsumers {
     pub(super) fn groups(&self) -> impl Iterator<Item = &GroupId> {
         self.by_group.keys()
+    }
+
+    /// Returns the topics that consumers read without joining their groups.
+    pub(super) fn manually_assigned_topics(&self) -> BTreeSet<(&GroupId, TopicId)> {
+        let mut topics = BTreeSet::new();
+        for (group, consumers) in &self.by_group {
+            for consumer in consumers.values() {
+                if let ConsumerSubscription::Partitions(partitions) = &consumer.subscription {
+                    topics.extend(partitions.iter().map(|id| (group, id.topic_id)));
+                }
+            }
+        }
+        topics
     }
 
     /// Returns the number of consumers if adding `name` would exceed a limit.

@@ -29,7 +29,7 @@ use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition
 use crate::RequestContext;
 use crate::leaders::{PartitionLeader, check_epoch};
 use crate::records::RecordOps;
-use crate::topics::{TopicRef, partition_id};
+use crate::topics::{TopicRef, TopicUse, partition_id};
 pub use session::FetchSession;
 use watches::{PartitionSet, Watches};
 
@@ -359,6 +359,11 @@ fn resolve_partitions(
     let resolve = |(topic, positions): (TopicRef, Vec<ConsumerFetchPosition>)| {
         let authorized = permission.check(&access, &image, &topic);
         let found = authorized.and_then(|()| topic.find(&image));
+        if let Ok(found) = found {
+            ops.topics
+                .users
+                .record(context, &image, found, TopicUse::Fetch);
+        }
         let resolve = |position| new_partition_fetch(found, position);
         let partition_fetches = positions.into_iter().map(resolve).collect();
         (topic, partition_fetches)

@@ -26,7 +26,7 @@ use crate::leaders::PartitionLeader;
 use crate::records::RecordOps;
 use crate::records::errors::local_error;
 use crate::security::Access;
-use crate::topics::{TopicRef, check_writable, partition_id};
+use crate::topics::{TopicRef, TopicUse, check_writable, partition_id};
 use crate::{OpError, OpResult, RequestContext};
 
 /// The upper limit on a request's timeout for the acknowledgement of all replicas.
@@ -409,6 +409,14 @@ impl Appends<'_> {
             Box::pin(self.validate_schemas(&name, &batch)).await?;
         }
         let header = *batch.header();
+        if header.producer.is_some() {
+            ops.metadata.with_image(|image| {
+                if let Some(topic) = image.live_or_deleted_topic(id.topic_id) {
+                    let usage = TopicUse::IdempotentProduce;
+                    ops.topics.users.record(self.context, image, topic, usage);
+                }
+            });
+        }
         let batches = compress(&ops.codecs, rules.compression, vec![batch]).await;
         let batches = batches.map_err(OpError::from)?;
         // Renumbering and recompression change the size.

@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use serde_json::json;
-use trimaran_api::controller::{DeletedTopicStatus, DeletedTopics, UndeleteTopicRequest};
+use trimaran_api::controller::{DeletedTopics, RestoredTopic, UndeleteTopicRequest};
 use trimaran_api::paths;
 use trimaran_api::rest::nodes::{LogDirList, LogLevelChanges, LogLevels, MoveReplicaRequest};
 
@@ -13,7 +13,7 @@ static MAINTENANCE: ApiGroup = ApiGroup {
     description: "Deleted topics, and the log levels and log directories of single nodes.",
     media: &[JSON],
     error_media: &[JSON],
-    error_statuses: &[400, 404, 500, 503],
+    error_statuses: &[400, 404, 409, 500, 503],
 };
 
 pub(super) fn operations() -> Vec<Operation> {
@@ -47,7 +47,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .body::<UndeleteTopicRequest>(json!({ "replace": false }))
         .optional_body()
-        .response::<DeletedTopicStatus>(200),
+        .response::<RestoredTopic>(200),
         log_levels(Method::GET, "The log levels of a node"),
         log_levels(
             Method::POST,
