@@ -34,6 +34,9 @@ pub struct DirSpace {
     pub total_bytes: u64,
     /// The space that the broker can still use.
     pub free_bytes: u64,
+    /// The free space at which the level returns to sufficient. It lies above the threshold, so
+    /// that the level does not flap.
+    pub target_bytes: u64,
     /// How short of space the directory is.
     pub level: SpaceLevel,
     /// The time until it is full at the recent rate, if it is filling.
@@ -83,6 +86,7 @@ impl SpaceHistory {
         DirSpace {
             total_bytes,
             free_bytes,
+            target_bytes: threshold + threshold / 2,
             level: self.level,
             time_left,
             needs_attention: is_full_soon || self.level > SpaceLevel::Sufficient,
