@@ -74,7 +74,16 @@ impl UndeleteOps {
             replicas
                 .dirs()
                 .iter()
-                .filter_map(|dir| replicas.deleted_logs(dir))
+                .filter_map(|dir| {
+                    let space = replicas.deleted_logs(dir)?;
+                    Some(DeletedLogs {
+                        directory: dir.id(),
+                        free_bytes: space.free_bytes,
+                        required_bytes: space.required_bytes,
+                        topic_bytes: space.topic_bytes,
+                        unparked: space.unparked,
+                    })
+                })
                 .collect()
         });
         Ok(task.await.map_err(task_error)?)

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use trimaran_api::controller::DeletedLogs;
 use trimaran_commit_log::{
     DiscoveredLog, LogDirError, RetireReason, parked_name, parse_partition_dir,
 };
@@ -24,6 +24,19 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A log's own name, and its partition.
 type NamedLog = (TopicPartition, TopicIdPartition);
+
+/// What deleted topics occupy in a nearly full directory.
+#[derive(Debug)]
+pub struct ReclaimableSpace {
+    /// The free space, including that of the logs whose files are being removed.
+    pub free_bytes: u64,
+    /// The free space at which the directory is no longer nearly full.
+    pub required_bytes: u64,
+    /// The size of each deleted topic's logs.
+    pub topic_bytes: BTreeMap<TopicId, u64>,
+    /// The deleted topics that have a log which is not parked yet.
+    pub unparked: BTreeSet<TopicId>,
+}
 
 /// Returns the state of a partition that has a replica on `broker`, even if its topic is deleted.
 fn hosted_state(
@@ -154,10 +167,9 @@ impl Replicas {
 
     /// Measures what purging each deleted topic would free in a directory. Returns `None` unless the
     /// directory is nearly full and can be read. Blocks.
-    pub fn deleted_logs(&self, data_dir: &DataDir) -> Option<DeletedLogs> {
+    pub fn deleted_logs(&self, data_dir: &DataDir) -> Option<ReclaimableSpace> {
         let image = self.context.current_image();
-        let space = self
-            .space_of(data_dir)
+        self.space_of(data_dir)
             .filter(|space| space.level == SpaceLevel::Critical)?;
         let dir = &data_dir.dir;
         let disk = &dir.context().disk;
@@ -200,10 +212,12 @@ impl Replicas {
         }
         // The free space is read last, so a concurrent removal can only make it appear too large.
         let (total_bytes, free_bytes) = disk.usable_space(dir.data_dir())?;
-        Some(DeletedLogs {
-            directory: data_dir.id(),
+        let percent = u64::from(self.min_free_percent.load(Ordering::Relaxed));
+        // A directory stays nearly full until three quarters of the threshold are free.
+        let recovery_bytes = total_bytes / 100 * percent * 3 / 4;
+        Some(ReclaimableSpace {
             free_bytes: free_bytes + removed_bytes,
-            required_bytes: (space.target_bytes / 2).max(total_bytes / 100),
+            required_bytes: recovery_bytes.max(total_bytes / 100),
             topic_bytes,
             unparked,
         })
