@@ -13,6 +13,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -213,7 +214,9 @@ impl DirRetention {
 
 fn fill_reserve(log_dir: &DataDir) {
     let path = log_dir.dir().data_dir().display();
-    match log_dir.dir().fill_reserve(RESERVE_BYTES_DEFAULT) {
+    let filled = log_dir.dir().fill_reserve(RESERVE_BYTES_DEFAULT);
+    log_dir.has_reserve.store(true, Ordering::Release);
+    match filled {
         Ok(reserved) if reserved < RESERVE_BYTES_DEFAULT => tracing::warn!(
             %path,
             reserved,

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -25,6 +25,8 @@ pub struct DataDir {
     pub(super) shared: Arc<DirShared>,
     /// Locked during a measurement on request, so that a hung disk blocks only one thread.
     pub(super) measuring: Arc<tokio::sync::Mutex<()>>,
+    /// Whether retention has had its first chance to allocate the reserved space.
+    pub(crate) has_reserve: AtomicBool,
     owner_threads: OwnerThreads,
     /// The last empty task that was given to `owner_threads`, with its start.
     thread_probe: Mutex<Option<(Instant, JoinHandle<()>)>>,
@@ -163,6 +165,7 @@ impl DataDirs {
                 dir,
                 owner_threads: OwnerThreads::start(has_siblings)?,
                 measuring: Arc::default(),
+                has_reserve: AtomicBool::new(false),
                 thread_probe: Mutex::default(),
             })
         };

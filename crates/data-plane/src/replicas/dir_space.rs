@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::Instant;
+use trimaran_commit_log::RESERVE_BYTES_DEFAULT;
 use trimaran_metadata::placement::Headroom;
 use trimaran_types::DirectoryId;
 use trimaran_types::heartbeat::{LogDirectory, SpaceLevel};
@@ -124,6 +125,11 @@ impl Replicas {
             let log_bytes = replicas.iter().map(|replica| replica.size().bytes).sum();
             let disk = Arc::clone(&dir.dir.context().disk);
             let path = dir.dir.data_dir().to_owned();
+            let pending_reserve = if dir.has_reserve.load(Ordering::Acquire) {
+                0
+            } else {
+                RESERVE_BYTES_DEFAULT
+            };
             measurements.push(tokio::time::timeout(MEASUREMENT_TIMEOUT, async move {
                 let guard = Arc::clone(&dir.measuring).lock_owned().await;
                 let space = trimaran_runtime::spawn_blocking(move || {
@@ -131,7 +137,12 @@ impl Replicas {
                     disk.usable_space(&path)
                 });
                 let headroom = match space.await.ok()? {
-                    Some((total, free)) => Headroom::new(total, free, log_bytes, percent),
+                    Some((total, free)) => Headroom::new(
+                        total,
+                        free.saturating_sub(pending_reserve),
+                        log_bytes,
+                        percent,
+                    ),
                     None => Headroom::UNLIMITED,
                 };
                 Some((dir.id(), headroom))

@@ -2,7 +2,8 @@
 //!
 //! [`lose_rack`] runs before the clients start, so that only copies use disk space.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -10,7 +11,7 @@ use tokio::time::sleep;
 use trimaran_api::paths;
 use trimaran_sim_disk::NodeDisk;
 
-use super::{check_in_sync, poll_until, wait_for};
+use super::{POLL_INTERVAL, check_in_sync, poll_until, wait_for};
 use crate::cluster::{Cluster, LOG_DIR, Node, Settings};
 use crate::runtime::{Violation, random};
 
@@ -102,18 +103,37 @@ async fn write_ballast(cluster: &Cluster) -> Result<(), Violation> {
     wait_for("cluster-starts", LIMIT, async || check_in_sync(cluster)).await
 }
 
-/// Returns once a disk has less than 1 % free.
+/// Returns once a disk has less than 1 % free, or would have after its running copies. A write
+/// that does not fit is undone, so the free space alone does not show it.
 async fn watch_disks(cluster: &Cluster) -> Violation {
     loop {
         for broker in &cluster.brokers {
             let (total, free) = space(broker);
-            if free < total / 100 {
-                let detail = format!("{} has {free} of {total} bytes free", broker.name());
+            let incoming = incoming_bytes(broker);
+            if free < incoming + total / 100 {
+                let detail = format!(
+                    "{} has {free} of {total} bytes free, and copies {incoming} more",
+                    broker.name()
+                );
                 return Violation::new(SPACE_CHECK, detail);
             }
         }
-        sleep(cluster.settings.tick).await;
+        sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns the bytes that the broker's logs lack. Each complete log is one segment.
+fn incoming_bytes(broker: &Node) -> u64 {
+    let files: BTreeMap<_, _> = disk(broker).files().into_iter().collect();
+    let segments = (0..PARTITIONS).filter_map(|partition| {
+        files.get(Path::new(&format!(
+            "{LOG_DIR}/logs/{TOPIC}-{partition}/{:020}.log",
+            0
+        )))
+    });
+    segments
+        .map(|bytes| PARTITION_BYTES.saturating_sub(*bytes))
+        .sum()
 }
 
 /// Waits until health mentions all of `parts`, which also proves that the seed has reached that state.
