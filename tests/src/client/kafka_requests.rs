@@ -15,18 +15,8 @@ use super::KafkaConnection;
 impl KafkaConnection {
     /// Appends one record to partition 0 of `topic`, and returns the throttle time in milliseconds.
     pub async fn produce(&mut self, topic: &str, value: &[u8]) -> Result<i32> {
-        self.produce_with(BatchBuilder::new(TimestampType::CreateTime), topic, value)
-            .await
-    }
-
-    /// Produces like [`Self::produce`], in a batch with the attributes and the producer of `builder`.
-    pub async fn produce_with(
-        &mut self,
-        mut builder: BatchBuilder,
-        topic: &str,
-        value: &[u8],
-    ) -> Result<i32> {
         let now_ms = std::time::UNIX_EPOCH.elapsed()?.as_millis();
+        let mut builder = BatchBuilder::new(TimestampType::CreateTime);
         builder.push(Timestamp(now_ms.try_into()?), None, Some(value), &[])?;
         let records = builder.build().context("no records")?.into_bytes();
         let partition = PartitionProduceData::default().with_records(Some(records));

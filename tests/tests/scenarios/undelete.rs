@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use trimaran_records::{BatchBuilder, BatchProducer, TimestampType};
 use trimaran_tests::client::KafkaConnection;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
-use trimaran_types::{ProducerEpoch, ProducerId};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const REPLACE: &str = "topic undelete orders --replace";
@@ -254,12 +252,7 @@ fn replacement_is_rejected_while_clients_use_the_name_or_cannot_be_checked() {
         let servers = cluster.node(NodeName::Broker(1))?.kafka_address();
         let (_, mut kafka) = KafkaConnection::to_leader(servers, "orders", 0).await?;
         kafka.fetch_batch("orders", 0).await?;
-        let builder = BatchBuilder::new(TimestampType::CreateTime).producer(BatchProducer {
-            id: ProducerId(7),
-            epoch: ProducerEpoch(0),
-            base_sequence: 0,
-        });
-        kafka.produce_with(builder, "orders", b"1").await?;
+        kafka.produce("orders", b"1").await?;
         expect_rejection(
             cluster,
             &["group 'audit', group 'billing', consumer '", "producer '"],

@@ -1,5 +1,5 @@
-//! [`TopicUsers`]: the open Kafka connections whose clients hold offsets or sequence numbers of a
-//! topic. A restoration must not give that topic's name to another one.
+//! [`TopicUsers`]: the open Kafka connections whose clients hold offsets, sequence numbers or leader
+//! epochs of a topic. A restoration must not give that topic's name to another one.
 //!
 //! Nothing is recorded while no topic can be restored. A request locks only its own connection's entry.
 
@@ -22,7 +22,7 @@ pub(crate) enum TopicUser {
     Mirror(String),
     /// A connection that fetches, by its client id and host.
     Consumer(String),
-    /// A connection of an idempotent or transactional producer, by its client id and host.
+    /// A connection that produces, by its client id and host.
     Producer(String),
 }
 
@@ -30,7 +30,7 @@ pub(crate) enum TopicUser {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum TopicUse<'a> {
     Fetch,
-    IdempotentProduce,
+    Produce,
     Commit { group: &'a str },
 }
 
@@ -89,7 +89,7 @@ impl TopicUsers {
             TopicUse::Fetch => used
                 .consumer
                 .get_or_insert_with(|| TopicUser::Consumer(client_label(context))),
-            TopicUse::IdempotentProduce => used
+            TopicUse::Produce => used
                 .producer
                 .get_or_insert_with(|| TopicUser::Producer(client_label(context))),
             TopicUse::Commit { group } => used

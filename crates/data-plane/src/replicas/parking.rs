@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -169,7 +168,8 @@ impl Replicas {
     /// directory is nearly full and can be read. Blocks.
     pub fn deleted_logs(&self, data_dir: &DataDir) -> Option<ReclaimableSpace> {
         let image = self.context.current_image();
-        self.space_of(data_dir)
+        let space = self
+            .space_of(data_dir)
             .filter(|space| space.level == SpaceLevel::Critical)?;
         let dir = &data_dir.dir;
         let disk = &dir.context().disk;
@@ -212,12 +212,9 @@ impl Replicas {
         }
         // The free space is read last, so a concurrent removal can only make it appear too large.
         let (total_bytes, free_bytes) = disk.usable_space(dir.data_dir())?;
-        let percent = u64::from(self.min_free_percent.load(Ordering::Relaxed));
-        // A directory stays nearly full until three quarters of the threshold are free.
-        let recovery_bytes = total_bytes / 100 * percent * 3 / 4;
         Some(ReclaimableSpace {
             free_bytes: free_bytes + removed_bytes,
-            required_bytes: recovery_bytes.max(total_bytes / 100),
+            required_bytes: (space.target_bytes / 2).max(total_bytes / 100),
             topic_bytes,
             unparked,
         })

@@ -409,14 +409,12 @@ impl Appends<'_> {
             Box::pin(self.validate_schemas(&name, &batch)).await?;
         }
         let header = *batch.header();
-        if header.producer.is_some() {
-            ops.metadata.with_image(|image| {
-                if let Some(topic) = image.live_or_deleted_topic(id.topic_id) {
-                    let usage = TopicUse::IdempotentProduce;
-                    ops.topics.users.record(self.context, image, topic, usage);
-                }
-            });
-        }
+        ops.metadata.with_image(|image| {
+            if let Some(topic) = image.live_or_deleted_topic(id.topic_id) {
+                let usage = TopicUse::Produce;
+                ops.topics.users.record(self.context, image, topic, usage);
+            }
+        });
         let batches = compress(&ops.codecs, rules.compression, vec![batch]).await;
         let batches = batches.map_err(OpError::from)?;
         // Renumbering and recompression change the size.
