@@ -13,7 +13,7 @@ use super::log_dir_moves::logs_in;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "orders";
 const PARTITIONS: u32 = 8;
-const PARTITION_BYTES: u64 = 800_000;
+const PARTITION_BYTES: u64 = 600_000;
 
 fn spec(brokers: u32) -> ClusterSpec {
     ClusterSpec::new(1, brokers)
@@ -28,7 +28,8 @@ async fn write_topic(cluster: &Cluster) -> Result<()> {
         ("min.insync.replicas", "1"),
     ];
     admin.create_topic(TOPIC, PARTITIONS, 2, &settings).await?;
-    let body = json!({ "records": [{ "value": "x".repeat(PARTITION_BYTES as usize) }] });
+    let base64 = "x".repeat(PARTITION_BYTES as usize / 3 * 4);
+    let body = json!({ "records": [{ "value": base64 }] });
     for partition in 0..PARTITIONS {
         let response = rest
             .post(&format!("/topics/{TOPIC}/partitions/{partition}"), &body)
