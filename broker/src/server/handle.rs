@@ -2,6 +2,7 @@
 //! [`serve_embedded`] for several brokers in one process.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use tokio::runtime::{Builder, Runtime};
@@ -13,6 +14,11 @@ use trimaran_remote_log::store::Store;
 use super::config::BrokerConfig;
 use super::run::{serve_in, serve_on};
 use super::{Fatal, RecurringLogs};
+
+/// How long a blocking thread waits for more work. Tokio wakes these threads in turn, so with its
+/// default of ten seconds, light work keeps all threads of a burst alive. The allocator retains freed
+/// memory for each of them until it exits.
+const BLOCKING_THREAD_IDLE_MAX: Duration = Duration::from_millis(100);
 
 /// Reports the readiness of a broker in this process, as its `/readyz` does.
 #[derive(Debug, Clone, Default)]
@@ -89,5 +95,6 @@ fn runtime(threads: usize) -> std::io::Result<Runtime> {
         1 => Builder::new_current_thread(),
         _ => Builder::new_multi_thread(),
     };
+    runtime.thread_keep_alive(BLOCKING_THREAD_IDLE_MAX);
     runtime.worker_threads(threads).enable_all().build()
 }
