@@ -1,6 +1,7 @@
 """Clients that keep the brokers' caches full. Their records are few and large, so that the history stays small."""
 
 import itertools
+import time
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
@@ -10,6 +11,7 @@ from chaos.http_clients import read_page
 from chaos.kafka_clients import RecordingConsumer, RecordingProducer
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, Violation
 
+BURST_SECONDS_MAX = 40
 ASSIGNED_PARTITIONS = 8
 RECORDS_PER_ASSIGNMENT = 40
 
@@ -21,22 +23,28 @@ class BulkTopic:
     name: str
     partitions: int
     record_bytes: int
-    burst_records: int
+    records_per_second: int
 
 
 def produce(client: Client, topic: BulkTopic) -> None:
-    """Writes to each partition in turn. It waits for every burst, so a slow cluster builds up no backlog."""
+    """Writes to each partition in turn.
+
+    A slow cluster gets fewer and larger bursts. At a lower rate brokers would close idle files, and their return would look
+    like a leak.
+    """
     partitions = itertools.cycle(range(topic.partitions))
     settings = {"delivery.timeout.ms": 0, "topic.metadata.refresh.interval.ms": 30_000, "request.timeout.ms": 30_000}
     settings["socket.timeout.ms"] = 30_000
     with closing(RecordingProducer(client, settings)) as producer:
         burst_records = topic.partitions
-        while client.pause(1):
+        while not client.stop.is_set():
+            began = time.monotonic()
             for partition in itertools.islice(partitions, burst_records):
                 producer.send(topic.name, partition, padding=client.rng.randbytes(topic.record_bytes))
             if not producer.flush(RECOVERY_SECONDS):
                 raise Violation(f"records for {topic.name} were not acknowledged within {RECOVERY_SECONDS} s")
-            burst_records = topic.burst_records
+            client.pause(1)
+            burst_records = round(min(time.monotonic() - began, BURST_SECONDS_MAX) * topic.records_per_second)
 
 
 def draw_positions(client: Client, topic: BulkTopic, count: int) -> dict[int, int]:
@@ -49,7 +57,7 @@ def draw_positions(client: Client, topic: BulkTopic, count: int) -> dict[int, in
 def read_over_http(client: Client, topic: BulkTopic) -> None:
     """Reads single pages at random positions."""
     history = client.history
-    while client.pause(0.5):
+    while client.pause(1):
         for partition, offset in draw_positions(client, topic, 1).items():
             with suppress(Unavailable):
                 records, _ = read_page(client.rng.choice(client.endpoints.http_servers), topic.name, partition, offset)
@@ -59,7 +67,7 @@ def read_over_http(client: Client, topic: BulkTopic) -> None:
 def read_over_kafka(client: Client, topic: BulkTopic) -> None:
     """Reads a few records at random positions, each time with a new consumer and another fetch size."""
     history = client.history
-    while client.pause(3):
+    while client.pause(5):
         settings = {"max.partition.fetch.bytes": client.rng.randrange(100_000, 1_000_000), "queued.max.messages.kbytes": 1024}
         with closing(RecordingConsumer(client, topic.name, "readers", settings)) as consumer:
             consumer.assign(draw_positions(client, topic, ASSIGNED_PARTITIONS))

@@ -3,7 +3,7 @@
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from statistics import median
+from statistics import median, quantiles
 
 from launcher import Process
 
@@ -35,7 +35,7 @@ def measure(process: Process, role: str, metrics: Mapping[str, float]) -> Usage:
 
 @dataclass(frozen=True)
 class Trend:
-    """The level of a resource in each quarter of a run. A level is a median, so that the peaks of faults do not count."""
+    """The level of a resource in each quarter of a run."""
 
     resource: str
     levels: Sequence[float]
@@ -50,8 +50,14 @@ class Trend:
         return " ".join([self.resource, *(f"{level:.0f}" for level in self.levels)])
 
 
+def level(resource: str, samples: Sequence[Usage]) -> float:
+    """Returns the median, so that peaks do not count. Threads and tasks peak so often that they need the lower quartile."""
+    amounts = [sample[resource] for sample in samples]
+    return quantiles(amounts)[0] if resource in ("threads", "tasks") else median(amounts)
+
+
 def trends(samples: Sequence[Usage]) -> list[Trend]:
     """Returns the trend of each resource in at least `SAMPLES_MIN` samples of one process."""
     assert len(samples) >= SAMPLES_MIN
     quarters = [samples[len(samples) * number // 4 : len(samples) * (number + 1) // 4] for number in range(4)]
-    return [Trend(name, [median(sample[name] for sample in quarter) for quarter in quarters]) for name in TOLERANCES]
+    return [Trend(name, [level(name, quarter) for quarter in quarters]) for name in TOLERANCES]

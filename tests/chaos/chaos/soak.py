@@ -23,14 +23,19 @@ from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 # The nodes size their caches for this much memory. Nothing enforces it.
 MEMORY_KIB = 128 * 1024
 NETWORK_THREADS = 16
-WIDE = BulkTopic("wide", partitions=2000, record_bytes=8192, burst_records=50)
-ARCHIVE = BulkTopic("archive", partitions=BROKERS, record_bytes=32768, burst_records=8)
+WIDE = BulkTopic("wide", partitions=2000, record_bytes=8192, records_per_second=45)
+ARCHIVE = BulkTopic("archive", partitions=BROKERS, record_bytes=32768, records_per_second=5)
+# Reads of this topic are large and miss the tail cache, so they use the read buffers.
+LONG = BulkTopic("long", partitions=1, record_bytes=32768, records_per_second=3)
+BULK_TOPICS = [WIDE, ARCHIVE, LONG]
 TIERING = ["remote.storage.enable=true", "local.retention.ms=30000", "file.delete.delay.ms=1000"]
 BROKER_SETTINGS = {
     "num.network.threads": NETWORK_THREADS,
     "broker.session.timeout.ms": 30_000,
     "replica.lag.time.max.ms": 30_000,
     "log.journal.bytes": "16MiB",
+    "group.consumer.heartbeat.interval.ms": 3000,
+    "group.consumer.session.timeout.ms": 15_000,
     "log.scrub.interval.ms": 300_000,
     "log.retention.check.interval.ms": 10_000,
     "log.dir.min.free.percent": 0,
@@ -65,7 +70,7 @@ class Soak(Trial):
         self._usage: dict[str, list[resources.Usage]] = {node.name: [] for node in self._cluster.nodes}
         self._metrics: dict[str, dict[str, float]] = {node.name: {} for node in self._cluster.nodes}
         self._activity: Counter[str] = Counter()
-        for topic in (WIDE, ARCHIVE):
+        for topic in BULK_TOPICS:
             for body in (bulk_clients.produce, bulk_clients.read_over_http, bulk_clients.read_over_kafka):
                 self._workloads.add(f"{topic.name}-{body.__name__}", partial(body, topic=topic))
         for node in self._cluster.nodes:
@@ -93,6 +98,7 @@ class Soak(Trial):
             cleanup = topics.COMPACTION if topic == topics.COMPACTED else TIERING
             create(topic, topics.PARTITIONS, ["segment.ms=10000", *cleanup])
         create(ARCHIVE.name, ARCHIVE.partitions, ["segment.ms=10000", *TIERING])
+        create(LONG.name, LONG.partitions, ["segment.bytes=1048576"])
         create(WIDE.name, WIDE.partitions, [])
         self._cluster.wait_until_healthy()
 
@@ -123,7 +129,7 @@ class Soak(Trial):
         super()._read_back()
         log.info("reading the bulk topics")
         with ThreadPoolExecutor(BROKERS) as pool:
-            for topic in (WIDE, ARCHIVE):
+            for topic in BULK_TOPICS:
                 list(pool.map(partial(self._read_partition, topic), range(topic.partitions)))
         for partition in range(WIDE.partitions):
             retry("identical replicas", RECOVERY_SECONDS, partial(self._compare_replicas, f"{WIDE.name}-{partition}"))

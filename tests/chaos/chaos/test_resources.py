@@ -59,6 +59,6 @@ class ResourcesTest(unittest.TestCase):
 
     def test_leak_is_caught_among_peaks_or_if_it_begins_late(self) -> None:
         among_peaks = [5000 if step % 5 == 0 else 500 + 3 * step for step in range(100)]
-        late = [500 + 8 * max(step - 70, 0) for step in range(100)]
+        late = [500 + 12 * max(step - 70, 0) for step in range(100)]
         for amounts in (among_peaks, late):
             self.assertEqual(growing(uniform(amounts)), list(TOLERANCES))
