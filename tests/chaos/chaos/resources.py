@@ -40,11 +40,11 @@ class Trend:
     resource: str
     levels: Sequence[float]
 
-    @property
-    def is_growing(self) -> bool:
-        """Whether the last quarter is clearly above both quarters of the first half."""
+    def is_growing(self, peers: Sequence["Trend"] = ()) -> bool:
+        """Whether the last quarter is clearly above the first half, also of the `peers` whose role the node can take over."""
+        earlier = max(max(trend.levels[:2]) for trend in (self, *peers) if trend.resource == self.resource)
         amount, share = TOLERANCES[self.resource]
-        return self.levels[-1] > max(self.levels[:2]) * (1 + share) + amount
+        return self.levels[-1] > earlier * (1 + share) + amount
 
     def __str__(self) -> str:
         return " ".join([self.resource, *(f"{level:.0f}" for level in self.levels)])

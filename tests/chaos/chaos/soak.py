@@ -156,13 +156,18 @@ class Soak(Trial):
             threads = sum("network_thread_busy_seconds" in name for name in self._metrics[broker.name])
             if threads != NETWORK_THREADS:
                 verdict.shortfalls.append(f"{broker.name} reported {threads} network threads")
-        for node, samples in self._usage.items():
-            if len(samples) < resources.SAMPLES_MIN:
-                verdict.shortfalls.append(f"{node} was measured only {len(samples)} times")
-                continue
-            trends = resources.trends(samples)
-            verdict.measurements.append(f"{node}, by quarter: {'; '.join(map(str, trends))}")
-            verdict.failures += [f"{node} does not level off: {trend}" for trend in trends if trend.is_growing]
+        if (count := min(map(len, self._usage.values()))) < resources.SAMPLES_MIN:
+            verdict.shortfalls.append(f"a node was measured only {count} times")
+            return
+        trends = {name: resources.trends(samples) for name, samples in self._usage.items()}
+        # The active controller holds more than the others, and a fault can move that role.
+        of_controllers = [trend for node in self._cluster.controllers for trend in trends[node.name]]
+        for node in self._cluster.nodes:
+            peers = of_controllers if node.role == "controller" else []
+            verdict.measurements.append(f"{node.name}, by quarter: {'; '.join(map(str, trends[node.name]))}")
+            verdict.failures += [
+                f"{node.name} keeps growing: {trend}" for trend in trends[node.name] if trend.is_growing(peers)
+            ]
 
 
 if __name__ == "__main__":

@@ -32,7 +32,7 @@ server.serve_forever()
 
 
 def growing(samples: Sequence[Usage]) -> list[str]:
-    return [trend.resource for trend in trends(samples) if trend.is_growing]
+    return [trend.resource for trend in trends(samples) if trend.is_growing()]
 
 
 def uniform(amounts: Iterable[float]) -> list[Usage]:
@@ -62,3 +62,9 @@ class ResourcesTest(unittest.TestCase):
         late = [500 + 12 * max(step - 70, 0) for step in range(100)]
         for amounts in (among_peaks, late):
             self.assertEqual(growing(uniform(amounts)), list(TOLERANCES))
+
+    def test_node_may_rise_to_the_level_of_a_peer_but_no_further(self) -> None:
+        former_leader = trends(uniform([500] * 50 + [100] * 50))
+        for amount, expected in ((500, False), (700, True)):
+            for trend in trends(uniform([100] * 50 + [amount] * 50)):
+                self.assertEqual(trend.is_growing(former_leader), expected)
