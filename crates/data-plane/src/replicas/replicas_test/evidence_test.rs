@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use trimaran_metadata::record::{PartitionChange, RemoveTopic};
+use trimaran_metadata::record::{Config, ConfigResourceType, PartitionChange, RemoveTopic};
 use trimaran_metadata::{ChangeReason, MetadataVersion, RECOVERY_GAP};
 use trimaran_types::{Offset, TopicIdPartition};
 
@@ -10,10 +10,23 @@ use super::pair::{ONE, Pair, TWO, read_all};
 use super::quorum::directory;
 use crate::partition::PartitionRole;
 
+/// Starts a pair that keeps replica histories, and in which one replica can commit records.
+async fn start_pair() -> Pair {
+    let pair = Pair::start().await;
+    let min_isr = Config {
+        resource_type: ConfigResourceType::Broker,
+        resource_name: String::new(),
+        name: "min.insync.replicas".to_owned(),
+        value: Some("1".to_owned()),
+    };
+    pair.quorum
+        .change(&[MetadataVersion::V11.record().into(), min_isr.into()]);
+    pair
+}
+
 /// Returns a pair in which both brokers have "a", and broker 1 leads.
 async fn replicated_record() -> (Pair, TopicIdPartition) {
-    let pair = Pair::start().await;
-    pair.quorum.change(&[MetadataVersion::V11.record().into()]);
+    let pair = start_pair().await;
     let id = pair.create("t", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "a").await.unwrap();
     (pair, id)
@@ -130,8 +143,7 @@ async fn returning_broker_deletes_a_moved_log_only_with_proof_and_a_leader() {
 
 #[tokio::test]
 async fn replica_that_joined_the_isr_is_never_created_empty() {
-    let mut pair = Pair::start().await;
-    pair.quorum.change(&[MetadataVersion::V11.record().into()]);
+    let mut pair = start_pair().await;
     assert!(pair.stop(TWO).await);
     let id = pair.create_without_waiting("t", &[ONE, TWO]);
     pair.shrink_isr(id, &[ONE]);
