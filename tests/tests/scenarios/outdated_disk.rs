@@ -69,7 +69,10 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     cluster
         .trimaran(&["elect", "--recover", "idle-0", "written-0"])
         .await?;
-    let in_turn = ["broker 1: committed records of written-0 are missing"];
+    let in_turn = [
+        "broker 1: committed records of written-0 are missing",
+        "trimaran elect --discard written-0",
+    ];
     cluster.wait_for_health(1, "CRITICAL", &in_turn).await?;
     cluster
         .trimaran(&["elect", "--discard", "written-0"])

@@ -32,6 +32,8 @@ pub enum RetireReason {
     /// The metadata does not assign the log to this broker. It is kept until an operator removes
     /// it.
     Stray,
+    /// A stray log that has committed records which its partition lacks.
+    CommittedStray,
     /// The log is corrupt and will be replicated again. It is kept until an operator removes it.
     Damaged,
     /// An earlier release found a corrupt journal that may have held more of this log's data, so
@@ -45,6 +47,7 @@ impl RetireReason {
         match self {
             Self::Delete => "-delete",
             Self::Stray => "-stray",
+            Self::CommittedStray => "_committed-stray",
             Self::Damaged => "-damaged",
             Self::Distrusted => "-distrusted",
         }
@@ -184,6 +187,11 @@ impl LogDir {
     /// Counts the logs that were retired as stray and still exist.
     pub fn strays(&self) -> Result<usize, LogDirError> {
         self.count_retired(RetireReason::Stray)
+    }
+
+    /// Counts the stray logs that have committed records which their partitions lack.
+    pub fn committed_strays(&self) -> Result<usize, LogDirError> {
+        self.count_retired(RetireReason::CommittedStray)
     }
 
     /// Counts the logs that were retired as distrusted and still exist.

@@ -6,8 +6,6 @@ use parking_lot::Mutex;
 use trimaran_commit_log::{LogContext, LogDirError};
 use trimaran_types::{Offset, TopicPartition};
 
-use super::PartitionHandle;
-
 /// Writes the checkpoint of high watermarks. Its methods block.
 ///
 /// An entry may lag, but must be lowered before other records reuse the offsets below it. After a
@@ -27,24 +25,17 @@ impl HighWatermarkCheckpoint {
         }
     }
 
-    /// Writes the published high watermarks of the directory's open replicas, if any has changed.
-    /// They are listed under the lock, so that this never undoes a concurrent [`Self::lower`].
+    /// Writes the high watermarks that `read` returns, if any has changed. It runs under the lock, so
+    /// that this never undoes a concurrent [`Self::lower`].
     pub(crate) fn update(
         &self,
-        open_replicas: impl FnOnce() -> Vec<PartitionHandle>,
+        read: impl FnOnce() -> BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), LogDirError> {
         let mut written = self.written.lock();
-        let handles = open_replicas();
-        let is_unchanged = |handle: &PartitionHandle| {
-            written.get(handle.topic()) == Some(&handle.status().high_watermark)
-        };
-        if written.len() == handles.len() && handles.iter().all(is_unchanged) {
+        let current = read();
+        if *written == current {
             return Ok(());
         }
-        let current = handles
-            .iter()
-            .map(|handle| (handle.topic().clone(), handle.status().high_watermark))
-            .collect();
         self.context.write_high_watermarks(&current)?;
         *written = current;
         Ok(())

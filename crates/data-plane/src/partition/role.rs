@@ -7,7 +7,7 @@ use trimaran_metadata::record::{DeferredMarker, MirrorCut, RemoteState};
 use trimaran_metadata::{
     ChangeReason, LeaderRecovery, MetadataImage, MetadataVersion, PartitionState,
 };
-use trimaran_replication::follower::Follower;
+use trimaran_replication::follower::{Follower, TruncationEvidence};
 use trimaran_replication::leader::{Action, Leader, Suspended};
 use trimaran_replication::{CommittedState, ReplicaBroker, ReplicaBrokers};
 use trimaran_types::{BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionEpoch};
@@ -45,8 +45,8 @@ pub struct Assignment {
     pub is_new: bool,
     /// Whether the leader was elected uncleanly and may be missing acknowledged records.
     pub may_lack_records: bool,
-    /// The last leader epoch that may have begun without all committed records.
-    pub unclean_epoch: Option<LeaderEpoch>,
+    /// What justifies a follower's truncation of committed records.
+    pub evidence: TruncationEvidence,
     /// The transaction markers that the partition missed while its topic was deleted.
     pub deferred_markers: Vec<DeferredMarker>,
     /// The truncation with which the partition became the mirror of another cluster.
@@ -87,7 +87,11 @@ impl Assignment {
         };
         Self {
             role,
-            unclean_epoch,
+            evidence: TruncationEvidence {
+                unclean_epoch,
+                is_compacted: settings.log.compacted,
+                is_recovering: state.history.is_recovering,
+            },
             state: CommittedState {
                 replicas: state.replicas.clone(),
                 removing_replicas: state.removing_replicas.clone(),

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior};
+use trimaran_commit_log::parked_name;
 use trimaran_types::{DirectoryId, TopicIdPartition};
 
 use super::{DataDir, Replicas};
@@ -163,8 +164,16 @@ impl Replicas {
     /// Writes a directory's high watermarks if they have changed. Blocks.
     pub(super) fn write_high_watermarks(&self, dir: &DataDir) {
         let is_in_directory = |handle: &PartitionHandle| handle.directory_id() == dir.id();
-        let open_replicas = || self.table.open_where(is_in_directory);
-        if let Err(error) = dir.shared.high_watermarks.update(open_replicas) {
+        let read = || {
+            let open = self.table.open_where(is_in_directory).into_iter();
+            let open = open.map(|handle| (handle.topic().clone(), handle.status().high_watermark));
+            let parked = self.parked_high_watermarks.lock().clone().into_iter();
+            let parked = parked
+                .map(|(id, offset)| (parked_name(id), offset))
+                .filter(|(name, _)| dir.dir.is_registered(name));
+            open.chain(parked).collect()
+        };
+        if let Err(error) = dir.shared.high_watermarks.update(read) {
             tracing::error!(%error, "cannot write the high watermarks");
         }
     }

@@ -127,6 +127,8 @@ pub struct DataDirs {
     damaged_logs: AtomicU64,
     /// The last count of stray logs.
     strays: AtomicU64,
+    /// The last count of those stray logs that have committed records which their partitions lack.
+    committed_strays: AtomicU64,
     /// The last count of distrusted logs.
     distrusted_logs: AtomicU64,
 }
@@ -180,6 +182,7 @@ impl DataDirs {
             dir_failed,
             damaged_logs: AtomicU64::new(0),
             strays: AtomicU64::new(0),
+            committed_strays: AtomicU64::new(0),
             distrusted_logs: AtomicU64::new(0),
         })
     }
@@ -222,6 +225,11 @@ impl DataDirs {
         self.strays.load(Ordering::Relaxed)
     }
 
+    /// Returns the number of stray logs that have committed records which their partitions lack.
+    pub fn committed_strays_kept(&self) -> u64 {
+        self.committed_strays.load(Ordering::Relaxed)
+    }
+
     /// Returns the number of distrusted logs at the last count.
     pub fn distrusted_logs_kept(&self) -> u64 {
         self.distrusted_logs.load(Ordering::Relaxed)
@@ -244,6 +252,7 @@ impl DataDirs {
 
     /// Recounts the stray logs.
     pub(super) fn count_strays(&self) -> usize {
+        self.count(LogDir::committed_strays, &self.committed_strays);
         self.count(LogDir::strays, &self.strays)
     }
 

@@ -22,7 +22,14 @@ impl Replicas {
 
     /// Stops replicas and renames their logs to stray logs, which only an operator deletes.
     pub(crate) async fn keep_as_strays(self: &Arc<Self>, partitions: &[TopicIdPartition]) {
-        self.retire(partitions, RetireReason::Stray).await;
+        let keeps_records = |id: &TopicIdPartition| {
+            let handle = self.table.get(*id);
+            handle.is_some_and(|handle| handle.status().kept_from.is_some())
+        };
+        let (committed, others): (Vec<_>, Vec<_>) =
+            partitions.iter().copied().partition(keeps_records);
+        self.retire(&committed, RetireReason::CommittedStray).await;
+        self.retire(&others, RetireReason::Stray).await;
     }
 
     async fn retire(self: &Arc<Self>, partitions: &[TopicIdPartition], reason: RetireReason) {
@@ -70,7 +77,7 @@ impl Replicas {
                 );
             }
         }
-        let has_strays = !damaged.is_empty() || reason == RetireReason::Stray;
+        let has_strays = !damaged.is_empty() || reason != RetireReason::Delete;
         // A corrupt log's directory is not tracked, so try all of them.
         let renames = self.dirs.ids().into_iter().map(|log_dir| {
             let deleted = deleted.remove(&log_dir).unwrap_or_default();

@@ -143,7 +143,8 @@ impl Replicas {
                     .partition(|(_, id)| image.live_or_deleted_topic(id.topic_id).is_some());
                 let purged: Vec<_> = purged.into_iter().map(|(name, _)| name).collect();
                 replicas.delete_logs(dir, &purged)?;
-                dir.dir.park_logs(&kept)
+                let parked = dir.dir.park_logs(&kept);
+                parked.inspect(|()| replicas.write_high_watermarks(dir))
             });
             let Ok(Err(error)) = parked.await else { return };
             tracing::error!(%error, "cannot park the logs of a deleted topic; trying again");
@@ -290,11 +291,30 @@ impl Replicas {
             })
             .collect();
         for (dir, logs) in &found {
-            if let Err(error) = self.reconcile_parked_in(dir, logs, &in_use, image) {
-                self.fail_directory(dir, error)?;
+            match self.reconcile_parked_in(dir, logs, &in_use, image) {
+                Ok(()) => self.load_parked_high_watermarks(dir, logs, image),
+                Err(error) => self.fail_directory(dir, error)?,
             }
         }
         Ok(())
+    }
+
+    /// Reads the checkpointed high watermarks of those `logs` that are parked now. Without them, a
+    /// restored replica would not know which of its records are committed.
+    fn load_parked_high_watermarks(
+        &self,
+        dir: &DataDir,
+        logs: &[DiscoveredLog],
+        image: &MetadataImage,
+    ) {
+        for log in logs {
+            if let Some(id) = parked_id(image, &log.partition).or_else(|| own_id(image, log))
+                && dir.dir.is_registered(&parked_name(id))
+                && let Some(offset) = dir.dir.high_watermark(&log.partition)
+            {
+                self.parked_high_watermarks.lock().insert(id, offset);
+            }
+        }
     }
 
     fn reconcile_parked_in(

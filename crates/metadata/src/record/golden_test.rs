@@ -85,6 +85,8 @@ fn partition_with_history() -> MetadataRecord {
     let history = ReplicaHistory {
         unclean_epoch: Some(LeaderEpoch(0)),
         joined: brokers(&[2]),
+        is_recovering: true,
+        uncompared: brokers(&[1]),
         removed: brokers(&[3]),
     };
     let created = Partition::created(

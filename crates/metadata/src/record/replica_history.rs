@@ -16,14 +16,23 @@ pub struct ReplicaHistory {
     /// certainly created its log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joined: Vec<BrokerId>,
-    /// The brokers that the latest reassignments have removed, oldest first.
+    /// Whether an operator has elected a replica to recover its records, and not every other
+    /// replica has rejoined since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovering: bool,
+    /// The replicas that have not rejoined since a leader was elected for what its disk should
+    /// hold, instead of taking over from a running ISR. They may have records that it lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uncompared: Vec<BrokerId>,
+    /// The brokers that the latest reassignments have removed, oldest first, unless they were
+    /// `uncompared`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<BrokerId>,
 }
 
 impl ReplicaHistory {
     /// Returns whether the history has no event.
-    pub const fn is_empty(&self) -> bool {
-        self.unclean_epoch.is_none() && self.joined.is_empty() && self.removed.is_empty()
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
     }
 }

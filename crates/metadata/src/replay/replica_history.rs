@@ -1,6 +1,6 @@
 //! Derives each partition's [`ReplicaHistory`] from its changes.
 
-use trimaran_types::LeaderEpoch;
+use trimaran_types::{BrokerId, LeaderEpoch};
 
 use super::topics::live_or_deleted;
 use crate::MetadataVersion;
@@ -25,14 +25,35 @@ pub(super) fn after_change(
     let isr = change.isr.as_ref().unwrap_or(&old.isr);
     let mut history = old.history.clone();
 
-    history.removed.extend(&old.replicas);
+    let elected = change.leader.flatten();
+    let is_admission = old.leader.is_some()
+        && matches!(
+            change.reason,
+            ChangeReason::IsrExpanded | ChangeReason::Reassigned
+        );
+    if let Some(leader) = elected.filter(|_| !is_admission) {
+        let was_in_sync = old.isr.contains(&leader);
+        if old.leader.is_none() || !was_in_sync {
+            history.uncompared.clone_from(&old.replicas);
+        }
+        history.is_recovering |= !was_in_sync && !old.eligible_leader_replicas.contains(&leader);
+    }
+
+    let is_compared = |broker: &&BrokerId| !history.uncompared.contains(broker);
+    history
+        .removed
+        .extend(old.replicas.iter().filter(is_compared));
     history.removed.retain(|broker| !replicas.contains(broker));
     let excess = history.removed.len().saturating_sub(REMOVED_MAX);
     history.removed.drain(..excess);
 
+    history
+        .uncompared
+        .retain(|broker| replicas.contains(broker) && !isr.contains(broker));
+    history.is_recovering &= !history.uncompared.is_empty();
     history.joined.retain(|broker| replicas.contains(broker));
     match change.reason {
-        ChangeReason::IsrExpanded | ChangeReason::Reassigned if old.leader.is_some() => {
+        _ if is_admission => {
             for member in isr.iter().filter(|member| !old.isr.contains(member)) {
                 if !history.joined.contains(member) {
                     history.joined.push(*member);
@@ -46,6 +67,7 @@ pub(super) fn after_change(
         ChangeReason::ElectedUncleanly | ChangeReason::ElectedLastKnown => {
             history = ReplicaHistory {
                 unclean_epoch: Some(leader_epoch),
+                uncompared: history.uncompared,
                 ..ReplicaHistory::default()
             };
         }

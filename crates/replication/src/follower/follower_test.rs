@@ -57,7 +57,7 @@ fn records(base: i64, last_epoch: i32, bounds: LeaderBounds) -> LeaderResponse {
 fn unclean_election(epoch: i32) -> TruncationEvidence {
     TruncationEvidence {
         unclean_epoch: Some(LeaderEpoch(epoch)),
-        is_compacted: false,
+        ..TruncationEvidence::default()
     }
 }
 
@@ -307,6 +307,10 @@ fn committed_records_are_truncated_only_with_evidence() {
         is_compacted: true,
         ..none
     };
+    let recovering = TruncationEvidence {
+        is_recovering: true,
+        ..compacted
+    };
     for (case, evidence, epoch, end, log_start, kept_from) in [
         ("uncommitted tail", none, 4, 6, 0, None),
         ("one record missing", none, 4, 5, 0, Some(5)),
@@ -316,6 +320,8 @@ fn committed_records_are_truncated_only_with_evidence() {
         ("old election", unclean_election(4), 4, 0, 0, Some(0)),
         ("compacted epoch", compacted, 2, 9, 0, None),
         ("short compacted log", compacted, 2, 4, 0, Some(4)),
+        ("recovered log", recovering, 2, 9, 9, Some(4)),
+        ("partly expired epoch", none, 2, 9, 7, Some(4)),
         ("expired epoch", none, 2, 9, 9, None),
         ("reused offsets expired", none, 4, 0, 9, Some(0)),
     ] {

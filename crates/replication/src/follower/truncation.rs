@@ -12,6 +12,9 @@ pub struct TruncationEvidence {
     pub unclean_epoch: Option<LeaderEpoch>,
     /// Whether compaction may have removed whole epochs from the leader's log.
     pub is_compacted: bool,
+    /// Whether the leader was elected to recover records, so that its log is known to differ from
+    /// its predecessor's.
+    pub is_recovering: bool,
 }
 
 impl Follower {
@@ -45,7 +48,8 @@ impl Follower {
         }
         // A leader does not know the epochs of records that compaction or retention removed before
         // it copied the log. Then only the start of its next epoch shows which offsets it has had.
-        let may_lack_epochs = self.evidence.is_compacted || leader_log_start >= self.high_watermark;
+        let may_lack_epochs =
+            !self.evidence.is_recovering && (self.evidence.is_compacted || leader_log_start >= end);
         let differs_from = if may_lack_epochs { end } else { to };
         if self.must_keep(differs_from) {
             self.parked = true;

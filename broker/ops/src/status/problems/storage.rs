@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_data_plane::failures::{Failure, FailureKind, FailureSubject};
+use trimaran_data_plane::partition::PartitionHandle;
 use trimaran_data_plane::replicas::SlowDir;
 use trimaran_data_plane::replicas::{DataDirStatus, Replicas};
 use trimaran_metadata::MetadataImage;
@@ -23,6 +24,7 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     problems.extend(super::space::problems(replicas));
     problems.extend(of_offline_replicas(replicas));
     problems.extend(of_kept_records(replicas));
+    problems.extend(of_committed_strays(replicas));
     problems.extend(of_set_aside_logs(replicas));
     problems
 }
@@ -118,8 +120,37 @@ fn of_offline_replicas(replicas: &Replicas) -> Option<Problem> {
     })
 }
 
-fn of_kept_records(replicas: &Replicas) -> Option<Problem> {
-    let mut handles = replicas.keeping_committed_records();
+/// One problem for the partitions that can be recovered, and one for those that have been.
+fn of_kept_records(replicas: &Replicas) -> impl Iterator<Item = Problem> {
+    let image = replicas.context().current_image();
+    let is_recovering = |handle: &PartitionHandle| {
+        let state = image.partition(handle.id());
+        state.is_some_and(|state| state.history.is_recovering)
+    };
+    let handles = replicas.keeping_committed_records();
+    let (recovered, others) = handles.into_iter().partition(is_recovering);
+    let discard = "these records were written before a recovery restored the earlier ones; \
+                   save them with `trimaran log dump` on this broker, then: trimaran elect --discard";
+    let recoverable = describe_kept_records(others, "trimaran elect --recover");
+    recoverable
+        .into_iter()
+        .chain(describe_kept_records(recovered, discard))
+}
+
+fn of_committed_strays(replicas: &Replicas) -> Option<Problem> {
+    let count = replicas.dirs().committed_strays_kept();
+    (count > 0).then(|| Problem {
+        kind: kinds::COMMITTED_RECORDS.to_owned(),
+        severity: Severity::Critical,
+        summary: format!("logs with committed records were set aside as logs/*_committed-stray: {count}"),
+        cause: "their partitions were moved away from this broker while the leader lacked these records".to_owned(),
+        remedy: "read the records with `trimaran log dump`, produce them again, and delete the directories".to_owned(),
+        partitions: usize::try_from(count).unwrap_or(usize::MAX),
+    })
+}
+
+/// The remedy is `command`, followed by the names of the partitions.
+fn describe_kept_records(mut handles: Vec<PartitionHandle>, command: &str) -> Option<Problem> {
     handles.sort_by(|left, right| left.topic().cmp(right.topic()));
     let names: Vec<String> = handles
         .iter()
@@ -141,7 +172,7 @@ fn of_kept_records(replicas: &Replicas) -> Option<Problem> {
             status.log_end
         ),
         remedy: format!(
-            "trimaran elect --recover {}   (or --discard, to give these records up)",
+            "{command} {}",
             names[..names.len().min(COMMAND_NAMES_MAX)].join(" ")
         ),
         partitions: names.len(),

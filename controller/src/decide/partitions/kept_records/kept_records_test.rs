@@ -51,6 +51,7 @@ fn recovery_elects_the_longest_kept_log_and_justifies_no_truncation() {
     assert_eq!(leader_and_isr(state), (Some(3), vec![3]));
     assert_eq!(state.eligible_leader_replicas, []);
     assert_eq!(state.history.unclean_epoch, None);
+    assert!(state.history.is_recovering);
     // The reports describe the previous leader.
     assert!(discard_kept_records(&cluster.image, &logs).is_err());
 }

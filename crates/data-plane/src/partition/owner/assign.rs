@@ -36,7 +36,7 @@ impl Owner {
             settings,
             is_new,
             may_lack_records,
-            unclean_epoch,
+            evidence,
             deferred_markers,
             cut,
             remote,
@@ -85,7 +85,7 @@ impl Owner {
                 actions = self.become_leader(start);
             }
             (AssignedRole::Follower { leader }, _) => {
-                self.become_follower(state.leader_epoch, leader, unclean_epoch);
+                self.become_follower(state.leader_epoch, leader, evidence);
             }
             (AssignedRole::Idle, Role::Idle(_)) => {}
             (AssignedRole::Idle, _) => self.become_idle(state.leader_epoch),
@@ -190,7 +190,7 @@ impl Owner {
         &mut self,
         leader_epoch: LeaderEpoch,
         leader: BrokerId,
-        unclean_epoch: Option<LeaderEpoch>,
+        mut evidence: TruncationEvidence,
     ) {
         self.end_role(KafkaError::NotLeaderOrFollower);
         let mut follower = Follower::start(
@@ -199,10 +199,9 @@ impl Owner {
             self.last_epoch(),
             self.replication.high_watermark(),
         );
-        follower.set_evidence(TruncationEvidence {
-            unclean_epoch,
-            is_compacted: self.log.config().compacted,
-        });
+        // The log also has gaps if its topic was compacted earlier.
+        evidence.is_compacted |= self.log.config().compacted;
+        follower.set_evidence(evidence);
         tracing::info!(
             partition = %self.context.name, %leader_epoch, %leader,
             log_end = %self.log.log_end(), high_watermark = %follower.high_watermark(),

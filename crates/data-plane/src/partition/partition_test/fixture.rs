@@ -159,7 +159,7 @@ pub(super) fn assignment(
         cut: None,
         remote: None,
         may_lack_records: false,
-        unclean_epoch: None,
+        evidence: trimaran_replication::follower::TruncationEvidence::default(),
     }
 }
 

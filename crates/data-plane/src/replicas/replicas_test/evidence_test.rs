@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use trimaran_metadata::record::{Config, ConfigResourceType, PartitionChange, RemoveTopic};
+use trimaran_metadata::record::{
+    Config, ConfigResourceType, PartitionChange, RemoveTopic, RestoreTopic, SoftDeleteTopic,
+};
 use trimaran_metadata::{ChangeReason, MetadataVersion, RECOVERY_GAP};
-use trimaran_types::{Offset, TopicIdPartition};
+use trimaran_types::{MetadataOffset, Offset, Timestamp, TopicIdPartition};
 
 use super::pair::{ONE, Pair, TWO, read_all};
 use super::quorum::directory;
@@ -98,6 +100,39 @@ async fn move_sets_aside_the_log_with_kept_records() {
     let (pair, id) = leader_without_a_committed_record().await;
     move_to_broker_two(&pair, id);
     until_set_aside(&pair).await;
+    assert_eq!(pair.broker(ONE).replicas.dirs().committed_strays_kept(), 1);
+}
+
+#[tokio::test]
+async fn returning_broker_keeps_a_moved_log_that_the_leader_may_lack() {
+    let (mut pair, id) = leader_without_a_committed_record().await;
+    assert!(pair.stop(ONE).await);
+    move_to_broker_two(&pair, id);
+    let report = pair.restart(ONE).await;
+    assert_eq!((report.ended, report.strays), (0, 1));
+}
+
+#[tokio::test]
+async fn parked_log_keeps_its_high_watermark_across_restarts() {
+    let (mut pair, id) = leader_without_a_committed_record().await;
+    assert!(pair.stop(ONE).await);
+    let topic_id = id.topic_id;
+    let deletion = SoftDeleteTopic {
+        topic_id,
+        deleted_at: Timestamp(0),
+        offset: MetadataOffset::ZERO,
+        expires_at: Timestamp(1),
+    };
+    pair.quorum.change(&[deletion.into()]);
+    // The first start parks the log, and the second finds it parked.
+    pair.restart(ONE).await;
+    assert!(pair.stop(ONE).await);
+    pair.restart(ONE).await;
+    let election = only_broker_two(id, ChangeReason::Elected);
+    pair.quorum
+        .change(&[RestoreTopic { topic_id }.into(), election.into()]);
+    pair.until(ONE, id, |status| status.kept_from == Some(Offset(1)))
+        .await;
 }
 
 #[tokio::test]
