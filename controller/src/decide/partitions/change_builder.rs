@@ -41,7 +41,7 @@ pub(super) struct ChangeBuilder<'a> {
     damaged: Option<BrokerId>,
     bumps_epoch: bool,
     requested_leader: Option<BrokerId>,
-    unclean_allowed: bool,
+    is_unclean_requested: bool,
     most_up_to_date: Option<BrokerId>,
     is_leader_request: bool,
     reason: ChangeReason,
@@ -59,7 +59,6 @@ impl<'a> ChangeBuilder<'a> {
         reason_broker: Option<BrokerId>,
     ) -> Self {
         let isr = partition.state.isr.clone();
-        let unclean_allowed = view.unclean_leader_election_enabled(&partition.topic.name);
         Self {
             view,
             partition,
@@ -68,7 +67,7 @@ impl<'a> ChangeBuilder<'a> {
             damaged: None,
             bumps_epoch: false,
             requested_leader: None,
-            unclean_allowed,
+            is_unclean_requested: false,
             most_up_to_date: None,
             is_leader_request: false,
             reason,
@@ -113,7 +112,7 @@ impl<'a> ChangeBuilder<'a> {
     /// Allows an unclean election if no clean one is possible, regardless of the topic's setting.
     /// Prefers `most_up_to_date`.
     pub(super) const fn with_unclean(mut self, most_up_to_date: Option<BrokerId>) -> Self {
-        self.unclean_allowed = true;
+        self.is_unclean_requested = true;
         self.most_up_to_date = most_up_to_date;
         self
     }
@@ -178,7 +177,11 @@ impl<'a> ChangeBuilder<'a> {
             last_known,
             damaged: self.damaged,
             requested_leader: self.requested_leader,
-            unclean_allowed: self.unclean_allowed,
+            unclean_allowed: self.is_unclean_requested
+                || self
+                    .view
+                    .unclean_leader_election_enabled(&self.partition.topic.name),
+            is_requested: self.is_unclean_requested,
             most_up_to_date: self.most_up_to_date,
         }
         .run();

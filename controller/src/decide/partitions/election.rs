@@ -28,6 +28,8 @@ pub(super) struct Election<'a> {
     pub(super) requested_leader: Option<BrokerId>,
     /// Whether a replica that may lack acknowledged records may lead.
     pub(super) unclean_allowed: bool,
+    /// Whether an operator has requested the unclean election.
+    pub(super) is_requested: bool,
     /// The preferred candidate for an unclean election: the replica with the latest record, if
     /// known.
     pub(super) most_up_to_date: Option<BrokerId>,
@@ -89,8 +91,11 @@ impl Election<'_> {
         if !self.unclean_allowed {
             return ElectionResult::NoLeader;
         }
-        let replicas = || self.state.replicas.iter().copied();
         let is_adding = |replica: &BrokerId| self.state.adding_replicas.contains(replica);
+        // A new replica may still wait for space, without a log. Its election would complete the
+        // move, so only an operator may choose it.
+        let may_lead = |replica: &BrokerId| self.is_requested || !is_adding(replica);
+        let replicas = || self.state.replicas.iter().copied().filter(may_lead);
         self.most_up_to_date
             .filter(|replica| self.is_acceptable(*replica))
             .or_else(|| {

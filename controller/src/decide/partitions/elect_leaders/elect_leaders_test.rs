@@ -189,3 +189,28 @@ fn split_election_reports_each_partition_once() {
         [(0, true), (1, false), (2, true), (3, false), (4, true)]
     );
 }
+
+#[test]
+fn only_an_operator_elects_a_replica_that_a_move_is_adding() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic(
+        "t",
+        &[&[1, 2]],
+        &[("unclean.leader.election.enable", "true")],
+    );
+    let id = cluster.partition_id("t", 0);
+    let moving = PartitionChange {
+        isr: Some(vec![BrokerId(1)]),
+        adding_replicas: Some(vec![BrokerId(2)]),
+        removing_replicas: Some(vec![BrokerId(1)]),
+        ..PartitionChange::new(id.topic_id, id.partition, ChangeReason::Reassigned)
+    };
+    cluster.commit(Decision {
+        records: vec![moving.into()],
+        response: (),
+    });
+    cluster.fence(1);
+    assert_eq!(cluster.state("t", 0).leader, None);
+    let requested = elect_unclean(&cluster.image, None, &ReplicaEnds::new(), true);
+    assert_eq!(requested.response.elected[0].leader, Some(BrokerId(2)));
+}

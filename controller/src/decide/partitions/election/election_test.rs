@@ -41,6 +41,7 @@ impl Case {
             damaged: self.damaged.map(BrokerId),
             requested_leader: None,
             unclean_allowed: self.unclean_allowed,
+            is_requested: false,
             most_up_to_date: self.most_up_to_date.map(BrokerId),
         }
         .run()
