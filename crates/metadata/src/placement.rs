@@ -108,6 +108,10 @@ pub struct Measurements {
     partition_bytes: BTreeMap<TopicIdPartition, u64>,
     /// For each broker that has reported, an upper bound on the replicas that it omitted.
     omitted_bytes_max: BTreeMap<BrokerId, u64>,
+    /// The brokers that have reported only their largest replicas.
+    truncated: BTreeSet<BrokerId>,
+    /// The replicas that are not being copied, because they do not fit.
+    waiting: BTreeSet<(BrokerId, TopicIdPartition)>,
 }
 
 impl Measurements {
@@ -125,6 +129,21 @@ impl Measurements {
         let smallest = sizes.iter().map(|(_, bytes)| *bytes).min();
         let bound = smallest.filter(|_| sizes.len() >= MEASURED_REPLICAS_MAX);
         self.omitted_bytes_max.insert(broker, bound.unwrap_or(0));
+        self.truncated.extend(bound.map(|_| broker));
+    }
+
+    /// Records that a broker does not copy a replica, because it does not fit.
+    pub fn add_waiting(&mut self, broker: BrokerId, partition: TopicIdPartition) {
+        self.waiting.insert((broker, partition));
+    }
+
+    /// Returns whether the leader's report covers the partition. A complete report omits a log that
+    /// was not open yet, whatever its size.
+    pub fn is_measured_by_leader(&self, partition: PartitionRef<'_>) -> bool {
+        partition.state.leader.is_some_and(|leader| {
+            self.replica_bytes.contains_key(&(leader, partition.id()))
+                || self.truncated.contains(&leader)
+        })
     }
 
     /// Records that a partition has at least `bytes`.
@@ -163,9 +182,13 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Assumes that every replica outside the ISR is being copied into its assigned directory.
+    /// Assumes that every replica outside the ISR is being copied into its assigned directory, unless
+    /// its broker reports that it waits.
     pub fn new(image: &MetadataImage, measured: &Measurements) -> Self {
         Self::with_copies(image, measured, |partition, broker| {
+            if measured.waiting.contains(&(broker, partition.id())) {
+                return None;
+            }
             let recorded = partition.state.directory_of(broker);
             directory_for(
                 &image.brokers.get(broker)?.directories,

@@ -8,6 +8,8 @@
 //! - A partition without a leader may be waiting for a broker that only the update can repair. It
 //!   blocks for a limited time, so that an ordinary election can finish.
 
+use std::collections::BTreeSet;
+
 use trimaran_metadata::{BrokerRegistration, MetadataImage, PartitionState};
 use trimaran_types::{BrokerEpoch, BrokerId};
 
@@ -102,7 +104,13 @@ pub fn find_blockers(
             dir.path.display().to_string()
         });
     }
-    for name in &report.out_of_service.names {
+    let adding: BTreeSet<String> = image
+        .partitions_hosted_on(broker)
+        .filter(|partition| partition.state.adding_replicas.contains(&broker))
+        .map(|partition| format!("{}-{}", partition.topic.name, partition.partition))
+        .collect();
+    let out_of_service = report.out_of_service.names.iter();
+    for name in out_of_service.filter(|name| !adding.contains(*name)) {
         add(&mut blockers, Cause::ReplicaOutOfService, || name.clone());
     }
     for partition in image.partitions_hosted_on(broker) {

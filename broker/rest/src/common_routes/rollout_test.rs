@@ -67,6 +67,11 @@ fn partitions_block_unless_they_are_in_sync_or_being_added() {
     for (row, (image, expected)) in table.iter().enumerate() {
         assert_eq!(causes(&blockers(image)), *expected, "row {row}");
     }
+    // A new replica that waits for space is out of service.
+    let mut report = Readiness::default().report();
+    report.out_of_service.names = vec!["orders-0".to_owned()];
+    let image = edited(|_| {}, being_added);
+    assert_eq!(find_blockers(BROKER, EPOCH, &image, &report), []);
 }
 
 #[test]

@@ -44,6 +44,9 @@ impl Observations {
         for (broker, load) in &self.loads {
             let sizes = load.sizes.iter().map(|size| (size.partition, size.bytes));
             measured.add_replicas(*broker, &sizes.collect::<Vec<_>>());
+            for partition in &load.waiting {
+                measured.add_waiting(*broker, *partition);
+            }
             for &(directory, wide) in &load.spare_bytes {
                 let usable = load.usable_bytes.iter().find(|(id, _)| *id == directory);
                 let narrow = usable.map_or(wide, |(_, bytes)| *bytes);

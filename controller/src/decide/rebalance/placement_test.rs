@@ -1,12 +1,16 @@
 //! Tests the placement check against images that the controller's decisions produce.
 
+use trimaran_metadata::ChangeReason;
 use trimaran_metadata::placement::{
     Headroom, MEASURED_REPLICAS_MAX, Margin, Measurements, Obstacle, Placement,
     brokers_for_new_partitions,
 };
+use trimaran_metadata::record::PartitionChange;
 use trimaran_types::BrokerId;
 use trimaran_types::heartbeat::{DirectoryAssignment, SpaceLevel};
 
+use super::healing::Observations;
+use super::round::Round;
 use crate::decide::test_cluster::{TestCluster, id};
 
 #[test]
@@ -48,6 +52,34 @@ fn copy_in_flight_counts_with_the_bytes_that_it_lacks() {
     );
     assert_eq!(choose(1, 1, Margin::Narrow), Err(Obstacle::UnknownSpace));
     assert_eq!(choose(1, 0, Margin::Wide), Ok(id(1)));
+
+    measured.add_waiting(BrokerId(2), partition);
+    let placement = Placement::new(&cluster.image, &measured);
+    assert_eq!(
+        placement.choose_directory(BrokerId(2), 80, Margin::Wide),
+        Ok(id(2))
+    );
+}
+
+#[test]
+fn move_that_waits_for_space_does_not_count_as_running() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    let partition = cluster.partition_id("t", 0);
+    let moving = PartitionChange {
+        isr: Some(vec![BrokerId(1)]),
+        adding_replicas: Some(vec![BrokerId(2)]),
+        ..PartitionChange::new(
+            partition.topic_id,
+            partition.partition,
+            ChangeReason::Reassigned,
+        )
+    };
+    let image = cluster.image.replay_pending(&[moving.into()]).unwrap();
+    let mut observed = Observations::default();
+    assert!(!Round::new(&image, &observed).is_idle());
+    observed.loads.entry(BrokerId(2)).or_default().waiting = vec![partition];
+    assert!(Round::new(&image, &observed).is_idle());
 }
 
 #[test]
@@ -59,12 +91,15 @@ fn size_comes_from_the_isr_and_is_bounded_by_a_truncated_report() {
     let mut measured = Measurements::default();
     measured.add_replicas(BrokerId(2), &[(partition.id(), 3)]);
     assert_eq!(measured.needed_bytes(partition), Err(Obstacle::UnknownSize));
+    measured.add_replicas(BrokerId(1), &[]);
+    assert!(!measured.is_measured_by_leader(partition));
     let larger = (1..).map(|index| (cluster.partition_id("t", index), 40 + u64::from(index)));
     measured.add_replicas(
         BrokerId(1),
         &larger.take(MEASURED_REPLICAS_MAX).collect::<Vec<_>>(),
     );
     assert_eq!(measured.needed_bytes(partition), Ok(41));
+    assert!(measured.is_measured_by_leader(partition));
 }
 
 #[test]

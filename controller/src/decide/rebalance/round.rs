@@ -36,6 +36,7 @@ impl<'a> Round<'a> {
         let measured = observed.measurements();
         let running = view.partitions().filter(|partition| {
             partition.state.is_reassigning()
+                && !waits_for_space(observed, *partition)
                 && can_complete(view, partition.state, &BTreeSet::new())
         });
         Self {
@@ -201,9 +202,7 @@ impl<'a> Round<'a> {
             .running
             .iter()
             .filter(|partition| {
-                partition.state.removing_replicas.contains(&broker)
-                    && is_inside(partition.id())
-                    && !self.waits_for_space(**partition)
+                partition.state.removing_replicas.contains(&broker) && is_inside(partition.id())
             })
             .map(|partition| self.measured.reported_bytes(partition.id()))
             .collect();
@@ -217,12 +216,6 @@ impl<'a> Round<'a> {
             layout.free_space(broker, bytes, is_inside)
         });
         self.accept(layout, format!("{subject} is short of space"));
-    }
-
-    fn waits_for_space(&self, partition: PartitionRef<'_>) -> bool {
-        let receivers = partition.state.adding_replicas.iter();
-        let mut loads = receivers.filter_map(|broker| self.observed.loads.get(broker));
-        loads.any(|load| load.waiting.contains(&partition.id()))
     }
 
     /// Each move adds a rack to its partition, so these moves need no cooldown.
@@ -262,6 +255,12 @@ impl<'a> Round<'a> {
                 .push(note(kinds::PLACEMENT, summary, cause, remedy));
         }
     }
+}
+
+fn waits_for_space(observed: &Observations, partition: PartitionRef<'_>) -> bool {
+    let receivers = partition.state.adding_replicas.iter();
+    let mut loads = receivers.filter_map(|broker| observed.loads.get(broker));
+    loads.any(|load| load.waiting.contains(&partition.id()))
 }
 
 /// Returns whether the partition is neither moving nor catching up. A replica that is out of sync

@@ -162,6 +162,9 @@ impl Replicas {
         assigned: DirectoryId,
     ) -> Result<(DirectoryId, u64), Obstacle> {
         let local_id = self.context.broker_id;
+        if !survey.measured.is_measured_by_leader(partition) {
+            return Err(Obstacle::UnknownSize);
+        }
         let bytes = survey.measured.needed_bytes(partition)?;
         let placement = &mut survey.placement;
         // A cordon keeps new replicas out, but does not prevent the repair of one that was there.

@@ -89,7 +89,14 @@ impl Network for Links {
     ) -> BoxFuture<'a, Option<Vec<(TopicIdPartition, u64)>>> {
         let leader = self.brokers.lock().get(address).and_then(Weak::upgrade);
         let sizes = leader.map(|replicas| replicas.replica_sizes());
-        std::future::ready(Some(sizes.unwrap_or_default())).boxed()
+        let sizes = sizes.unwrap_or_else(|| {
+            let image = self.quorum.image.borrow();
+            image
+                .partitions()
+                .map(|partition| (partition.id(), 0))
+                .collect()
+        });
+        std::future::ready(Some(sizes)).boxed()
     }
 
     fn alter_isr<'a>(
