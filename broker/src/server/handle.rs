@@ -2,23 +2,18 @@
 //! [`serve_embedded`] for several brokers in one process.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use tokio::runtime::{Builder, Runtime};
 use tokio_util::sync::CancellationToken;
 use trimaran_broker_ops::readiness::Readiness;
 use trimaran_commit_log::Disk;
+use trimaran_data_plane::blocking::BLOCKING_THREAD_IDLE_MAX;
 use trimaran_remote_log::store::Store;
 
 use super::config::BrokerConfig;
 use super::run::{serve_in, serve_on};
 use super::{Fatal, RecurringLogs};
-
-/// How long a blocking thread waits for more work. Tokio wakes these threads in turn, so with its
-/// default of ten seconds, light work keeps all threads of a burst alive. The allocator retains freed
-/// memory for each of them until it exits.
-const BLOCKING_THREAD_IDLE_MAX: Duration = Duration::from_millis(100);
 
 /// Reports the readiness of a broker in this process, as its `/readyz` does.
 #[derive(Debug, Clone, Default)]

@@ -1,6 +1,13 @@
 //! Runs slow work on Tokio's blocking threads.
 
+use std::time::Duration;
+
 use tokio::sync::OwnedSemaphorePermit;
+
+/// How long a blocking thread waits for more work. Tokio wakes these threads in turn, so with its
+/// default of ten seconds, light work keeps all threads of a burst alive. The allocator retains freed
+/// memory for each of them until it exits.
+pub const BLOCKING_THREAD_IDLE_MAX: Duration = Duration::from_millis(100);
 
 /// A blocking task panicked or could not be started.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

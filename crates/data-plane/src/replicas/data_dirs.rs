@@ -52,6 +52,7 @@ impl OwnerThreads {
         let runtime = Builder::new_multi_thread()
             .worker_threads(threads)
             .thread_name("log-dir")
+            .thread_keep_alive(crate::blocking::BLOCKING_THREAD_IDLE_MAX)
             .enable_time()
             .build()?;
         Ok(Self(Some(runtime)))
