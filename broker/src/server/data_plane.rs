@@ -76,11 +76,7 @@ pub(super) async fn open(
         failures: Arc::default(),
         follower_reads: Arc::default(),
     };
-    let LogDirs { dirs, unusable } = member.locked_dirs;
-    let dirs = DataDirs::new(dirs, unusable).map_err(|cause| Fatal::System {
-        what: "threads for the flushers",
-        cause,
-    })?;
+    let dirs = start_directories(member.locked_dirs)?;
     let replicas = Replicas::new(context.clone(), dirs);
     replicas.set_min_free_percent(config.logs.min_free_percent);
     let tiering = config.remote.as_ref().zip(store).map(|(remote, store)| {
@@ -134,6 +130,13 @@ pub(super) fn open_store(remote: &RemoteConfig) -> Result<Arc<dyn Store>, Fatal>
         cause,
     })?;
     Ok(Arc::new(client))
+}
+
+fn start_directories(LogDirs { dirs, unusable }: LogDirs) -> Result<DataDirs, Fatal> {
+    DataDirs::new(dirs, unusable).map_err(|cause| Fatal::System {
+        what: "threads for the flushers",
+        cause,
+    })
 }
 
 fn tiering_config(remote: &RemoteConfig, store: Arc<dyn Store>) -> TieringConfig {
