@@ -36,8 +36,9 @@ pub(super) struct Admission {
 pub(super) struct Survey {
     pub(super) placement: Placement,
     measured: Measurements,
-    /// The leaders that were queried, including those that did not respond.
-    leaders: BTreeSet<BrokerId>,
+    /// The replicas that the survey is for, each with the leader that was queried. Any other replica
+    /// was assigned later, and its partition may have grown in between.
+    sources: BTreeMap<TopicIdPartition, BrokerId>,
     completed_at: Instant,
 }
 
@@ -122,7 +123,7 @@ impl Replicas {
                         .ok_or_else(|| waiting(Obstacle::UnknownSize))?;
                     let current = cached.take().filter(|survey| {
                         survey.completed_at.elapsed() < SURVEY_LIFETIME
-                            && survey.leaders.contains(&leader)
+                            && survey.sources.get(&partition.id()) == Some(&leader)
                     });
                     let survey = cached.insert(match current {
                         Some(survey) => survey,
@@ -222,11 +223,12 @@ impl Replicas {
     /// directories.
     pub(super) async fn survey(&self, image: &MetadataImage) -> Survey {
         let local_id = self.context.broker_id;
-        let leaders: BTreeSet<BrokerId> = image
+        let sources: BTreeMap<TopicIdPartition, BrokerId> = image
             .partitions_hosted_on(local_id)
             .filter(|partition| !partition.state.isr.contains(&local_id))
-            .filter_map(|partition| partition.state.leader)
+            .filter_map(|partition| Some((partition.id(), partition.state.leader?)))
             .collect();
+        let leaders: BTreeSet<BrokerId> = sources.values().copied().collect();
         let mut queries = Vec::new();
         for &leader in &leaders {
             queries.push(async move {
@@ -261,7 +263,7 @@ impl Replicas {
         Survey {
             placement,
             measured,
-            leaders,
+            sources,
             completed_at: Instant::now(),
         }
     }
