@@ -51,9 +51,20 @@ fn recovery_elects_the_longest_kept_log_and_justifies_no_truncation() {
     assert_eq!(leader_and_isr(state), (Some(3), vec![3]));
     assert_eq!(state.eligible_leader_replicas, []);
     assert_eq!(state.history.unclean_epoch, None);
-    assert!(state.history.is_recovering);
     // The reports describe the previous leader.
     assert!(discard_kept_records(&cluster.image, &logs).is_err());
+}
+
+#[test]
+fn recovery_from_a_leader_that_could_commit_lasts_until_it_rejoins() {
+    let mut cluster = cluster();
+    cluster.set_isr("t", 0, &[1, 2]);
+    let logs = reports(&cluster, [(7, None), (7, None), (9, Some(5))]);
+    cluster.commit(recover_kept_records(&cluster.image, &logs).unwrap());
+    cluster.set_isr("t", 0, &[3, 2]);
+    assert!(cluster.state("t", 0).history.is_recovering);
+    cluster.set_isr("t", 0, &[3, 2, 1]);
+    assert!(!cluster.state("t", 0).history.is_recovering);
 }
 
 #[test]
