@@ -2,7 +2,6 @@
 
 import json
 import logging
-import os
 import subprocess
 import time
 from collections import Counter
@@ -60,8 +59,6 @@ class Soak(Trial):
     """A trial that also checks that the caches evict, and that the nodes' resources level off."""
 
     def __init__(self, settings: Options) -> None:
-        # By default a thread's allocator collects freed blocks ten times less often, and for minutes they look like a leak.
-        os.environ.setdefault("MIMALLOC_GENERIC_COLLECT", "1000")
         bucket = settings.directory / "data/bucket"
         bucket.mkdir(parents=True)
         # This fails outside the trial's own namespaces, so the mount below cannot affect the machine.
