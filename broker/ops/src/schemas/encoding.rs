@@ -351,7 +351,44 @@ fn submission(schema_type: SchemaType, text: &Arc<str>) -> SchemaSubmission {
 
 #[cfg(test)]
 mod tests {
+    use trimaran_types::schemas::SchemaGuid;
+
     use super::*;
+
+    #[test]
+    fn concurrent_producers_get_their_own_schemas_from_a_bounded_cache() {
+        let cache = &TextCache::default();
+        let submission = SchemaSubmission {
+            text: r#""int""#.into(),
+            ..SchemaSubmission::default()
+        };
+        let schemas = SchemasImage::default();
+        let parsed = submission.parse(&schemas, &ContextName::DEFAULT, Origin::Submitted, false);
+        let definition = &parsed.unwrap().definition;
+        std::thread::scope(|scope| {
+            for thread in 0..8_u8 {
+                scope.spawn(move || {
+                    let stored = Arc::new(StoredSchema {
+                        context: ContextName::DEFAULT,
+                        id: SchemaId(thread.into()),
+                        guid: SchemaGuid([0; 16]),
+                        definition: definition.clone(),
+                    });
+                    for text in 0..CACHED_TEXTS_MAX / 3 {
+                        let mut digest = (SchemaType::Avro, [thread; 32]);
+                        digest.1[..8].copy_from_slice(&text.to_be_bytes());
+                        cache.insert(digest, &stored);
+                        assert!(cache.get(&digest).is_none_or(|found| found.id == stored.id));
+                        assert!(cache.0.lock().len() <= CACHED_TEXTS_MAX);
+                    }
+                });
+            }
+        });
+        assert_eq!(
+            cache.0.lock().len(),
+            8 * (CACHED_TEXTS_MAX / 3) % CACHED_TEXTS_MAX
+        );
+    }
 
     #[test]
     fn each_strategy_derives_its_subject() {

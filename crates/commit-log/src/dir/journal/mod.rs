@@ -321,3 +321,38 @@ impl Journal {
         self.buffered_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::RealDisk;
+
+    #[test]
+    fn concurrent_logs_never_buffer_more_than_the_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        let limits = JournalLimits {
+            buffered_bytes_max: 1_000,
+            ..JournalLimits::from_size(JOURNAL_BYTES_MIN).unwrap()
+        };
+        let health = Arc::new(DirHealth::new(dir.path()));
+        let journal = &Journal::open(&RealDisk, health, dir.path(), limits).unwrap();
+        let buffered = &AtomicUsize::new(0);
+        std::thread::scope(|scope| {
+            for thread in 0..8 {
+                scope.spawn(move || {
+                    // At most one of these reservations fits.
+                    let bytes = 501 + thread;
+                    for _ in 0..100_000 {
+                        if journal.try_reserve_buffer(bytes) {
+                            assert_eq!(buffered.fetch_add(bytes, Ordering::SeqCst), 0);
+                            buffered.fetch_sub(bytes, Ordering::SeqCst);
+                            journal.release_buffer(bytes);
+                        }
+                    }
+                });
+            }
+        });
+        assert!(journal.try_reserve_buffer(1_000));
+        assert!(!journal.try_reserve_buffer(1));
+    }
+}
