@@ -291,3 +291,12 @@ fn is_online(image: &MetadataImage, broker: BrokerId, reserved: &Reservation) ->
     let registration = image.brokers.get(broker);
     registration.is_some_and(|registered| registered.directories.contains(&reserved.directory))
 }
+
+#[cfg(test)]
+impl Replicas {
+    /// Returns the space that is reserved for the copy of a partition.
+    pub(super) fn reserved_bytes(&self, id: TopicIdPartition) -> Option<u64> {
+        let reservations = self.admission.reservations.lock();
+        reservations.get(&id).map(|reserved| reserved.bytes)
+    }
+}

@@ -1,6 +1,7 @@
 //! Tests two brokers' replicas and fetchers in one process, with direct calls as the network and
 //! simulated controllers.
 
+mod admission_test;
 mod bad_disk;
 mod by_time_test;
 mod cleaner_test;
