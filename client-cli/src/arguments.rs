@@ -34,6 +34,7 @@ use crate::rebalance::RebalanceArguments;
 use crate::schema::SchemaCommand;
 use crate::top::TopArguments;
 use crate::topic::TopicCommand;
+use crate::transaction::TransactionCommand;
 use crate::user::UserArguments;
 
 /// Runs, uses and inspects a Trimaran cluster.
@@ -111,6 +112,9 @@ pub(crate) enum Command {
     /// Receive and acknowledge the records of queues (share groups), and redrive dead letters.
     #[command(subcommand, after_help = crate::queue::EXAMPLES)]
     Queue(QueueCommand),
+    /// Commit or abort a hanging transaction.
+    #[command(subcommand)]
+    Transaction(TransactionCommand),
     /// Copy topics from Kafka or another Trimaran cluster with their offsets, and switch over to them.
     #[command(subcommand, after_help = crate::mirror::EXAMPLES)]
     Mirror(MirrorCommand),

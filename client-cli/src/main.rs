@@ -50,6 +50,7 @@ mod scripts;
 mod steps;
 mod top;
 mod topic;
+mod transaction;
 mod user;
 mod whoami;
 
@@ -111,6 +112,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Explain(explain) => explain.run(&options.connect()?, printer).await,
             Command::Features(features) => features.run(&options.connect()?, printer).await,
             Command::Broker(broker) => broker.run(&options.connect()?, printer).await,
+            Command::Transaction(command) => command.run(&options.connect()?, printer).await,
             Command::Elect(elect) => elect.run(&options.connect()?, printer).await,
             Command::Reassign(reassign) => reassign.run(&options.connect()?, printer).await,
             Command::Rebalance(rebalance) => rebalance.run(&options.connect()?, printer).await,

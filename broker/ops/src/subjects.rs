@@ -204,10 +204,12 @@ impl Ops {
             authorizer: Arc::clone(&authorizer),
             groups: Arc::clone(&groups),
             replicas: Arc::clone(router.local()),
+            router: Arc::clone(&router),
             peers: parts.peers.clone(),
             group_coordinators: Arc::clone(&parts.groups),
             transaction_coordinators: Arc::clone(&parts.transactions),
             producer_ids: parts.producer_ids,
+            hanging: Arc::default(),
         });
         let undelete = Arc::new(UndeleteOps {
             metadata: Arc::clone(&metadata),

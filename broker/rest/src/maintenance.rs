@@ -1,10 +1,11 @@
-//! The routes for deleted topics, log levels and log directories.
+//! The routes for deleted topics, hanging transactions, log levels and log directories.
 
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::{delete, get, post};
 use trimaran_api::controller::UndeleteTopicRequest;
 use trimaran_api::rest::nodes::{LogLevelChanges, MoveReplicaRequest};
+use trimaran_api::rest::transactions::EndHangingTransaction;
 use trimaran_api::{ApiError, paths};
 use trimaran_broker_ops::Ops;
 use trimaran_broker_ops::cluster::NodeId;
@@ -21,6 +22,7 @@ pub(super) fn routes() -> DocumentedRoutes {
         .route(paths::DELETED_TOPICS, get(deleted_topics))
         .route(paths::DELETED_TOPIC, delete(purge))
         .route(paths::UNDELETE_TOPIC, post(undelete))
+        .route(paths::END_HANGING_TRANSACTION, post(end_transaction))
         .route(paths::LOG_LEVELS, get(log_levels).post(change_log_levels))
         .route(paths::LOG_DIRS, get(log_dirs).post(move_replica))
 }
@@ -47,6 +49,14 @@ async fn undelete(
             .undelete_topic(&context, &topic_name(&path.topic)?, &request)
             .await?,
     )
+}
+
+async fn end_transaction(
+    Caller { ops, context, .. }: Caller,
+    StrictBody(request): StrictBody<EndHangingTransaction>,
+) -> HttpResult {
+    let ended = ops.transactions.end_hanging_transaction(&context, &request);
+    json_response(&ended.await?)
 }
 
 async fn log_levels(Caller { ops, context, .. }: Caller, query: QueryArgs) -> HttpResult {

@@ -20,6 +20,7 @@ use trimaran_broker_ops::queues::QueueOps;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
 use trimaran_broker_ops::security::{Security, SecurityOps};
 use trimaran_broker_ops::status::problems::{Problems, RecurringLogs};
+use trimaran_broker_ops::transactions::TransactionOps;
 use trimaran_broker_ops::{App, Ops, OpsParts};
 use trimaran_broker_rest::inter_node;
 use trimaran_commit_log::{Disk, RealDisk};
@@ -258,7 +259,7 @@ async fn start(
     })
 }
 
-/// Starts the background work of queues, mirrors and backups.
+/// Starts the background work of queues, transactions, mirrors and backups.
 fn start_operation_tasks(
     config: &BrokerConfig,
     ops: &Ops,
@@ -270,6 +271,11 @@ fn start_operation_tasks(
         "queue tasks",
         stop,
         QueueOps::clone(&ops.queues).run_queue_tasks(),
+    );
+    tasks.run_forever(
+        "hanging transactions",
+        stop,
+        TransactionOps::clone(&ops.transactions).watch_hanging_transactions(),
     );
     tasks.run_forever(
         "mirrors",

@@ -160,7 +160,7 @@ fn deferred_marker(marker: &DeferredMarker, state: &ReplayState) -> String {
         "aborted"
     };
     format!(
-        "{}-{}: producer {} {end} while the topic was deleted",
+        "{}-{}: producer {} {end}; the next leader writes the marker",
         state.topic_name(marker.partition.topic_id),
         marker.partition.partition,
         marker.producer_id

@@ -14,7 +14,7 @@ use trimaran_api::controller::{
 use trimaran_api::replica::ReplicaEnd;
 use trimaran_api::{ApiError, headers, paths, rpc};
 use trimaran_metadata::{MetadataImage, PartitionRef};
-use trimaran_types::{BrokerId, TopicIdPartition};
+use trimaran_types::{BrokerId, KafkaError, TopicIdPartition};
 
 use super::app::{App, Node};
 use super::codec::{HandlerResult, HttpError};
@@ -25,6 +25,8 @@ use crate::proposer::Confirm;
 
 /// The timeout for fetching a broker's log ends or load.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for a broker's search of its leader's log, which it limits to three seconds.
+const MARKERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 type PartitionFilter = Arc<Option<BTreeSet<TopicIdPartition>>>;
 
@@ -54,12 +56,15 @@ pub(super) async fn elect(State(app): State<Arc<App>>, request: Request) -> Hand
             }
             ElectionType::Unclean => elect_unclean(&call, &only, request.validate_only).await?,
             ElectionType::Recover => {
+                let mut logs = fetch_reported_logs(&call.node, &only).await?;
+                add_missing_markers(&call.node, &mut logs).await?;
                 let decide = partitions::recover_kept_records;
-                resolve_kept_records(&call, &only, decide, request.validate_only).await?
+                resolve_kept_records(&call, logs, decide, request.validate_only).await?
             }
             ElectionType::Discard => {
+                let logs = fetch_reported_logs(&call.node, &only).await?;
                 let decide = partitions::discard_kept_records;
-                resolve_kept_records(&call, &only, decide, request.validate_only).await?
+                resolve_kept_records(&call, logs, decide, request.validate_only).await?
             }
         };
         let metadata_end = call.node.raft.published().image().position.next_offset;
@@ -122,25 +127,61 @@ async fn elect_unclean(
     }
 }
 
-/// Recovers or discards the kept records of the one requested partition.
-async fn resolve_kept_records(
-    call: &LeaderCall,
+/// Fetches the log ends of the one requested partition.
+async fn fetch_reported_logs(
+    node: &Node,
     only: &PartitionFilter,
-    decide: fn(&MetadataImage, &ReportedLogs) -> Result<Decision<UncleanElection>, DecisionError>,
-    is_dry: bool,
-) -> Result<Vec<UncleanElection>, HttpError> {
-    ensure_active(&call.node)?;
+) -> Result<ReportedLogs, HttpError> {
+    ensure_active(node)?;
     let requested: Vec<TopicIdPartition> = only.iter().flatten().copied().collect();
     let [partition] = requested[..] else {
         return Err(ApiError::new(400, "this type of election needs exactly one partition").into());
     };
-    let image = call.node.raft.published().image();
+    let image = node.raft.published().image();
     let existing = image.partition_ref(partition).into_iter().collect();
-    let logs = ReportedLogs {
+    Ok(ReportedLogs {
         partition,
         leader_epoch: image.partition(partition).map(|state| state.leader_epoch),
-        ends: fetch_replica_ends(&call.node, &image, existing).await,
+        ends: fetch_replica_ends(node, &image, existing).await,
+        missing_markers: BTreeMap::new(),
+    })
+}
+
+/// Asks the replica that a recovery would elect for the markers that only the leader has.
+async fn add_missing_markers(node: &Node, logs: &mut ReportedLogs) -> Result<(), HttpError> {
+    let image = node.raft.published().image();
+    let state = image.partition(logs.partition);
+    let has_leader = state.is_some_and(|state| state.leader.is_some());
+    // If the recovery is rejected, the decision reports why.
+    let preview = partitions::recover_kept_records(&image, logs).ok();
+    let holder = preview.and_then(|decision| image.brokers.get(decision.response.leader?));
+    let Some(holder) = holder.filter(|_| has_leader) else {
+        return Ok(());
     };
+    let broker = holder.broker_id;
+    let markers = to_broker(node, broker, rpc::Request::post(paths::MISSING_MARKERS))
+        .timeout(MARKERS_TIMEOUT)
+        .json(&logs.partition)
+        .call(&node.connector, &holder.inter_node_address)
+        .await;
+    let markers = markers.map_err(|error| {
+        let message = format!(
+            "broker {broker} cannot learn from the leader how its open transactions have ended: \
+             {error}; try again, or stop the leader"
+        );
+        ApiError::kafka(KafkaError::EligibleLeadersNotAvailable, message)
+    })?;
+    logs.missing_markers.insert(broker, markers);
+    Ok(())
+}
+
+/// Recovers or discards the kept records of one partition.
+async fn resolve_kept_records(
+    call: &LeaderCall,
+    logs: ReportedLogs,
+    decide: fn(&MetadataImage, &ReportedLogs) -> Result<Decision<UncleanElection>, DecisionError>,
+    is_dry: bool,
+) -> Result<Vec<UncleanElection>, HttpError> {
     let election = call.propose(Confirm::Quorum, move |view| {
         let mut decision = decide(view, &logs)?;
         if is_dry {
@@ -163,13 +204,10 @@ async fn fetch_replica_ends(
             by_broker.entry(*replica).or_default().push(partition.id());
         }
     }
-    let cluster = node.raft.identity().cluster_id.to_string();
     let requests = by_broker.into_iter().filter_map(|(broker, partitions)| {
         let known = image.brokers.get(broker).filter(|it| it.is_active())?;
         let address = known.inter_node_address.clone();
-        let request = rpc::Request::post(paths::REPLICA_ENDS)
-            .header(headers::CLUSTER_ID, &cluster)
-            .header(headers::TARGET_NODE, format!("broker-{broker}"))
+        let request = to_broker(node, broker, rpc::Request::post(paths::REPLICA_ENDS))
             .timeout(QUERY_TIMEOUT)
             .json(&partitions);
         Some(async move {
@@ -239,13 +277,8 @@ pub(crate) async fn fetch_loads(
 ) -> BTreeMap<BrokerId, LoadReport> {
     let mut queries = Vec::new();
     for broker in image.brokers.iter().filter(|broker| broker.is_active()) {
-        let request = rpc::Request::get(paths::LOAD_REPORT)
-            .header(
-                headers::CLUSTER_ID,
-                node.raft.identity().cluster_id.to_string(),
-            )
-            .header(headers::TARGET_NODE, format!("broker-{}", broker.broker_id))
-            .timeout(QUERY_TIMEOUT);
+        let request = rpc::Request::get(paths::LOAD_REPORT).timeout(QUERY_TIMEOUT);
+        let request = to_broker(node, broker.broker_id, request);
         queries.push(async move {
             Some((
                 broker.broker_id,
@@ -257,4 +290,12 @@ pub(crate) async fn fetch_loads(
         });
     }
     join_all(queries).await.into_iter().flatten().collect()
+}
+
+/// Adds the headers with which a broker rejects a request for another broker or cluster.
+fn to_broker(node: &Node, broker: BrokerId, request: rpc::Request) -> rpc::Request {
+    let cluster = node.raft.identity().cluster_id.to_string();
+    request
+        .header(headers::CLUSTER_ID, cluster)
+        .header(headers::TARGET_NODE, format!("broker-{broker}"))
 }

@@ -84,6 +84,10 @@ pub const PARTITION_DELETE_RECORDS: &str = "/v1/partitions/{topic_id}/{partition
 /// `POST` verifies with a transaction's coordinator that a partition is part of the transaction.
 /// The partition's leader sends it.
 pub const TRANSACTION_PARTITION: &str = "/v1/transactions/partition";
+/// `POST` returns those of the given transactions that a broker's coordinators will end.
+pub const RUNNING_TRANSACTIONS: &str = "/v1/transactions/running";
+/// `POST` returns the markers that only the leader has for a replica that keeps committed records.
+pub const MISSING_MARKERS: &str = "/v1/replica/missing-markers";
 /// The prefix under which a broker forwards a client's consumer and group requests to the group's
 /// coordinator.
 pub const COORDINATOR: &str = "/v1/coordinator";
@@ -182,6 +186,8 @@ pub const UNDELETE_TOPIC: &str = "/v1/deleted-topics/{topic}/undelete";
 pub const LOG_LEVELS: &str = "/v1/log-levels";
 /// A broker's log directories. `POST` moves a replica between them.
 pub const LOG_DIRS: &str = "/v1/brokers/{broker}/log-dirs";
+/// `POST` commits or aborts a hanging transaction in one partition. A broker forwards it to the leader.
+pub const END_HANGING_TRANSACTION: &str = "/v1/hanging-transactions/end";
 /// `POST` scans a topic for the records that match filters.
 pub const SEARCH: &str = "/v1/topics/{topic}/search";
 

@@ -68,6 +68,10 @@ pub mod kinds {
     pub const RACKS: &str = "racks";
     /// A replica keeps committed records that its leader lacks.
     pub const COMMITTED_RECORDS: &str = "committed-records";
+    /// A partition has an open transaction that no coordinator will end.
+    pub const HANGING_TRANSACTION: &str = "hanging-transaction";
+    /// Logs were missing at start-up although the broker was in sync, and were created empty.
+    pub const MISSING_LOGS: &str = "missing-logs";
 }
 
 /// How much a problem affects clients.

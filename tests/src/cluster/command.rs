@@ -93,7 +93,8 @@ impl Cluster {
         Ok(command)
     }
 
-    async fn run(&self, servers: &[String], arguments: &[&str]) -> Result<Output> {
+    /// Runs `trimaran` for the brokers at `servers`, and returns its output whatever its exit status.
+    pub async fn run(&self, servers: &[String], arguments: &[&str]) -> Result<Output> {
         let ended =
             tokio::time::timeout(TIMEOUT, self.command(servers)?.args(arguments).output()).await;
         Ok(ended.with_context(|| format!("`trimaran {}` does not end", arguments.join(" ")))??)

@@ -11,6 +11,8 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 use trimaran_types::{Offset, PartitionIndex};
 
+use super::transactions::{Identity, TOPIC, TransactionalProducer, committed_values};
+
 const TIMEOUT: Duration = Duration::from_secs(60);
 const OUTDATED: NodeName = NodeName::Broker(1);
 const INTACT: NodeName = NodeName::Broker(2);
@@ -30,16 +32,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
             .await?;
         write_until(&admin, topic, Offset(0)).await?;
     }
-    stop(cluster, &admin, 1).await?;
-    let data = cluster.node(OUTDATED)?.data_path().to_owned();
-    let copy = data.with_extension("copy");
-    ensure!(
-        Command::new("cp")
-            .arg("-a")
-            .args([&data, &copy])
-            .status()?
-            .success()
-    );
+    stop_and_copy_disk(cluster, &admin).await?;
     let mut ends = Vec::new();
     for topic in TOPICS {
         ends.push(write_until(&admin, topic, Offset(9)).await?);
@@ -49,11 +42,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         admin.wait_for_full_isr(topic, TIMEOUT).await?;
     }
 
-    stop(cluster, &admin, 2).await?;
-    cluster.kill(OUTDATED)?;
-    std::fs::remove_dir_all(&data)?;
-    std::fs::rename(&copy, &data)?;
-    cluster.restart(OUTDATED).await?;
+    lead_from_the_copy(cluster, &admin).await?;
     write_until(&admin, "written", Offset(1)).await?;
     cluster.restart(INTACT).await?;
     let advice = [
@@ -86,6 +75,174 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         ensure!(offsets.end_offset == end, "{topic}: {offsets:?}");
     }
     cluster.wait_for_health(1, "HEALTHY", &[]).await?;
+    Ok(())
+}
+
+/// Partition 0 is recovered, and its transactions have ended under the outdated leader. The kept
+/// records of partition 1 are discarded, and with them the markers of two transactions.
+#[test]
+fn transactions_keep_their_outcomes_or_are_reported_as_hanging() {
+    let spec = ClusterSpec::new(1, 3)
+        .broker_setting("transaction.state.log.num.partitions", 1)
+        .broker_setting("transaction.state.log.replication.factor", 1);
+    scenario(&spec, async |cluster| {
+        let (rest, admin) = cluster.clients()?;
+        let settings = [("min.insync.replicas", "1"), ("retention.ms", "-1")];
+        admin.create_topic(TOPIC, 2, 2, &settings).await?;
+        for partition in 0..2 {
+            move_to(&admin, TOPIC, partition, &[1, 2]).await?;
+        }
+        let unmarked_commit = OpenTransaction::begin(cluster, "unmarked-commit", 1).await?;
+        let unmarked_abort = OpenTransaction::begin(cluster, "unmarked-abort", 1).await?;
+        let running = OpenTransaction::begin(cluster, "running", 1).await?;
+        move_to(&admin, "__transaction_state", 0, &[3]).await?;
+        stop_and_copy_disk(cluster, &admin).await?;
+
+        unmarked_commit.end(true).await?;
+        unmarked_abort.end(false).await?;
+        let committed = OpenTransaction::begin(cluster, "committed", 0).await?;
+        let aborted = OpenTransaction::begin(cluster, "aborted", 0).await?;
+        for name in ["unmarked-commit", "unmarked-abort"] {
+            wait_for_completion(cluster, name).await?;
+        }
+        cluster.restart(OUTDATED).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+
+        lead_from_the_copy(cluster, &admin).await?;
+        committed.end(true).await?;
+        aborted.end(false).await?;
+        let leader = cluster.node(OUTDATED)?.address().to_owned();
+        until("both markers", TIMEOUT, async || {
+            let offsets = end_offset(&rest, &leader, TOPIC, PartitionIndex(0)).await?;
+            Ok((offsets.end_offset >= Offset(2)).then_some(()))
+        })
+        .await?;
+        cluster.restart(INTACT).await?;
+        let advice = ["trimaran elect --recover copied-0 copied-1"];
+        cluster.wait_for_health(3, "CRITICAL", &advice).await?;
+        cluster
+            .trimaran(&["elect", "--recover", "copied-0"])
+            .await?;
+        let advice = ["trimaran elect --discard copied-0"];
+        cluster.wait_for_health(3, "CRITICAL", &advice).await?;
+        cluster
+            .trimaran(&["elect", "--discard", "copied-0", "copied-1"])
+            .await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        wait_for_values(cluster, 0, &["committed 0"]).await?;
+
+        end_hanging_transactions(cluster).await?;
+        running.end(true).await?;
+        wait_for_values(cluster, 1, &["unmarked-commit 0", "running 0"]).await?;
+        cluster.wait_for_health(3, "HEALTHY", &[]).await?;
+        Ok(())
+    });
+}
+
+/// Follows the advice of `health` for offsets 0 and 1 of partition 1. The transaction at offset 2 is
+/// still running.
+async fn end_hanging_transactions(cluster: &Cluster) -> Result<()> {
+    let advice = [
+        "trimaran transaction commit copied-1 --offset 0",
+        "trimaran transaction abort copied-1 --offset 1",
+    ];
+    let health = cluster.wait_for_health(3, "CRITICAL", &advice).await?;
+    ensure!(!health.contains("--offset 2"), "{health}");
+    ensure!(!health.contains("copied-0"), "{health}");
+    // Broker 3 has no replica, so it forwards the requests.
+    let server = [cluster.node(NodeName::Broker(3))?.address().to_owned()];
+    for (outcome, offset, expected) in [
+        ("abort", "2", "its coordinator ends this one"),
+        ("commit", "0", "committed the transaction"),
+        ("abort", "0", "no hanging transaction begins at offset 0"),
+        ("abort", "1", "aborted the transaction"),
+    ] {
+        let arguments = ["transaction", outcome, "copied-1", "--offset", offset];
+        let output = cluster.run(&server, &arguments).await?;
+        let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(text.contains(expected), "{text}");
+        ensure!(
+            output.status.success() == text.starts_with(expected),
+            "{text}"
+        );
+    }
+    Ok(())
+}
+
+/// A transaction with one record, whose value is the producer's name and a 0.
+struct OpenTransaction {
+    producer: TransactionalProducer,
+    identity: Identity,
+}
+
+impl OpenTransaction {
+    async fn begin(cluster: &Cluster, name: &'static str, partition: i64) -> Result<Self> {
+        let mut producer = TransactionalProducer::new(cluster, name, true);
+        producer.timeout_ms = 900_000;
+        let identity = until("a producer id", TIMEOUT, async || {
+            producer.init_producer_id().await.map(Some)
+        })
+        .await?;
+        until("a transactional record", TIMEOUT, async || {
+            producer.write(identity, partition, vec![0]).await.map(Some)
+        })
+        .await?;
+        Ok(Self { producer, identity })
+    }
+
+    async fn end(&self, commits: bool) -> Result<Identity> {
+        until("the end of a transaction", TIMEOUT, async || {
+            self.producer.end(self.identity, commits).await.map(Some)
+        })
+        .await
+    }
+}
+
+/// Waits until all markers of a transaction are written, which a new producer of its id must await.
+async fn wait_for_completion(cluster: &Cluster, name: &'static str) -> Result<Identity> {
+    let successor = TransactionalProducer::new(cluster, name, true);
+    until("a complete transaction", TIMEOUT, async || {
+        successor.init_producer_id().await.map(Some)
+    })
+    .await
+}
+
+async fn wait_for_values(cluster: &Cluster, partition: i64, expected: &[&str]) -> Result<()> {
+    until("the committed values", TIMEOUT, async || {
+        let values = committed_values(cluster, 0, partition).await?;
+        ensure!(values == expected, "{values:?}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+async fn move_to(admin: &Admin, topic: &str, partition: u32, brokers: &[u32]) -> Result<()> {
+    admin.reassign(topic, partition, brokers).await?;
+    admin
+        .wait_for_replicas(topic, partition, brokers, TIMEOUT)
+        .await?;
+    Ok(())
+}
+
+async fn stop_and_copy_disk(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
+    stop(cluster, admin, 1).await?;
+    let data = cluster.node(OUTDATED)?.data_path();
+    let copied = Command::new("cp")
+        .arg("-a")
+        .args([data, &data.with_extension("copy")])
+        .status()?;
+    ensure!(copied.success());
+    Ok(())
+}
+
+/// Makes broker 1 the only in-sync replica, and restarts it from the copy of its disk.
+async fn lead_from_the_copy(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
+    stop(cluster, admin, 2).await?;
+    cluster.kill(OUTDATED)?;
+    let data = cluster.node(OUTDATED)?.data_path().to_owned();
+    std::fs::remove_dir_all(&data)?;
+    std::fs::rename(data.with_extension("copy"), &data)?;
+    cluster.restart(OUTDATED).await?;
     Ok(())
 }
 

@@ -27,7 +27,7 @@ use trimaran_tests::until;
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId, Timestamp};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
-const TOPIC: &str = "copied";
+pub(super) const TOPIC: &str = "copied";
 const PARTITIONS: i64 = 3;
 /// Number of values written in each transaction.
 const VALUES_PER_TRANSACTION: i64 = 6;
@@ -62,15 +62,15 @@ fn ensure_error_code<T>(result: Result<T>, code: &str) -> Result<()> {
 }
 
 /// Producer id and epoch.
-type Identity = (i64, i16);
+pub(super) type Identity = (i64, i16);
 
 /// Produces consecutive values and commits its position as a group offset in the same transaction.
-struct TransactionalProducer {
+pub(super) struct TransactionalProducer {
     servers: String,
     name: &'static str,
     /// Whether each transaction has an epoch of its own.
     uses_kip_890: bool,
-    timeout_ms: i32,
+    pub(super) timeout_ms: i32,
     identity: Option<Identity>,
     sequences: BTreeMap<i64, i32>,
     position: i64,
@@ -78,7 +78,7 @@ struct TransactionalProducer {
 }
 
 impl TransactionalProducer {
-    fn new(cluster: &Cluster, name: &'static str, uses_kip_890: bool) -> Self {
+    pub(super) fn new(cluster: &Cluster, name: &'static str, uses_kip_890: bool) -> Self {
         Self {
             servers: cluster.bootstrap_servers(),
             name,
@@ -112,13 +112,17 @@ impl TransactionalProducer {
         Ok(found?.1)
     }
 
-    async fn initialise(&mut self) -> Result<Identity> {
+    pub(super) async fn init_producer_id(&self) -> Result<Identity> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(TransactionalId(text(self.name))))
             .with_transaction_timeout_ms(self.timeout_ms);
         let response = self.coordinator().await?.call(4, &request).await?;
         ensure_no_error(response.error_code)?;
-        let identity = (response.producer_id.0, response.producer_epoch);
+        Ok((response.producer_id.0, response.producer_epoch))
+    }
+
+    async fn initialise(&mut self) -> Result<Identity> {
+        let identity = self.init_producer_id().await?;
         self.sequences.clear();
         self.position = self.committed().await?;
         self.identity = Some(identity);
@@ -191,7 +195,12 @@ impl TransactionalProducer {
         ensure_no_error(coordinator.call(3, &request).await?.error_code)
     }
 
-    async fn write(&mut self, identity: Identity, partition: i64, values: Vec<i64>) -> Result<()> {
+    pub(super) async fn write(
+        &mut self,
+        identity: Identity,
+        partition: i64,
+        values: Vec<i64>,
+    ) -> Result<()> {
         let count = i32::try_from(values.len())?;
         let sequence = self.sequences.entry(partition).or_insert(0);
         let values = values.iter().map(|value| format!("{} {value}", self.name));
@@ -235,7 +244,7 @@ impl TransactionalProducer {
     }
 
     /// Commits or aborts, and returns the producer id and epoch for the next transaction.
-    async fn end(&self, identity: Identity, commits: bool) -> Result<Identity> {
+    pub(super) async fn end(&self, identity: Identity, commits: bool) -> Result<Identity> {
         let request = EndTxnRequest::default()
             .with_transactional_id(TransactionalId(text(self.name)))
             .with_producer_id(WireProducer(identity.0))
@@ -267,7 +276,11 @@ fn batch(identity: Identity, sequence: i32, values: impl Iterator<Item = String>
 }
 
 /// Returns the values that a `read_committed` consumer sees in a partition through `broker`.
-async fn committed_values(cluster: &Cluster, broker: usize, partition: i64) -> Result<Vec<String>> {
+pub(super) async fn committed_values(
+    cluster: &Cluster,
+    broker: usize,
+    partition: i64,
+) -> Result<Vec<String>> {
     let addresses = cluster.broker_addresses();
     let address = &addresses[broker % addresses.len()];
     let (mut values, mut next) = (Vec::new(), 0);

@@ -1,6 +1,7 @@
 //! The requests that a transaction coordinator serves.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use trimaran_coordinator::{
     EndTransaction, Initialize, Pattern, ProducerIdentity, Transaction, TransactionError,
@@ -242,6 +243,26 @@ impl Request<TransactionShard> for ListTopicWriters {
     }
 }
 
+/// Selects the open transactions that this coordinator will end. Each is given by its producer and
+/// one of its partitions.
+#[derive(Debug)]
+pub(super) struct SelectRunning(pub(super) Arc<BTreeSet<(ProducerId, TopicPartition)>>);
+
+impl Request<TransactionShard> for SelectRunning {
+    type Response = Vec<(ProducerId, TopicPartition)>;
+
+    fn apply(self, shard: &mut TransactionShard) -> Result<Self::Response, CoordinationError> {
+        let mut running = Vec::new();
+        // A transaction has partitions only until all its markers are written.
+        for (_, transaction) in shard.transactions.iter() {
+            let partitions = transaction.partitions.iter();
+            let parts = partitions.map(|partition| (transaction.producer, partition.clone()));
+            running.extend(parts.filter(|part| self.0.contains(part)));
+        }
+        Ok(running)
+    }
+}
+
 /// Returns the state of every transactional id, for the metrics.
 #[derive(Debug)]
 pub struct ListStates;
@@ -257,7 +278,6 @@ impl Request<TransactionShard> for ListStates {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::time::{Duration, Instant};
 
     use trimaran_broker_cluster::ControllerClient;

@@ -1,19 +1,21 @@
 //! Before a leader appends the first records of a transaction, it verifies that the partition is part
-//! of that transaction (KIP-890).
+//! of that transaction (KIP-890). It later checks that a transaction which stays open is still running.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use tokio::time::Instant;
-use trimaran_api::replica::TransactionPartition;
+use trimaran_api::replica::{RunningTransactionsQuery, TransactionPartition};
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{ApiError, paths};
 use trimaran_broker_cluster::peer::PeerClient;
 use trimaran_coordinator::{ProducerIdentity, TransactionError, TransactionalId};
-use trimaran_types::{Backoff, KafkaError};
+use trimaran_types::{Backoff, KafkaError, ProducerId, TopicPartition};
 
 use super::TransactionCoordinators;
-use super::requests::{AddPartitions, AddedBy, CheckPartition};
+use super::requests::{AddPartitions, AddedBy, CheckPartition, SelectRunning};
 use crate::runtime::{CoordinationError, CoordinatorLocation};
 
 /// How long to keep retrying while the previous transaction's markers are written or the
@@ -129,6 +131,23 @@ impl TransactionCoordinators {
             handle.send(request).await
         };
         result.map_err(to_api_error)
+    }
+
+    /// Returns the transactions of `query` that its coordinators have not completed.
+    ///
+    /// # Errors
+    /// Fails unless all these coordinators run on this broker and respond.
+    pub async fn select_running(
+        &self,
+        query: RunningTransactionsQuery,
+    ) -> Result<Vec<(ProducerId, TopicPartition)>, CoordinationError> {
+        let open = &Arc::new(query.open);
+        let selections = query.coordinators.iter().map(|partition| async move {
+            let handle = self.local_for_partition(*partition);
+            let handle = handle.ok_or(CoordinationError::NotCoordinator)?;
+            handle.send(SelectRunning(Arc::clone(open))).await
+        });
+        Ok(try_join_all(selections).await?.concat())
     }
 }
 

@@ -171,6 +171,7 @@ impl StatusOps {
             problems.extend(Box::pin(ops.queues.queue_problems()).await);
             problems.extend(ops.mirrors.mirror_problems());
             problems.extend(ops.backup.backup_problems());
+            problems.extend(ops.transactions.hanging_problems());
         }
         problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         problems

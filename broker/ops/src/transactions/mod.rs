@@ -3,7 +3,9 @@
 //! Each transactional id has one coordinator. The operations of a producer run only there: other
 //! brokers return `NOT_COORDINATOR`, which makes the client look up the coordinator again.
 
+mod hanging;
 mod inspection;
+mod missing_markers;
 mod offsets;
 mod partitions;
 mod producer;
@@ -14,7 +16,9 @@ mod access_test;
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use trimaran_broker_cluster::peer::PeerClient;
+use trimaran_broker_cluster::peer::routing::PartitionRouter;
 use trimaran_broker_cluster::producer_ids::ProducerIdAllocator;
 use trimaran_broker_coordinators::groups::GroupCoordinators;
 use trimaran_broker_coordinators::runtime::{CoordinationError, Handle};
@@ -29,6 +33,7 @@ use crate::metadata::BrokerMetadata;
 use crate::security::{Access, Authorizer};
 use crate::{OpError, OpResult};
 
+use hanging::OpenTransaction;
 pub use inspection::TransactionFilter;
 pub use offsets::TransactionalOffsetCommit;
 pub use partitions::MarkerRequest;
@@ -45,11 +50,14 @@ pub struct TransactionOps {
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) groups: Arc<GroupOps>,
     pub(crate) replicas: Arc<Replicas>,
+    pub(crate) router: Arc<PartitionRouter>,
     pub(crate) peers: PeerClient,
     pub(crate) group_coordinators: Arc<GroupCoordinators>,
     pub(crate) transaction_coordinators: Arc<TransactionCoordinators>,
     /// Allocates ids for idempotent producers.
     pub(crate) producer_ids: Arc<ProducerIdAllocator>,
+    /// The hanging transactions that the latest check found in the partitions that this broker leads.
+    pub(crate) hanging: Arc<Mutex<Vec<OpenTransaction>>>,
 }
 
 /// The transaction that a producer's request belongs to.

@@ -1,4 +1,4 @@
-//! The producer state of this broker's replicas, with which operators find and abort hanging
+//! The producer state of this broker's replicas, with which Kafka's tools find and abort hanging
 //! transactions.
 
 use serde_json::json;
@@ -66,7 +66,7 @@ impl TransactionOps {
         let id = resolve_partition(&self.metadata.image(), topic, index)
             .map_err(|code| OpError::new(code, format!("there is no partition {topic}-{index}")))?;
         let producers = self.replicas.producers(id).await;
-        producers.map_err(|error| OpError::new(replica_error(&error), error.to_string()))
+        producers.map_err(replica_failure)
     }
 
     /// Writes transaction markers to partitions that this broker leads, and returns the results of
@@ -174,6 +174,11 @@ fn resolve_partition(
     parse_partition(topic, index)
         .and_then(|partition| image.resolve_partition_id(&partition))
         .ok_or(KafkaError::UnknownTopicOrPartition)
+}
+
+/// Converts the error of a request to a local replica.
+pub(super) fn replica_failure(error: PartitionError) -> OpError {
+    OpError::new(replica_error(&error), error.to_string())
 }
 
 fn replica_error(error: &PartitionError) -> KafkaError {

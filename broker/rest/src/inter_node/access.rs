@@ -36,9 +36,10 @@ impl Audience {
         match path {
             paths::HEALTHZ => Self::Anyone,
             paths::READYZ | paths::METRICS | paths::PROBLEMS => Self::NodesAndSuperUsers,
-            // Controllers query a broker's features, and its log ends for an unclean election.
+            // Controllers query a broker's features, and its logs for an unclean election or a recovery.
             paths::CLUSTER
             | paths::REPLICA_ENDS
+            | paths::MISSING_MARKERS
             | paths::LOAD_REPORT
             | paths::DELETED_LOGS_REPORT => Self::Nodes,
             _ => Self::Brokers,

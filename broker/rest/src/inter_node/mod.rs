@@ -5,6 +5,7 @@
 //! - `forwarded` runs the operations on groups and consumers that another broker forwards to their
 //!   coordinator.
 //! - `queries` reports the state that only this broker has, such as its settings and its groups.
+//! - `transactions` verifies transactions, and finds and ends those that lack a marker.
 //!
 //! The requests for this broker's partitions are served by `peer::server` instead, on the same
 //! listener. Requests are never forwarded from here.
@@ -13,17 +14,20 @@ mod access;
 mod deleted_topics;
 mod forwarded;
 mod queries;
+mod transactions;
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::FromRequestParts;
+use axum::extract::rejection::JsonRejection;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
+use axum::{Json, Router};
 use serde::Serialize;
 use trimaran_api::{ApiError, body, headers, paths};
 use trimaran_broker_ops::{App, Ops};
+use trimaran_types::KafkaError;
 
 use crate::{common_routes, group_forwarding};
 pub use access::{NodeLinks, require_node};
@@ -38,6 +42,7 @@ pub fn router(app: &Arc<App>) -> Router {
             forwarded::routes()
                 .merge(queries::routes())
                 .merge(deleted_topics::routes())
+                .merge(transactions::routes())
                 .nest(paths::COORDINATOR, group_routes),
         )
         .merge(queries::open_routes())
@@ -74,6 +79,15 @@ impl IntoResponse for NodeError {
     fn into_response(self) -> Response {
         self.0.to_response()
     }
+}
+
+/// A JSON request body, or the reason why it cannot be parsed.
+type JsonBody<T> = Result<Json<T>, JsonRejection>;
+
+fn parse_body<T>(body: JsonBody<T>) -> NodeResult<T> {
+    let Json(value) =
+        body.map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.body_text()))?;
+    Ok(value)
 }
 
 fn msgpack_response(value: &impl Serialize) -> NodeResult {

@@ -3,22 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::extract::rejection::JsonRejection;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use trimaran_api::controller::{ClusterStatus, LoadReport, PartitionSize};
-use trimaran_api::replica::{ReplicaSize, TransactionPartition};
+use trimaran_api::paths;
+use trimaran_api::replica::ReplicaSize;
 use trimaran_api::rest::clients::ClientList;
 use trimaran_api::rest::nodes::{LogDirList, LogLevelChanges, LogLevels, MoveReplicaRequest};
-use trimaran_api::{ApiError, paths};
 use trimaran_broker_ops::cluster::change_local_log_levels;
 use trimaran_broker_ops::{App, ForwardedContext};
 use trimaran_logging::levels;
 use trimaran_transport::Peer;
-use trimaran_types::{KafkaError, TopicId};
+use trimaran_types::TopicId;
 
-use super::{NodeResult, StartedOps, msgpack_response};
+use super::{JsonBody, NodeResult, StartedOps, msgpack_response, parse_body};
 
 pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
@@ -37,7 +36,6 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route(paths::LOAD_REPORT, get(load_report))
         .route(paths::LOG_LEVELS, get(log_levels).post(change_log_levels))
         .route(paths::LOG_DIRS, get(log_dirs).post(move_replica))
-        .route(paths::TRANSACTION_PARTITION, post(verify_partition))
         .route(paths::DIAGNOSIS_QUORUM, post(reaches_quorum))
         .route(paths::DIAGNOSIS_VIEWS, post(controller_views))
 }
@@ -162,26 +160,4 @@ async fn controller_views(
 ) -> NodeResult {
     let context = parse_body(body)?.into_context(peer);
     msgpack_response(&ops.diagnosis.relay_controller_views(&context).await?)
-}
-
-/// Verifies for a partition's leader that the partition is part of a transaction that this broker
-/// coordinates.
-async fn verify_partition(
-    StartedOps(ops): StartedOps,
-    body: JsonBody<TransactionPartition>,
-) -> NodeResult<Json<()>> {
-    let request = parse_body(body)?;
-    ops.transactions
-        .verify_transaction_as_coordinator(request)
-        .await?;
-    Ok(Json(()))
-}
-
-/// A JSON request body, or the reason why it cannot be parsed.
-type JsonBody<T> = Result<Json<T>, JsonRejection>;
-
-fn parse_body<T>(body: JsonBody<T>) -> NodeResult<T> {
-    let Json(value) =
-        body.map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.body_text()))?;
-    Ok(value)
 }

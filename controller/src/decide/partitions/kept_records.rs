@@ -1,15 +1,21 @@
 //! An operator's decision about the committed records that a replica keeps because its leader lacks
 //! them (ADR 0060): [`recover_kept_records`] or [`discard_kept_records`].
 
+use std::collections::BTreeMap;
+
 use trimaran_api::controller::{PossibleLoss, UncleanElection};
-use trimaran_api::replica::ReplicaEnd;
-use trimaran_metadata::record::{Annotation, PartitionChange};
+use trimaran_api::replica::{MissingMarker, ReplicaEnd};
+use trimaran_metadata::record::{Annotation, DeferredMarker, PartitionChange};
 use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
+use trimaran_types::limits::METADATA_ENTRY_RECORDS_MAX;
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::change_builder::ChangeBuilder;
 use super::elect_leaders::ReplicaEnds;
 use crate::decide::{Decision, DecisionError};
+
+/// The number of markers that fit into a recovery's entry. Further transactions are reported as hanging.
+const MARKERS_MAX: usize = METADATA_ENTRY_RECORDS_MAX / 4;
 
 /// The logs of one partition, as its brokers have reported them.
 #[derive(Debug)]
@@ -18,6 +24,8 @@ pub(crate) struct ReportedLogs {
     /// The leader epoch before the brokers were queried, if the partition existed.
     pub leader_epoch: Option<LeaderEpoch>,
     pub ends: ReplicaEnds,
+    /// The markers that only the leader has, for the replica that a recovery elects.
+    pub missing_markers: BTreeMap<BrokerId, Vec<MissingMarker>>,
 }
 
 /// A partition in which at least one replica keeps committed records.
@@ -97,7 +105,8 @@ impl<'a> Conflict<'a> {
 /// Elects the replica that keeps the latest committed records.
 ///
 /// The election is not recorded as unclean. If the deposed leader has committed other records at
-/// the same offsets, it therefore keeps those in turn.
+/// the same offsets, it therefore keeps those in turn. The new leader first writes the markers that
+/// the deposed one has received for its open transactions.
 ///
 /// # Errors
 /// Fails if no replica keeps records, or if the bucket may have other records at their offsets.
@@ -127,8 +136,22 @@ pub(crate) fn recover_kept_records(
     }
     let text = format!("broker {leader} leads {name} to recover the records from offset {from}");
     let change = conflict.elect(view, leader, ChangeReason::Elected);
+    let mut records = vec![Annotation { text }.into()];
+    let markers = logs.missing_markers.get(&leader).into_iter().flatten();
+    for marker in markers.take(MARKERS_MAX) {
+        let deferred = DeferredMarker {
+            partition: logs.partition,
+            leader_epoch: partition.state.leader_epoch,
+            producer_id: marker.producer_id,
+            producer_epoch: marker.producer_epoch,
+            coordinator_epoch: marker.coordinator_epoch,
+            is_commit: marker.is_commit,
+        };
+        records.push(deferred.into());
+    }
+    records.push(change.into());
     Ok(Decision {
-        records: vec![Annotation { text }.into(), change.into()],
+        records,
         response: UncleanElection {
             partition: logs.partition,
             leader: Some(leader),

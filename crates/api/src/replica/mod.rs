@@ -12,7 +12,7 @@ pub use queries::{
     ABORTED, AppendQuery, DeleteRecordsQuery, DeleteRecordsResponse, HIGH_WATERMARK, LAST_STABLE,
     LEADER_EPOCH, LOG_START, OffsetsQuery, REPLICA_FETCH_PROTOCOL,
 };
-pub use transaction::TransactionPartition;
+pub use transaction::{MissingMarker, RunningTransactionsQuery, TransactionPartition};
 pub use trimaran_types::replica::{
     AbortedRange, AppendResponse, DivergingEpoch, FetchPartition, FetchPartitionResult,
     IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadQuery,

@@ -17,6 +17,7 @@ pub mod search;
 pub mod security;
 pub mod summary;
 pub mod top;
+pub mod transactions;
 mod v2;
 mod v3;
 mod write_outcome;

@@ -290,7 +290,7 @@ impl Replicas {
 
     /// Returns whether the partition relies on a log that this broker is known to have created. The
     /// directory's own creation record cannot show that if the log was in another directory.
-    fn must_have_log(&self, state: &PartitionState) -> bool {
+    pub(super) fn must_have_log(&self, state: &PartitionState) -> bool {
         let local_id = self.context.broker_id;
         // The controllers already know that a replaced directory has no logs.
         let has_directory = state

@@ -43,7 +43,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 use trimaran_metadata::ImageDelta;
-use trimaran_types::{DirectoryId, Offset, TopicIdPartition};
+use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
 use crate::byte_budget::ByteBudget;
 use crate::context::BrokerContext;
@@ -87,6 +87,8 @@ pub struct Replicas {
     marker_writer: OnceLock<Arc<dyn MarkerWriter>>,
     /// The high watermarks of the logs that this process has parked, or whose owners have panicked.
     parked_high_watermarks: Mutex<BTreeMap<TopicIdPartition, Offset>>,
+    /// The in-sync replicas for which the disks had no log when this process started.
+    uncreated_at_startup: Mutex<Vec<TopicPartition>>,
     moves: dir_moves::DirMoves,
     admission: admission::Admission,
     /// `log.dir.min.free.percent`.
@@ -117,6 +119,7 @@ impl Replicas {
             read_count: AtomicU64::new(0),
             marker_writer: OnceLock::new(),
             parked_high_watermarks: Mutex::default(),
+            uncreated_at_startup: Mutex::default(),
             moves: dir_moves::DirMoves::default(),
             admission: admission::Admission::default(),
             min_free_percent: AtomicU8::new(0),

@@ -103,6 +103,7 @@ impl Replicas {
             deleted: ended,
             misnamed,
             lost,
+            uncreated,
         } = self.scan_dirs(image, removed)?;
         let mut report = OpenReport {
             strays: strays.values().map(Vec::len).sum(),
@@ -123,6 +124,13 @@ impl Replicas {
             );
         }
         self.set_aside_all(&strays, RetireReason::Stray)?;
+        if !uncreated.is_empty() {
+            tracing::warn!(
+                count = uncreated.len(), first = %uncreated[0],
+                "creating empty logs for in-sync replicas that this disk has never had"
+            );
+        }
+        *self.uncreated_at_startup.lock() = uncreated;
         self.drop_stale_creation_records(image)?;
         self.restore_creation_records(&to_open, &lost)?;
         report.out_of_service = lost.len() + misnamed.len();

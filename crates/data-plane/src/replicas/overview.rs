@@ -127,6 +127,13 @@ impl Replicas {
         names
     }
 
+    /// Returns the names of the replicas that were in sync at start-up although the disks had never
+    /// had their logs, and that therefore started empty.
+    pub fn started_empty(&self) -> Vec<String> {
+        let names = self.uncreated_at_startup.lock();
+        names.iter().map(ToString::to_string).collect()
+    }
+
     /// Returns the sorted names of the replicas that reject appends for lack of space.
     pub fn lacking_space(&self) -> Vec<String> {
         let mut names: Vec<String> = self

@@ -35,6 +35,9 @@ pub(super) struct ScanResult {
     pub(super) misnamed: Vec<(TopicIdPartition, TopicPartition)>,
     /// Logs that are missing although the partition relies on them.
     pub(super) lost: Vec<LostLog>,
+    /// Logs that the partition relies on, but that this disk has never had. The broker stopped before
+    /// it had created them, or the disk is an old copy.
+    pub(super) uncreated: Vec<TopicPartition>,
 }
 
 /// A log that once existed and is missing, although the partition relies on it.
@@ -128,7 +131,7 @@ impl Replicas {
                 scan.to_open.entry(log_dir.id()).or_default().push(log);
             }
         }
-        scan.lost = self.find_lost(image, assigned, &seen)?;
+        self.find_missing(image, assigned, &seen, &mut scan)?;
         Ok(scan)
     }
 
@@ -180,14 +183,14 @@ impl Replicas {
             .any(|it| it.dir.is_registered(&parked_name(id)))
     }
 
-    /// Returns the missing logs that were once created here and that their partitions rely on.
-    fn find_lost(
+    /// Adds the missing logs that their partitions rely on to `scan`.
+    fn find_missing(
         &self,
         image: &MetadataImage,
         assigned: BTreeMap<TopicIdPartition, (TopicName, &PartitionState)>,
         found: &BTreeMap<TopicIdPartition, PathBuf>,
-    ) -> Result<Vec<LostLog>, OpenAllError> {
-        let mut lost = Vec::new();
+        scan: &mut ScanResult,
+    ) -> Result<(), OpenAllError> {
         for (id, (topic, state)) in assigned {
             if found.contains_key(&id) || self.has_parked_entry(id) {
                 continue;
@@ -209,13 +212,17 @@ impl Replicas {
                     continue;
                 }
             };
-            let was_created = is_lost || !dir.dir.has_checkpoints();
-            if was_created && is_relied_on(state, self.context.broker_id) {
+            if !is_relied_on(state, self.context.broker_id) {
+                continue;
+            }
+            if is_lost || !dir.dir.has_checkpoints() {
                 let log_dir = dir.id();
-                lost.push(LostLog { id, topic, log_dir });
+                scan.lost.push(LostLog { id, topic, log_dir });
+            } else if !self.must_have_log(state) {
+                scan.uncreated.push(topic);
             }
         }
-        Ok(lost)
+        Ok(())
     }
 
     /// Removes the creation records of logs that neither exist nor are assigned, so that a later

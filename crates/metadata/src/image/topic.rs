@@ -23,7 +23,7 @@ pub struct TopicImage {
     remote_partitions: OrdMap<PartitionIndex, RemoteState>,
 }
 
-/// A partition, the leader epoch of its deletion, a coordinator epoch and a producer.
+/// A partition, a leader epoch, a coordinator epoch and a producer.
 type MarkerKey = (PartitionIndex, LeaderEpoch, i32, ProducerId);
 
 const fn marker_key(marker: &DeferredMarker) -> MarkerKey {
@@ -81,7 +81,7 @@ impl TopicImage {
         self.partitions.len()
     }
 
-    /// Iterates over the markers that a partition missed while the topic was deleted, oldest first.
+    /// Iterates over the markers that a partition's leader must write, oldest first.
     pub fn deferred_markers(
         &self,
         partition: PartitionIndex,

@@ -28,15 +28,15 @@ pub struct RestoreTopic {
     pub topic_id: TopicId,
 }
 
-/// A transaction ended while one of its topics was deleted. If the topic is restored, the leader
-/// writes the marker.
+/// A marker that the partition's next leader writes before any other record. Its transaction ended
+/// while the topic was deleted, or under a leader whose log a recovery has replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeferredMarker {
     /// The partition.
     pub partition: TopicIdPartition,
-    /// The partition's leader epoch while it was deleted. The marker applies only to a transaction
-    /// that began before.
+    /// The partition's leader epoch when the marker was stored. The marker applies only to a
+    /// transaction that began in that epoch or an earlier one.
     pub leader_epoch: LeaderEpoch,
     /// The transaction's producer.
     pub producer_id: ProducerId,

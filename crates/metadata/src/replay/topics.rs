@@ -107,8 +107,7 @@ pub(super) fn restore(
     Ok(())
 }
 
-/// In the log, the record refers to a deleted topic. In a snapshot, it follows the topic's
-/// partitions.
+/// The topic may be live or deleted. In a snapshot, the record follows the topic's partitions.
 pub(super) fn defer_marker(
     image: &mut MetadataImage,
     record: &DeferredMarker,

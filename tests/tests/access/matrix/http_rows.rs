@@ -76,6 +76,8 @@ fn status() -> Vec<Row> {
         http("GET /v1/brokers/{broker}/log-dirs").needs("Describe C"),
         http("POST /v1/brokers/{broker}/log-dirs").body(r#"{"topic": "{topic}", "partition": 0, "path": "{log_dir}"}"#)
             .needs("Alter C").given(&[Topic]).audits("move_replica"),
+        http("POST /v1/hanging-transactions/end").body(r#"{"topic": "{topic}", "partition": 0, "first_offset": 0, "outcome": "abort"}"#)
+            .needs("Alter C").given(&[Topic]).fails_with(404).audits("abort_transaction"),
         http("GET /v1/summary/brokers").needs("Describe C"),
         http("GET /v1/explain/quorum").needs("Describe C"),
         http("GET /v1/explain/brokers/{broker}").needs("Describe C"),

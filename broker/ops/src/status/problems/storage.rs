@@ -26,6 +26,7 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     problems.extend(of_kept_records(replicas));
     problems.extend(of_committed_strays(replicas));
     problems.extend(of_set_aside_logs(replicas));
+    problems.extend(of_missing_logs(replicas));
     problems
 }
 
@@ -175,6 +176,23 @@ fn describe_kept_records(mut handles: Vec<PartitionHandle>, command: &str) -> Op
             "{command} {}",
             names[..names.len().min(COMMAND_NAMES_MAX)].join(" ")
         ),
+        partitions: names.len(),
+    })
+}
+
+fn of_missing_logs(replicas: &Replicas) -> Option<Problem> {
+    let names = replicas.started_empty();
+    (!names.is_empty()).then(|| Problem {
+        kind: kinds::MISSING_LOGS.to_owned(),
+        severity: Severity::Note,
+        summary: format!("these in-sync replicas started empty: {}", list(&names)),
+        cause:
+            "this disk has never had their logs; either the broker stopped while it was creating \
+                them, or the disk is a copy from before their creation"
+                .to_owned(),
+        remedy: "if the disk is an old copy, their records remain only on other replicas or on a \
+                 newer copy; otherwise no action is needed"
+            .to_owned(),
         partitions: names.len(),
     })
 }

@@ -1,16 +1,17 @@
-//! Describes the routes for deleted topics, log levels and log directories.
+//! Describes the routes for deleted topics, hanging transactions, log levels and log directories.
 
 use axum::http::Method;
 use serde_json::json;
 use trimaran_api::controller::{DeletedTopics, RestoredTopic, UndeleteTopicRequest};
 use trimaran_api::paths;
 use trimaran_api::rest::nodes::{LogDirList, LogLevelChanges, LogLevels, MoveReplicaRequest};
+use trimaran_api::rest::transactions::{EndHangingTransaction, EndedTransaction};
 
 use super::{ApiGroup, JSON, Operation};
 
 static MAINTENANCE: ApiGroup = ApiGroup {
     name: "maintenance",
-    description: "Deleted topics, and the log levels and log directories of single nodes.",
+    description: "Deleted topics, hanging transactions, and the log levels and log directories of single nodes.",
     media: &[JSON],
     error_media: &[JSON],
     error_statuses: &[400, 404, 409, 500, 503],
@@ -48,6 +49,15 @@ pub(super) fn operations() -> Vec<Operation> {
         .body::<UndeleteTopicRequest>(json!({ "replace": false }))
         .optional_body()
         .response::<RestoredTopic>(200),
+        operation(
+            Method::POST,
+            paths::END_HANGING_TRANSACTION,
+            "Commit or abort a hanging transaction in one partition",
+        )
+        .body::<EndHangingTransaction>(
+            json!({ "topic": "orders", "partition": 0, "first_offset": 17, "outcome": "abort" }),
+        )
+        .response::<EndedTransaction>(200),
         log_levels(Method::GET, "The log levels of a node"),
         log_levels(
             Method::POST,

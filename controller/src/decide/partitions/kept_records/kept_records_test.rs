@@ -32,6 +32,7 @@ fn reports(cluster: &TestCluster, logs: [(i64, Option<i64>); 3]) -> ReportedLogs
         partition,
         leader_epoch: Some(cluster.state("t", 0).leader_epoch),
         ends: ends.collect(),
+        missing_markers: BTreeMap::new(),
     }
 }
 

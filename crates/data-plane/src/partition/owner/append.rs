@@ -114,7 +114,7 @@ impl Owner {
         self.write(client_requests, epoch);
     }
 
-    /// Ends the transactions that were decided while the topic was deleted. Returns `false` if a
+    /// Ends the transactions whose markers the metadata holds. Returns `false` if a
     /// write has failed. No other append may then follow, because a producer's next transaction
     /// would merge with its open one.
     pub(super) fn write_deferred_markers(&mut self) -> bool {
@@ -154,7 +154,7 @@ impl Owner {
         true
     }
 
-    /// Returns whether the producer has an open transaction from before the deletion, and the
+    /// Returns whether the producer has an open transaction from before the marker was stored, and the
     /// marker is not fenced.
     fn needs_marker(&self, marker: &DeferredMarker) -> bool {
         self.log

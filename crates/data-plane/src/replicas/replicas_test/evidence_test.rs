@@ -192,3 +192,12 @@ async fn replica_that_joined_the_isr_is_never_created_empty() {
     pair.until_out_of_service(TWO, &["t-0"]).await;
     assert_eq!(read_all(&pair.broker(ONE).replicas.get(id).unwrap()), ["a"]);
 }
+
+#[tokio::test]
+async fn first_member_of_the_isr_reports_that_it_started_without_its_log() {
+    let (mut pair, _) = replicated_record().await;
+    assert!(pair.stop(TWO).await);
+    pair.create_without_waiting("newer", &[TWO]);
+    pair.restart(TWO).await;
+    assert_eq!(pair.broker(TWO).replicas.started_empty(), ["newer-0"]);
+}
