@@ -13,6 +13,8 @@ const DAY_SECONDS: i64 = 86_400;
 const EPOCH_DAY: i64 = 2_440_588;
 /// The seconds since 1970 of the years 2001 to 2099.
 const RECENT_SECONDS: RangeInclusive<i64> = 1_000_000_000..=4_100_000_000;
+/// The serial numbers that spreadsheets give the dates from 1954 to 2119.
+const SPREADSHEET_DAYS: std::ops::Range<i64> = 20_000..80_000;
 
 /// An offset from UTC, parsed from `Z`, `UTC`, `+01`, `+0100` or `+01:00`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -139,6 +141,12 @@ impl Temporal {
             && parse_date(&[&digits[..4], &digits[4..6], &digits[6..8]].join("-")).is_some();
         let is_year = !is_json_number && (1900..2100).contains(&count);
         let is_in_calendar = self.format(count).is_some();
+        // A spreadsheet exports an unformatted date as its days since 1900.
+        let may_be_serial_number = match self.meaning {
+            Meaning::Time => false,
+            Meaning::Date => !is_json_number,
+            _ => !is_json_number && SPREADSHEET_DAYS.contains(&count),
+        };
         let is_ambiguous = match self.meaning {
             Meaning::Time => !is_in_calendar,
             Meaning::Date => is_year || is_compact_date || i32::try_from(count).is_err(),
@@ -156,6 +164,12 @@ impl Temporal {
                 ["days", "milliseconds", "microseconds", "nanoseconds"][self.places as usize / 3];
             return Err(format!(
                 "is unlikely to be a number of {unit}; write {}",
+                self.example()
+            ));
+        }
+        if may_be_serial_number {
+            return Err(format!(
+                "is ambiguous, because spreadsheets count days from 1900 and Avro counts from 1970; write {}",
                 self.example()
             ));
         }

@@ -88,6 +88,8 @@ fn ambiguous_and_lossy_input_is_rejected_with_its_field() {
         ("date", "03/04/2026", "day or the month"),
         ("date", "20260131", "number of days"),
         ("date", "2026", "number of days"),
+        ("date", "46085", "spreadsheets"),
+        ("local-timestamp-millis", "46085", "spreadsheets"),
         ("timestamp-millis", "2026", "milliseconds"),
         ("date", "2026-02-29", "not a date"),
         ("date", "2026-01-31 10:00", "not a date"),
