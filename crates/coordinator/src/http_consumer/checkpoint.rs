@@ -34,6 +34,9 @@ pub struct Checkpoint {
     /// The processed offsets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     positions: Stored<Offset>,
+    /// The offsets at which a restarted client continues, where they differ from the committed ones.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    restarts: Stored<Offset>,
     /// The ends of the received but uncommitted records. It is present only if every later delivery writes
     /// another checkpoint, as are the next two fields.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -107,6 +110,10 @@ impl ConsumerProgress {
             .filter(|it| is_complete && !it.is_overdue);
         Checkpoint {
             positions: offsets(|it| it.processed),
+            restarts: offsets(|position| {
+                let restart_at = position.restart_at;
+                restart_at.filter(|_| restart_at != position.committed)
+            }),
             delivered: is_complete.then(|| offsets(Position::uncommitted_end)),
             token: is_complete.then_some(self.token),
             unconfirmed: deliveries
@@ -162,6 +169,7 @@ impl ConsumerProgress {
                 Position {
                     received: offset,
                     processed: offset,
+                    restart_at: offset,
                     committed: offset,
                     ..Position::default()
                 }
@@ -171,6 +179,7 @@ impl ConsumerProgress {
             return;
         };
         let processed: OffsetsByPartition = decode(&checkpoint.positions).collect();
+        let restarts: OffsetsByPartition = decode(&checkpoint.restarts).collect();
         let mut delivered: OffsetsByPartition =
             checkpoint.delivered.iter().flat_map(decode).collect();
         for (id, position) in &mut self.positions {
@@ -181,6 +190,7 @@ impl ConsumerProgress {
                 position.is_uncertain = true;
                 continue;
             }
+            position.restart_at = restarts.get(id).copied().or(position.restart_at);
             position.processed = processed.or(position.processed);
             position.received = delivered.or(position.processed);
             position.is_uncertain = checkpoint.delivered.is_none();

@@ -25,6 +25,8 @@ pub(super) struct Position {
     pub(super) received: Option<Offset>,
     /// The end of the records that the client has acknowledged by polling again, committing or seeking.
     pub(super) processed: Option<Offset>,
+    /// Where a restarted client continues: the latest commit, seek or initial position.
+    pub(super) restart_at: Option<Offset>,
     /// The group's last known offset. It only suppresses redundant automatic commits.
     pub(super) committed: Option<Offset>,
     /// Whether the client has received records that its last commit does not cover.
@@ -127,6 +129,9 @@ impl ConsumerProgress {
             _ => None,
         };
         let mut continuation = self.numbers.start(number)?;
+        if attempt.kind == ReadKind::Token(DeliveryId::START) {
+            self.restart();
+        }
         if let ReadKind::Token(token) = attempt.kind {
             let is_proven = self.confirm(token) && token != DeliveryId::START;
             continuation = if is_proven {
@@ -259,10 +264,12 @@ impl ConsumerProgress {
             let Some(position) = self.positions.get_mut(id) else {
                 continue;
             };
-            for offset in [&mut position.processed, &mut position.received]
-                .into_iter()
-                .flatten()
-            {
+            let offsets = [
+                &mut position.restart_at,
+                &mut position.processed,
+                &mut position.received,
+            ];
+            for offset in offsets.into_iter().flatten() {
                 if (range.first..range.end).contains(offset) {
                     *offset = range.end;
                 }
@@ -356,6 +363,26 @@ impl ConsumerProgress {
         }
     }
 
+    /// Returns to the uncommitted records for a client that has received nothing. With manual commits,
+    /// the polls of its earlier process do not show that those records were processed.
+    fn restart(&mut self) {
+        if !self.commits_manually {
+            return;
+        }
+        for (id, position) in &mut self.positions {
+            if position.restart_at.is_none() || position.restart_at >= position.end() {
+                continue;
+            }
+            // The request may be a delayed copy, and its client then still expects to commit these records.
+            if let Some(end) = position.end().filter(|_| position.has_uncommitted_records) {
+                raise(&mut self.uncovered, *id, end);
+            }
+            position.processed = position.restart_at;
+            position.received = position.restart_at;
+            self.due = CheckpointDue::Now;
+        }
+    }
+
     fn rewind(&mut self) {
         let mut has_changed = false;
         for (id, position) in &mut self.positions {
@@ -379,6 +406,7 @@ impl ConsumerProgress {
     pub fn seek(&mut self, id: TopicIdPartition, offset: Offset) {
         if let Some(position) = self.positions.get_mut(&id) {
             (position.received, position.processed) = (Some(offset), Some(offset));
+            position.restart_at = Some(offset);
             position.is_uncertain = false;
             for range in self
                 .deliveries
@@ -401,6 +429,7 @@ impl ConsumerProgress {
             return false;
         };
         (position.received, position.processed) = (Some(offset), Some(offset));
+        position.restart_at = Some(offset);
         self.due = CheckpointDue::Now;
         true
     }
@@ -489,6 +518,7 @@ impl ConsumerProgress {
         }
         position.has_uncommitted_records = offset < *received;
         (position.committed, position.processed) = (Some(offset), Some(offset));
+        position.restart_at = Some(offset);
         self.due = CheckpointDue::Now;
     }
 
@@ -523,6 +553,41 @@ mod tests {
     use super::*;
     use crate::OffsetRange;
     use crate::http_consumer::interleavings_test::partition;
+
+    #[test]
+    fn restarted_client_receives_what_follows_its_last_commit_or_seek() {
+        let id = partition();
+        for (is_manual, has_failed_over, expected) in
+            [(true, false, 3), (true, true, 3), (false, false, 23)]
+        {
+            let mut progress = ConsumerProgress::new(is_manual);
+            progress.assign(&[id].into(), |_| None);
+            progress.seek(id, Offset(3));
+            let mut token = DeliveryId::START;
+            for first in [3, 13, 23] {
+                let attempt = ReadAttempt {
+                    id: token.next(),
+                    kind: ReadKind::Token(token),
+                };
+                progress.start(attempt).unwrap();
+                let range = OffsetRange::new(Offset(first), Offset(first + 10));
+                let delivered = progress.deliver(attempt, attempt.id, [(id, range)].into());
+                token = delivered.unwrap().unwrap();
+            }
+            if has_failed_over {
+                progress =
+                    ConsumerProgress::restore(true, progress.take_checkpoint(), Timestamp(1));
+                progress.assign(&[id].into(), |_| None);
+            }
+            let restarted = ReadAttempt {
+                id: DeliveryId(9),
+                kind: ReadKind::Token(DeliveryId::START),
+            };
+            progress.start(restarted).unwrap();
+            let (_, start, _) = progress.read_bounds().next().unwrap();
+            assert_eq!(start, Some(Offset(expected)));
+        }
+    }
 
     #[test]
     fn commit_sets_the_position_only_if_it_is_unknown() {
