@@ -5,6 +5,21 @@ import { setTimeout } from "node:timers/promises";
 const SERVER = process.env.TRIMARAN_SERVER ?? "http://localhost:8082";
 
 /**
+ * Returns whether a failed request may succeed later. A proxy's error has no `retriable` field.
+ * @param {number} status
+ * @param {string} text
+ * @returns {boolean}
+ */
+function isRetriable(status, text) {
+  const byStatus = status >= 500 || [408, 429].includes(status);
+  try {
+    return JSON.parse(text).retriable ?? byStatus;
+  } catch {
+    return byStatus;
+  }
+}
+
+/**
  * Repeats a request until it gets a final response. Throws unless that is a success or in `allow`.
  * @param {string} method
  * @param {string} path
@@ -18,7 +33,7 @@ export async function call(method, path, { body, headers, allow = [] } = {}) {
     try {
       response = await fetch(SERVER + path, { ...request, signal: AbortSignal.timeout(40_000) });
       text = await response.text();
-      if (response.status >= 500 || [408, 429].includes(response.status)) throw new Error(text);
+      if (!response.ok && !allow.includes(response.status) && isRetriable(response.status, text)) throw new Error(text);
     } catch (error) {
       console.error(`retrying ${method} ${path}: ${error}`);
       await setTimeout(delay);

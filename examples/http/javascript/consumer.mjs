@@ -6,14 +6,17 @@ import { call } from "./client.mjs";
 const [topic, group] = process.argv.slice(2);
 const name = randomUUID();
 const consumer = `/consumers/${group}/instances/${name}`;
-const settings = { name, format: "json", "auto.offset.reset": "earliest", "auto.commit.enable": false };
+// Values arrive as text, because JSON.parse would round their integers above 2^53.
+const settings = { name, format: "text", "auto.offset.reset": "earliest", "auto.commit.enable": false };
 
 let isRunning = true;
-process.once("SIGINT", () => {
-  isRunning = false;
-  // This also ends the poll that is waiting.
-  call("DELETE", consumer, { allow: [404] });
-});
+for (const signal of ["SIGINT", "SIGTERM"]) {
+  process.once(signal, () => {
+    isRunning = false;
+    // This leaves the group, and ends the poll that is waiting.
+    call("DELETE", consumer, { allow: [404] });
+  });
+}
 
 while (isRunning) {
   // 409: an earlier attempt has created the consumer.
@@ -23,7 +26,7 @@ while (isRunning) {
     const poll = await call("GET", `${consumer}/records?timeout=10000&token=${token}`, { allow: [404] });
     if (poll.status === 404) break; // The consumer has expired.
     token = poll.token;
-    for (const record of poll.body) console.log(JSON.stringify(record.value)); // Process the record here.
+    for (const record of poll.body) console.log(record.value); // Process the record here.
     // 404, 409: some of the records will be delivered again.
     if (poll.body.length > 0) await call("POST", `${consumer}/offsets?token=${token}`, { allow: [404, 409] });
   }

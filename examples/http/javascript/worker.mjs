@@ -5,12 +5,12 @@ import { call } from "./client.mjs";
 const [topic, queue] = process.argv.slice(2);
 
 for (;;) {
-  // The record of a lost response returns when its lease ends.
-  const received = await call("POST", `/v1/queues/${queue}/receive`, { body: { topic } });
+  // The record of a lost response returns when its lease ends. As text, its large integers stay exact.
+  const received = await call("POST", `/v1/queues/${queue}/receive`, { body: { topic, format: "text" } });
   for (const record of received.body.records) {
     let outcome = "acknowledge";
     try {
-      console.log(JSON.stringify(record.value)); // Do the work here.
+      console.log(record.value); // Do the work here.
     } catch (error) {
       console.error(`delivery ${record.delivery_count} failed: ${error}`);
       outcome = "release";

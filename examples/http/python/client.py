@@ -18,6 +18,24 @@ class Response(NamedTuple):
     token: str = ""
 
 
+def send(request: Request) -> tuple[int, str, str]:
+    """Returns the status, the body and the token of the response, whatever its status."""
+    try:
+        response = urlopen(request, timeout=40)
+    except HTTPError as error:
+        response = error
+    with response:
+        return response.status, response.read().decode(errors="replace"), response.headers.get("Consumer-Token", "")
+
+
+def is_retriable(status: int, text: str) -> bool:
+    """Returns whether a failed request may succeed later. A proxy's error has no `retriable` field."""
+    try:
+        return bool(json.loads(text)["retriable"])
+    except (ValueError, KeyError, TypeError):
+        return status >= 500 or status in (408, 429)
+
+
 def call(
     method: str, path: str, body: Any = None, headers: dict[str, str] | None = None, allow: tuple[int, ...] = ()
 ) -> Response:
@@ -27,15 +45,16 @@ def call(
     delay = 0.1
     while True:
         try:
-            with urlopen(request, timeout=40) as response:
-                return Response(
-                    response.status, json.loads(response.read() or "null"), response.headers.get("Consumer-Token", "")
-                )
+            status, text, token = send(request)
         except (OSError, HTTPException) as error:
-            if isinstance(error, HTTPError) and error.code < 500 and error.code not in (408, 429):
-                if error.code in allow:
-                    return Response(error.code)
-                raise RuntimeError(f"{method} {path}: {error.read().decode()}") from error
-            logging.warning("retrying %s %s: %s", method, path, error)
+            text = str(error)
+        else:
+            if status < 300:
+                return Response(status, json.loads(text or "null"), token)
+            if status in allow:
+                return Response(status)
+            if not is_retriable(status, text):
+                raise RuntimeError(f"{method} {path}: {text}")
+        logging.warning("retrying %s %s: %s", method, path, text)
         time.sleep(delay)
         delay = min(2 * delay, 5)

@@ -1,6 +1,7 @@
 """consumer.py TOPIC GROUP: prints this member's share of the records, and commits them afterwards."""
 
 import json
+import signal
 import sys
 import uuid
 
@@ -9,7 +10,15 @@ from client import call
 topic, group = sys.argv[1:]
 name = str(uuid.uuid4())
 consumer = f"/consumers/{group}/instances/{name}"
-settings = {"name": name, "format": "json", "auto.offset.reset": "earliest", "auto.commit.enable": False}
+settings = {
+    "name": name,
+    "format": "json",
+    "key.format": "binary",
+    "auto.offset.reset": "earliest",
+    "auto.commit.enable": False,
+}
+# On SIGTERM, as on Ctrl-C, the consumer leaves its group before it exits.
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())
 
 try:
     while True:

@@ -12,7 +12,9 @@ for line in sys.stdin:
     # All attempts have the same key, so a retry is not stored again.
     headers = {"Content-Type": "application/vnd.kafka.json.v2+json", "Idempotency-Key": str(uuid.uuid4())}
     body = {"records": [{"value": json.loads(line)}]}
-    # With status 200, the error of a single record means that its outcome is unknown.
-    while error := call("POST", f"/topics/{sys.argv[1]}", body, headers).body["offsets"][0]["error"]:
-        logging.warning("retrying: %s", error)
+    while (result := call("POST", f"/topics/{sys.argv[1]}", body, headers).body["offsets"][0])["error"]:
+        # With status 200, a record can still fail. Only error code 50003 is retriable.
+        if result["error_code"] != 50003:
+            raise RuntimeError(result["error"])
+        logging.warning("retrying: %s", result["error"])
         time.sleep(1)

@@ -5,7 +5,7 @@ set -euo pipefail
 # call STATUSES METHOD PATH [CURL_ARGUMENT...] repeats a request until it gets a final response, and fails unless that
 # has one of STATUSES. It sets $status, $body and $response_token.
 call() {
-    local expected=$1 method=$2 url=${TRIMARAN_SERVER:-http://localhost:8082}$3 output
+    local expected=$1 method=$2 url=${TRIMARAN_SERVER:-http://localhost:8082}$3 output retriable
     shift 3
     while :; do
         if output=$(curl -sS --max-time 40 -X "$method" "$url" -w '\n%{http_code} %header{consumer-token}' "$@"); then
@@ -14,7 +14,9 @@ call() {
             read -r status response_token <<<"${output##*$'\n'}"
             [[ $expected != *$status* ]] || return 0
             echo "$method $url: $status $body" >&2
-            [[ $status =~ 408|429|5.. ]] || return 1
+            # A proxy's error has no `retriable` field.
+            retriable=$(jq .retriable <<<"$body" 2>/dev/null) || true
+            [[ $retriable = true || ($retriable != false && $status =~ 408|429|5..) ]] || return 1
         fi
         sleep 0.5
     done

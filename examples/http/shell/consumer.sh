@@ -5,7 +5,9 @@ source "$(dirname "$0")/client.sh"
 
 name=$HOSTNAME-$$
 consumer=/consumers/$2/instances/$name
-settings=$(jq -n --arg name "$name" '{$name, format: "json", "auto.offset.reset": "earliest", "auto.commit.enable": false}')
+# Values arrive as text, because jq would round their integers above 2^53.
+settings=$(jq -n --arg name "$name" '{$name, format: "text", "auto.offset.reset": "earliest", "auto.commit.enable": false}')
+# This also runs on SIGTERM and Ctrl-C.
 trap 'call "204 404" DELETE "$consumer"' EXIT
 
 while :; do
@@ -18,7 +20,7 @@ while :; do
         [ "$status" = 200 ] || break # The consumer has expired.
         token=$response_token
         [ "$body" != '[]' ] || continue
-        jq -c '.[].value' <<<"$body" # Process the records here.
+        jq -r '.[].value' <<<"$body" # Process the records here.
         # 404, 409: some of the records will be delivered again.
         call '200 404 409' POST "$consumer/offsets?token=$token"
     done

@@ -3,14 +3,18 @@
 # shellcheck source-path=SCRIPTDIR
 source "$(dirname "$0")/client.sh"
 
-jq -c --unbuffered '{records: [{value: .}]}' | while read -r records; do
+# Each line is sent as text, because jq would round its integers above 2^53.
+jq -cR --unbuffered '{records: [{value: .}]}' | while read -r records; do
     # All attempts have the same key, so a retry is not stored again.
     key=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
-    headers=(-H "Idempotency-Key: $key" -H 'Content-Type: application/vnd.kafka.json.v2+json')
+    headers=(-H "Idempotency-Key: $key" -H 'Content-Type: application/vnd.kafka.text.v2+json')
     while :; do
         call 200 POST "/topics/$1" "${headers[@]}" -d "$records"
-        # With status 200, the error of a single record means that its outcome is unknown.
-        [ "$(jq '.offsets[0].error' <<<"$body")" != null ] || break
-        sleep 1
+        # With status 200, a record can still fail. Only error code 50003 is retriable.
+        case $(jq '.offsets[0].error_code' <<<"$body") in
+        null) break ;;
+        50003) sleep 1 ;;
+        *) echo "$body" >&2 && exit 1 ;;
+        esac
     done
 done

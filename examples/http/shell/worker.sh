@@ -3,11 +3,11 @@
 # shellcheck source-path=SCRIPTDIR
 source "$(dirname "$0")/client.sh"
 
-work() { jq -c .value; }
+work() { jq -r .value; }
 
 while :; do
-    # The record of a lost response returns when its lease ends.
-    call 200 POST "/v1/queues/$2/receive" --json "{\"topic\": \"$1\"}"
+    # The record of a lost response returns when its lease ends. As text, its large integers stay exact.
+    call 200 POST "/v1/queues/$2/receive" --json "{\"topic\": \"$1\", \"format\": \"text\"}"
     record=$(jq -ce '.records[0]' <<<"$body") || continue
     if work <<<"$record"; then outcome=acknowledge; else outcome=release; fi
     # 409: the lease has ended, so another worker may get the record.

@@ -1,10 +1,12 @@
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import org.apache.kafka.clients.consumer.CommitFailedException;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.errors.TimeoutException;
+import org.apache.kafka.common.errors.WakeupException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** Consumer TOPIC GROUP: prints this member's share of the records, and commits them afterwards. */
@@ -15,7 +17,13 @@ public class Consumer {
                 "group.id", arguments[1],
                 "auto.offset.reset", "earliest",
                 "enable.auto.commit", false);
+        var closed = new CompletableFuture<Void>();
         try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            // On SIGTERM and Ctrl-C, the consumer leaves its group before the JVM exits.
+            Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+                consumer.wakeup();
+                closed.join();
+            }));
             consumer.subscribe(List.of(arguments[0]));
             while (true) {
                 for (var record : consumer.poll(Duration.ofSeconds(10))) {
@@ -27,6 +35,10 @@ public class Consumer {
                     System.err.println("some records may be delivered again: " + error);
                 }
             }
+        } catch (WakeupException stopped) {
+            System.err.println("left the group");
+        } finally {
+            closed.complete(null);
         }
     }
 }

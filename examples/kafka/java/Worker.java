@@ -1,8 +1,10 @@
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
+import org.apache.kafka.common.errors.WakeupException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** Worker TOPIC QUEUE: prints records of a queue, and acknowledges each afterwards. */
@@ -12,7 +14,13 @@ public class Worker {
                 "bootstrap.servers", System.getenv().getOrDefault("BOOTSTRAP_SERVERS", "localhost:9092"),
                 "group.id", arguments[1],
                 "share.acknowledgement.mode", "explicit");
+        var closed = new CompletableFuture<Void>();
         try (var worker = new KafkaShareConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            // On SIGTERM and Ctrl-C, the worker leaves its group before the JVM exits.
+            Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+                worker.wakeup();
+                closed.join();
+            }));
             worker.subscribe(List.of(arguments[0]));
             while (true) {
                 for (var record : worker.poll(Duration.ofSeconds(10))) {
@@ -28,6 +36,10 @@ public class Worker {
                     result.ifPresent(error -> System.err.println("some records may be delivered again: " + error));
                 }
             }
+        } catch (WakeupException stopped) {
+            System.err.println("left the group");
+        } finally {
+            closed.complete(null);
         }
     }
 }

@@ -2,12 +2,15 @@
 
 import logging
 import os
+import signal
 import sys
 
 from confluent_kafka import Consumer, KafkaException
 
 topic, group = sys.argv[1:]
 servers = os.environ.get("BOOTSTRAP_SERVERS", "localhost:9092")
+# On SIGTERM, as on Ctrl-C, the consumer leaves its group before it exits.
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())
 
 with Consumer(
     {"bootstrap.servers": servers, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False}

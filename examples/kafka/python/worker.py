@@ -2,12 +2,15 @@
 
 import logging
 import os
+import signal
 import sys
 
 from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
 
 topic, queue = sys.argv[1:]
 servers = os.environ.get("BOOTSTRAP_SERVERS", "localhost:9092")
+# On SIGTERM, as on Ctrl-C, the worker leaves its group before it exits.
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())
 
 with ShareConsumer({"bootstrap.servers": servers, "group.id": queue, "share.acknowledgement.mode": "explicit"}) as worker:
     worker.subscribe([topic])

@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import sys
 import threading
 from collections.abc import Iterator
@@ -17,7 +18,8 @@ from containers.downloads import java_libraries
 from support.programs import REPOSITORY, run
 from support.wait import wait_until
 
-VALUES = [{"id": number, "name": "Zoë"} for number in range(5)]
+# A double cannot hold these ids.
+VALUES = [{"id": 2**63 - 1 - number, "name": "Zoë"} for number in range(5)]
 
 
 @pytest.fixture
@@ -84,6 +86,7 @@ def test_examples_store_each_record_once_and_process_all(
     def is_acknowledged() -> bool:
         return bool(get(f"/v1/queues/{topic}-worker")["totals"]["acknowledged"] == len(VALUES))
 
+    group_path = f"/v3/clusters/{get('/v3/clusters')['data'][0]['cluster_id']}/consumer-groups/{topic}-consumer"
     environment = os.environ | {"TRIMARAN_SERVER": lossy_server, "BOOTSTRAP_SERVERS": cluster.bootstrap_servers}
     run(
         *command(directory, "producer", tmp_path), topic, stdin="".join(f"{json.dumps(it)}\n" for it in VALUES), env=environment
@@ -97,6 +100,10 @@ def test_examples_store_each_record_once_and_process_all(
         arguments = [*command(directory, program, tmp_path), topic, f"{topic}-{program}"]
         with Process(arguments, tmp_path / f"{program}.log", environment) as process:
             wait_until(f"the {program} is done", is_done)
+            process.send_signal(signal.SIGTERM)
+            process.wait()
+            if program == "consumer":
+                assert get(group_path)["state"] == "EMPTY"
             printed = [json.loads(line) for line in process.read_log().splitlines() if line.startswith("{")]
         # A queue keeps no order, and repeats a record whose lease ends on a busy machine.
         assert printed == VALUES if program == "consumer" else all(it in printed for it in VALUES)
