@@ -153,7 +153,10 @@ async fn decompression_bomb_is_reported_and_can_be_skipped() {
     assert_eq!(status, 422);
     assert_eq!(error["error_code"], 42203);
     assert_eq!(error["kafka_error"], "MESSAGE_TOO_LARGE");
-    assert_eq!(error["details"], json!({"offset": 1, "next_offset": 2}));
+    assert_eq!(
+        error["details"],
+        json!({"topic": "t", "partition": 0, "offset": 1, "next_offset": 2})
+    );
     let (status, after) = read(&broker, 2).await;
     assert_eq!((status, &after[0]["value"]), (200, &json!(3)));
 }
@@ -172,7 +175,10 @@ async fn undecodable_batch_is_reported_and_can_be_skipped() {
     let (status, error) = read(&broker, 1).await;
     assert_eq!((status, &error["retriable"]), (422, &json!(false)));
     assert_eq!(error["kafka_error"], "CORRUPT_MESSAGE");
-    assert_eq!(error["details"], json!({"offset": 1, "next_offset": 2}));
+    assert_eq!(
+        error["details"],
+        json!({"topic": "t", "partition": 0, "offset": 1, "next_offset": 2})
+    );
     let (status, after) = read(&broker, 2).await;
     assert_eq!((status, &after[0]["value"]), (200, &json!(3)));
 }

@@ -37,7 +37,8 @@ use super::record_stream::{StreamFormat, UNBUFFERED};
 use super::{Caller, HttpError, memory, request_body};
 
 /// The request headers that are forwarded to the coordinator. Credentials must never be among them.
-const FORWARDED_HEADERS: [HeaderName; 3] = [
+const FORWARDED_HEADERS: [HeaderName; 4] = [
+    HeaderName::from_static(headers::CONSUMER_TOKEN),
     header::ACCEPT,
     header::CONTENT_TYPE,
     HeaderName::from_static(headers::REST_COMPAT),

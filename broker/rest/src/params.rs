@@ -152,6 +152,12 @@ impl QueryArgs {
         matching.map(|(_, value)| value.clone()).collect()
     }
 
+    /// Parses the first of several spellings of a parameter that is present, like [`Self::number`].
+    pub(super) fn number_among(&self, names: &[&str]) -> Result<Option<u64>, ApiError> {
+        let present = names.iter().find(|name| self.text(name).is_some());
+        present.map_or(Ok(None), |name| self.number(name))
+    }
+
     /// Parses the parameter as a non-negative integer, if it is present.
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
         let Some(text) = self.text(name) else {

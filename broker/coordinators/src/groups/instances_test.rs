@@ -25,6 +25,8 @@ pub(super) fn shard() -> Shard {
 fn create(shard: &mut Shard, group: &str, instance: &str) -> Result<(), CoordinationError> {
     let settings = ConsumerSettings {
         format: EmbeddedFormat::Json,
+        key_format: None,
+        poll_records_max: None,
         reset: OffsetReset::Latest,
         auto_commit: true,
         fetch_min_bytes: None,

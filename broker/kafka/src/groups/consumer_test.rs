@@ -170,6 +170,8 @@ async fn http_consumer_releases_partitions_immediately() {
     };
     let settings = ConsumerSettings {
         format: EmbeddedFormat::Json,
+        key_format: None,
+        poll_records_max: None,
         reset: OffsetReset::Earliest,
         auto_commit: true,
         fetch_min_bytes: None,

@@ -51,6 +51,7 @@ fn poll_mode(timeout_ms: u64) -> ConsumeMode {
         timeout_ms: Some(timeout_ms),
         default_timeout_ms: 0,
         bytes_max: None,
+        records_max: None,
         accepted_formats: EmbeddedFormat::ALL.into(),
     })
 }
@@ -74,6 +75,8 @@ impl Fixture {
             instance: Some(name().instance),
             settings: ConsumerSettings {
                 format: EmbeddedFormat::Json,
+                key_format: None,
+                poll_records_max: None,
                 reset: OffsetReset::Earliest,
                 auto_commit: true,
                 fetch_min_bytes: None,

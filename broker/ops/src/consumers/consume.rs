@@ -3,6 +3,7 @@
 //! The coordinator encodes the records, because a position may advance only over records that are
 //! in the response. A broker that forwards a poll passes these bytes on as they arrive.
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -20,12 +21,12 @@ use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{KafkaError, LeaderEpoch, TopicName};
 
 use super::access::require_read;
-use super::poll::ConsumerPoll;
+use super::poll::{ConsumerPoll, consumer_encoder};
 use super::stream::RecordStream;
 use super::verdicts::VerdictGuard;
 use super::{ConsumerName, ConsumerOps, LocalConsumer};
 use crate::forwarding::{RESPONSE_TIMEOUT, RemoteCoordinator, STREAM_TIMEOUT, may_forward};
-use crate::records::json::{JsonEncoder, JsonRepresentation};
+use crate::records::json::JsonEncoder;
 use crate::security::Access;
 use crate::{OpError, OpResult, RequestContext};
 
@@ -66,6 +67,9 @@ pub struct PollOptions {
     pub default_timeout_ms: u64,
     /// Soft limit on the size of the response, in bytes.
     pub bytes_max: Option<u64>,
+    /// The maximum number of records. It overrides the consumer's setting.
+    #[serde(default)]
+    pub records_max: Option<NonZeroUsize>,
     /// The formats that the client can read.
     pub accepted_formats: Vec<EmbeddedFormat>,
 }
@@ -329,16 +333,18 @@ async fn start_read(
     let wait_ms = options.timeout_ms.or(plan.settings.request_timeout_ms);
     let wait_ms = wait_ms.unwrap_or(options.default_timeout_ms);
     let bytes_max = options.bytes_max.and_then(|it| usize::try_from(it).ok());
+    let records_max = options.records_max.or(plan.settings.poll_records_max);
     let poll = ConsumerPoll {
         consumer,
         attempt,
         delivery: attempt.id,
         encoder: JsonEncoder {
-            format: JsonRepresentation::from(format),
             is_v1: request.single_topic.is_some(),
+            ..consumer_encoder(&plan.settings)
         },
         isolation: plan.settings.isolation,
         bytes_max: bytes_max.map_or(READ_BYTES_MAX, |bytes| bytes.clamp(1, READ_BYTES_MAX)),
+        records_max: records_max.map_or(usize::MAX, NonZeroUsize::get),
         bytes_min: plan.settings.fetch_min_bytes.unwrap_or(1).max(1),
         deadline: Instant::now() + Duration::from_millis(wait_ms.min(LONG_POLL_MS_MAX)),
     };

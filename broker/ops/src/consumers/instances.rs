@@ -11,6 +11,7 @@ use trimaran_broker_coordinators::groups::http_consumers::requests::{
 };
 use trimaran_broker_coordinators::groups::{ConsumerSubscription, CoordinatorHandle};
 use trimaran_coordinator::{Subscription, TopicPattern};
+use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_types::{KafkaError, TopicName, TopicPartition};
 
 use super::access::require_read;
@@ -66,13 +67,22 @@ impl ConsumerOps {
     /// Creates a consumer that belongs to the caller, and returns its name within the group.
     ///
     /// # Errors
-    /// Fails if the name is taken or the coordinator has reached its limit of consumers, or for a
-    /// format with schemas, before `metadata.version` 5.
+    /// Fails if the name is taken or the coordinator has reached its limit of consumers. A format with
+    /// schemas needs `metadata.version` 5, and a key format needs 11.
     pub async fn create_consumer(
         &self,
         context: &RequestContext,
         request: CreateConsumer,
     ) -> OpResult<String> {
+        let version = self.metadata.with_image(MetadataImage::metadata_version);
+        if request.settings.key_format.is_some() && version < MetadataVersion::V11 {
+            // A coordinator of an earlier release would ignore the setting.
+            let message = format!(
+                "key.format needs metadata.version 11, but the cluster is at {version}; upgrade all \
+                 nodes, and run `trimaran features upgrade`"
+            );
+            return Err(OpError::new(KafkaError::InvalidRequest, message));
+        }
         if request.settings.format.uses_schemas() {
             // A broker of an earlier release could neither create nor load such a consumer.
             Box::pin(self.schemas.require_registry()).await?;

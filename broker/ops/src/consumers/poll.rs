@@ -1,21 +1,22 @@
 //! [`ConsumerPoll`]: collects a consumer's next records from the leaders of its partitions.
 //!
-//! A poll first reads the available records, partition by partition. If there are not enough, it
-//! waits on all partitions concurrently. The consumer's position never advances past a visible
-//! record that was not delivered.
+//! A poll first takes the available records, from each partition in its turn. If there are not enough,
+//! it waits on all partitions concurrently. The consumer's position never advances past a visible
+//! record that was not delivered, and one partition's records never hide another's error.
 //!
 //! The caller's permissions are checked before and after every wait, and a wait ends as soon as an
 //! ACL change takes one of them away.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::stream::{self, FuturesUnordered};
+use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::Instant;
 use trimaran_api::replica::Isolation;
 use trimaran_broker_cluster::response_body::reserve_response;
 use trimaran_broker_coordinators::groups::http_consumers::requests::{Deliver, PlanRead, Update};
-use trimaran_broker_coordinators::groups::{ConsumerPosition, ReadPlan};
+use trimaran_broker_coordinators::groups::{ConsumerPosition, ConsumerSettings, ReadPlan};
 use trimaran_coordinator::{DeliveryId, DeliveryRanges, OffsetRange, ReadAttempt};
 use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{KafkaError, Offset, TopicIdPartition};
@@ -24,7 +25,7 @@ use super::LocalConsumer;
 use crate::records::json::{JsonEncoder, append_json_array};
 use crate::records::{PartitionRead, RecordPage};
 use crate::security::is_denial;
-use crate::{ByteShare, OpError, OpResult};
+use crate::{ByteShare, OpError, OpResult, Reason};
 
 /// Maximum number of concurrent partition reads while collecting the available records.
 const READ_CONCURRENCY: usize = 8;
@@ -48,6 +49,8 @@ pub(super) struct ConsumerPoll<'a> {
     pub(super) isolation: Isolation,
     /// Soft limit on the size of the response, in bytes.
     pub(super) bytes_max: usize,
+    /// The maximum number of records in the response.
+    pub(super) records_max: usize,
     /// The poll waits for this many bytes, until the deadline.
     pub(super) bytes_min: u64,
     pub(super) deadline: Instant,
@@ -60,7 +63,12 @@ struct CollectedRecords {
     pages: Vec<Vec<u8>>,
     ranges: DeliveryRanges,
     bytes: usize,
-    /// The first non-retriable error of a partition read.
+    count: usize,
+    /// Whether the response has reached a limit, or the next page has not fitted.
+    is_full: bool,
+    /// The partitions whose logs do not contain their positions, with those positions.
+    out_of_range: BTreeMap<TopicIdPartition, Offset>,
+    /// The first error that fails the poll.
     error: Option<OpError>,
 }
 
@@ -106,9 +114,15 @@ impl ConsumerPoll<'_> {
                     .send(Update::Skip(std::mem::take(&mut collected.ranges)))
                     .await?;
             }
-            if let Some(error) = collected.error.take().filter(|_| !has_records) {
-                self.reset_out_of_range(error).await?;
-            } else if (has_records || Instant::now() >= self.deadline)
+            let has_reset = !collected.out_of_range.is_empty();
+            if has_reset {
+                self.reset_positions(&collected.out_of_range).await?;
+            }
+            if let Some(error) = collected.error.take() {
+                return Err(with_seek_advice(error));
+            }
+            let is_overdue = !has_reset && Instant::now() >= self.deadline;
+            if (has_records || is_overdue)
                 && let Some(records) = self.deliver(collected).await?
             {
                 return Ok(records);
@@ -138,9 +152,6 @@ impl ConsumerPoll<'_> {
         let mut positions: Vec<(ConsumerPosition, Offset)> = readable
             .filter_map(|position| Some((position.clone(), position.next_offset?)))
             .collect();
-        // Start at a random partition, so that none is starved.
-        let first = rand::random_range(0..positions.len().max(1));
-        positions.rotate_left(first);
         self.read_available(&positions, &mut collected).await;
         while !collected.is_enough(self) && Instant::now() < self.deadline {
             for (position, next) in &mut positions {
@@ -159,28 +170,47 @@ impl ConsumerPoll<'_> {
     }
 
     /// Takes the records that are already there, until there are enough or the remaining reads stall.
+    /// The pages are added in the order of `positions`, so that a fast leader cannot starve the others.
     async fn read_available(
         &self,
         positions: &[(ConsumerPosition, Offset)],
         collected: &mut CollectedRecords,
     ) {
         let reads = self.partition_reads(positions, Duration::ZERO);
-        let mut reads = stream::iter(reads).buffer_unordered(READ_CONCURRENCY);
-        loop {
+        let mut unstarted = reads.into_iter().enumerate();
+        let mut running = FuturesUnordered::new();
+        // The results that wait for the read of an earlier turn, and the bytes of their records.
+        let mut early: BTreeMap<usize, PageResult> = BTreeMap::new();
+        let mut early_bytes = 0;
+        let mut next_turn = 0;
+        while !collected.is_full {
+            while running.len() < READ_CONCURRENCY
+                && early_bytes < self.bytes_max
+                && let Some((turn, read)) = unstarted.next()
+            {
+                running.push(read.map(move |result| (turn, result)));
+            }
             // Before the deadline, `wait_for_records` retries stalled reads. After the deadline nothing
             // retries them, so a poll that has no records yet waits longer here.
             let mut give_up_at = Instant::now() + STALL_TIMEOUT;
-            if collected.bytes == 0 && give_up_at >= self.deadline {
+            if collected.bytes + early_bytes == 0 && give_up_at >= self.deadline {
                 give_up_at = give_up_at.max(self.deadline + DEADLINE_GRACE);
             }
-            let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await
+            let Ok(Some((turn, result))) =
+                tokio::time::timeout_at(give_up_at, running.next()).await
             else {
-                return;
+                break;
             };
-            collected.add_page(partition_read, self.bytes_max);
-            if collected.bytes >= self.bytes_max {
-                return;
+            early_bytes += record_bytes(&result);
+            early.insert(turn, result);
+            while let Some(result) = early.remove(&next_turn) {
+                early_bytes -= record_bytes(&result);
+                next_turn += 1;
+                collected.add_page(result, self);
             }
+        }
+        for result in early.into_values() {
+            collected.add_page(result, self);
         }
     }
 
@@ -198,15 +228,15 @@ impl ConsumerPoll<'_> {
         let give_up_at = self.deadline + DEADLINE_GRACE;
         while let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await
         {
-            collected.add_page(partition_read, self.bytes_max);
-            if collected.ranges != before {
+            collected.add_page(partition_read, self);
+            if collected.ranges != before || collected.is_enough(self) {
                 break;
             }
         }
         while let Some(Some(partition_read)) = reads.next().now_or_never() {
-            collected.add_page(partition_read, self.bytes_max);
+            collected.add_page(partition_read, self);
         }
-        if collected.ranges == before {
+        if collected.ranges == before && !collected.is_enough(self) {
             // There were no records or no reachable leader, so back off before the next attempt.
             tokio::time::sleep_until(self.deadline.min(Instant::now() + RETRY_BACKOFF)).await;
         }
@@ -243,7 +273,7 @@ impl ConsumerPoll<'_> {
             isolation: self.isolation,
             batch_bytes_max: share.clamp(PARTITION_BYTES_MIN, READ_BYTES_MAX),
             payload_bytes_max: self.bytes_max,
-            records_max: usize::MAX,
+            records_max: self.records_max,
             wait,
         };
         let ops = self.consumer.ops;
@@ -275,46 +305,71 @@ impl ConsumerPoll<'_> {
         }))
     }
 
-    /// Resets the position in each partition whose offset is out of range. Any other error is
-    /// returned to the client.
-    async fn reset_out_of_range(&self, error: OpError) -> OpResult<()> {
-        if error.code != KafkaError::OffsetOutOfRange {
-            return Err(error);
-        }
-        let plan = self.next_plan().await?;
-        let positions = plan
-            .positions
-            .into_iter()
-            .filter_map(|position| Some((position.id, position.next_offset?)));
-        for (id, next) in positions {
+    /// Applies `auto.offset.reset` to those of `positions` that are still out of range. The new
+    /// positions are resolved at once, because `latest` skips whatever arrives until then.
+    async fn reset_positions(
+        &self,
+        positions: &BTreeMap<TopicIdPartition, Offset>,
+    ) -> OpResult<()> {
+        for (&id, &next) in positions {
             let bounds = self.consumer.ops.router.offsets(id, None).await?;
             if next < bounds.log_start || next > bounds.high_watermark {
                 tracing::info!(partition = %id, offset = %next, "a consumer's offset is out of range; resetting its position");
                 self.consumer.send(Update::ResetPosition(id, next)).await?;
             }
         }
-        Ok(())
+        self.consumer.initialise_positions().await
     }
+}
+
+/// Returns the encoder for a consumer's formats.
+pub(super) fn consumer_encoder(settings: &ConsumerSettings) -> JsonEncoder {
+    JsonEncoder {
+        format: settings.format.into(),
+        key_format: settings.key_format.unwrap_or(settings.format).into(),
+        is_v1: false,
+    }
+}
+
+/// Returns the encoded size of a page, or 0 if it has no records.
+fn record_bytes((_, _, page): &PageResult) -> usize {
+    let page = page.as_ref().ok().filter(|page| page.count > 0);
+    page.map_or(0, |page| page.encoded.len())
+}
+
+/// Adds the request that skips an undecodable record to its error.
+fn with_seek_advice(mut error: OpError) -> OpError {
+    let is_undecodable = matches!(
+        error.reason,
+        Some(Reason::FormatMismatch | Reason::UnreadableRecord)
+    );
+    if let Some(details) = error.details.as_deref().filter(|_| is_undecodable)
+        && let Some(next_offset) = details.get("next_offset")
+    {
+        let (topic, partition) = (&details["topic"], &details["partition"]);
+        error.message += &format!(
+            r#"; to do that, POST {{"offsets": [{{"topic": {topic}, "partition": {partition}, "offset": {next_offset}}}]}} to the consumer's /positions"#
+        );
+    }
+    error
 }
 
 impl CollectedRecords {
     fn is_enough(&self, poll: &ConsumerPoll<'_>) -> bool {
         let bytes = u64::try_from(self.bytes).unwrap_or(u64::MAX);
-        self.error.is_some() || bytes >= poll.bytes_min || self.bytes >= poll.bytes_max
+        let has_failure = self.error.is_some() || !self.out_of_range.is_empty();
+        has_failure || self.is_full || bytes >= poll.bytes_min
     }
 
-    /// Adds the page of one partition, unless it would make the response too large.
-    fn add_page(&mut self, (id, from, page): PageResult, bytes_max: usize) {
+    /// Adds the result of one partition, unless the response is full. A partition whose page does
+    /// not fit has the first turn in the next poll.
+    fn add_page(&mut self, (id, from, page): PageResult, poll: &ConsumerPoll<'_>) {
+        if self.is_full {
+            return;
+        }
         let page = match page {
             Ok(page) => page,
-            Err(error) if error.is_retriable => {
-                tracing::debug!(partition = %id, %error, "a consumer's partition is temporarily unreadable");
-                return;
-            }
-            Err(error) => {
-                self.error.get_or_insert(error);
-                return;
-            }
+            Err(error) => return self.add_error(id, from, error),
         };
         if page.count == 0 {
             // Markers and batches emptied by compaction contain no visible records; skip them.
@@ -323,12 +378,29 @@ impl CollectedRecords {
             }
             return;
         }
-        if self.bytes > 0 && self.bytes + page.encoded.len() > bytes_max {
+        let bytes = self.bytes + page.encoded.len();
+        let count = self.count + page.count;
+        self.is_full = bytes >= poll.bytes_max || count >= poll.records_max;
+        if self.count > 0 && (bytes > poll.bytes_max || count > poll.records_max) {
             return;
         }
-        self.bytes += page.encoded.len();
+        self.bytes = bytes;
+        self.count = count;
         self.extend_range(id, from, page.next);
         self.pages.push(page.encoded);
+    }
+
+    fn add_error(&mut self, id: TopicIdPartition, from: Offset, error: OpError) {
+        if error.is_retriable {
+            tracing::debug!(partition = %id, %error, "a consumer's partition is temporarily unreadable");
+        } else if self.ranges.contains_key(&id) && !is_denial(&error) {
+            // The partition's earlier offsets are delivered first, and the next read gets the error.
+            self.is_full = true;
+        } else if error.code == KafkaError::OffsetOutOfRange {
+            self.out_of_range.insert(id, from);
+        } else {
+            self.error.get_or_insert(error);
+        }
     }
 
     fn extend_range(&mut self, id: TopicIdPartition, from: Offset, end: Offset) {

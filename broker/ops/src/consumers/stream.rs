@@ -23,10 +23,10 @@ use trimaran_broker_coordinators::groups::{CoordinatorHandle, ReadPlan};
 use trimaran_coordinator::{DeliveryId, ReadAttempt};
 use trimaran_transport::{Peer, TransportError};
 
-use super::poll::ConsumerPoll;
+use super::poll::{ConsumerPoll, consumer_encoder};
 use super::{ConsumerName, ConsumerOps, LocalConsumer};
 use crate::forwarding::STREAM_IDLE_TIMEOUT;
-use crate::records::json::{JsonEncoder, JsonRepresentation};
+use crate::records::json::JsonEncoder;
 use crate::{ByteBudget, ByteShare, OpError, OpResult, RequestContext};
 
 /// Maximum time between two items of a stream.
@@ -80,10 +80,7 @@ impl RecordStream {
             name: consumer.name.clone(),
             attempt,
             delivery: attempt.id,
-            encoder: JsonEncoder {
-                format: JsonRepresentation::from(plan.settings.format),
-                is_v1: false,
-            },
+            encoder: consumer_encoder(&plan.settings),
             isolation: plan.settings.isolation,
             plan: Some(plan),
             ping_interval: PING_INTERVAL.min(session / 3),
@@ -170,6 +167,7 @@ impl StreamReader {
             encoder: self.encoder,
             isolation: self.isolation,
             bytes_max: CHUNK_BYTES,
+            records_max: usize::MAX,
             bytes_min: 1,
             deadline: Instant::now() + self.ping_interval,
         };

@@ -274,14 +274,18 @@ impl ResponseEncoder {
         .into_iter();
         let (start, mut formats) = (out.len(), (requested, requested));
         let (name, key_name) = loop {
-            let ((encoder, name), (of_key, key_name)) =
-                (json_encoder(formats.0), json_encoder(formats.1));
+            let (format, name) = representation(formats.0);
+            let (key_format, key_name) = representation(formats.1);
+            let encoder = JsonEncoder {
+                format,
+                key_format,
+                is_v1: false,
+            };
             match encoder.encode_record(
                 out,
                 &self.request.topic,
                 partition.partition,
                 record,
-                of_key.format,
                 schemas.as_deref_mut(),
             ) {
                 Ok(()) => break (name, key_name),
@@ -336,14 +340,12 @@ fn gap_after_leases(read: &LeasedBatches, batch: &RecordBatch) -> Option<OffsetR
     (first < end).then_some(OffsetRange::new(first, end))
 }
 
-/// Returns the encoder for a format, and the format's name.
-const fn json_encoder(format: QueueFormat) -> (JsonEncoder, &'static str) {
-    let (format, name) = match format {
+/// Returns the representation of a format, and the format's name.
+const fn representation(format: QueueFormat) -> (JsonRepresentation, &'static str) {
+    match format {
         QueueFormat::Json => (JsonRepresentation::Json, "json"),
         QueueFormat::Text => (JsonRepresentation::Text, "text"),
         QueueFormat::Binary => (JsonRepresentation::Binary, "binary"),
         QueueFormat::Schema => (JsonRepresentation::Schema, "schema"),
-    };
-    let is_v1 = false;
-    (JsonEncoder { format, is_v1 }, name)
+    }
 }

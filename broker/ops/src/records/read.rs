@@ -12,7 +12,7 @@ use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX, REQUEST_RECORDS_M
 use trimaran_types::{Backoff, KafkaError, Offset, PartitionIndex, TopicIdPartition, TopicName};
 
 use super::RecordOps;
-use super::json::{JsonEncoder, JsonRepresentation, append_json_array};
+use super::json::{JsonEncoder, append_json_array};
 use crate::schemas::{RecordSchemas, SchemaScope};
 use crate::{OpError, OpResult, RequestContext};
 
@@ -216,7 +216,7 @@ impl RecordOps {
             written.map(|written| (encoded, written))
         };
         let effort = codec_effort.saturating_add(CodecWork::json_effort(fetched_bytes));
-        let (encoded, written) = if encoder.format == JsonRepresentation::Schema {
+        let (encoded, written) = if encoder.uses_schemas() {
             let scope = SchemaScope::new(&self.schemas, context);
             let encode = move |schemas: &mut RecordSchemas| encode(Some(schemas));
             Box::pin(scope.run(encode)).await??

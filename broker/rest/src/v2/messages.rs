@@ -26,6 +26,7 @@ pub(crate) async fn messages(
     let (position, format) = parse_read(&path, &query, &headers)?;
     let encoder = JsonEncoder {
         format: format.into(),
+        key_format: format.into(),
         is_v1: true,
     };
     let Caller { ops, context, .. } = &caller;

@@ -22,6 +22,22 @@ pub struct CreateConsumerBody {
     /// or `protobuf`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<String>,
+    /// The format of keys, if it differs from `format`.
+    #[serde(
+        rename = "key.format",
+        alias = "key_format",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub key_format: Option<String>,
+    /// The maximum number of records of a poll that does not specify `max_records`.
+    #[serde(
+        rename = "max.poll.records",
+        alias = "max_poll_records",
+        alias = "max_records",
+        deserialize_with = "lenient::optional_integer",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub poll_records_max: Option<i64>,
     /// Where to start if there is no committed offset: `latest` (the default) or `earliest`.
     #[serde(rename = "auto.offset.reset", skip_serializing_if = "Option::is_none")]
     pub offset_reset: Option<String>,
@@ -161,8 +177,8 @@ pub struct CommitBody {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SeekBody {
-    /// The next record to read, by offset.
-    #[serde(deserialize_with = "lenient::or_default")]
+    /// The next record to read, by offset. It may also be named `partitions`, as in a commit.
+    #[serde(alias = "partitions", deserialize_with = "lenient::or_default")]
     pub offsets: Vec<ConsumerOffset>,
     /// The next record to read, by time: the first record at or after the timestamp.
     #[serde(deserialize_with = "lenient::or_default")]

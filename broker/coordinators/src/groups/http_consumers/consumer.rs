@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use tokio::sync::watch;
-use trimaran_coordinator::{ConsumerProgress, DeliveryId, MemberEpoch, Subscription, TopicPattern};
+use trimaran_coordinator::{
+    ConsumerProgress, DeliveryId, DeliveryRanges, MemberEpoch, Subscription, TopicPattern,
+};
 use trimaran_types::{MonotonicTime, TopicIdPartition};
 
 use super::settings::ConsumerSettings;
@@ -41,6 +43,8 @@ pub(super) struct HttpConsumer {
     /// Whether the consumer has reached its target assignment.
     pub(super) is_settled: bool,
     pub(super) progress: ConsumerProgress,
+    /// The last partition of the latest delivery. The next read begins after it.
+    pub(super) last_served: Option<TopicIdPartition>,
     /// The last delivery whose verdict a request has waited for, and when the first one began to wait.
     pub(super) awaited: Option<(DeliveryId, MonotonicTime)>,
     /// The deadline of a checkpoint that was put off.
@@ -64,6 +68,7 @@ impl HttpConsumer {
         Self {
             owner,
             progress: ConsumerProgress::new(!settings.auto_commit),
+            last_served: None,
             awaited: None,
             checkpoint_at: None,
             settings,
@@ -86,6 +91,14 @@ impl HttpConsumer {
     pub(super) fn session_timeout_ms(&self) -> u32 {
         let twice = self.settings.instance_timeout_ms.saturating_mul(2);
         u32::try_from(twice).unwrap_or(u32::MAX)
+    }
+
+    /// Records that a response has records of the partitions in `ranges`, which ends their turns.
+    pub(super) fn end_turns(&mut self, ranges: &DeliveryRanges) {
+        let previous = self.last_served;
+        let served = ranges.keys().copied();
+        let last = served.max_by_key(|id| (Some(*id) <= previous, *id));
+        self.last_served = last.or(previous);
     }
 
     pub(super) fn notify_changed(&self) {

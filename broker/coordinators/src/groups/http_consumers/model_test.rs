@@ -294,6 +294,8 @@ impl World {
         let auto_commit = self.auto_commit.unwrap_or(self.rng.random_bool(0.5));
         let settings = ConsumerSettings {
             format: EmbeddedFormat::Json,
+            key_format: None,
+            poll_records_max: None,
             reset: OffsetReset::Earliest,
             auto_commit,
             fetch_min_bytes: None,

@@ -21,7 +21,7 @@ const PERSIST_INTERVAL_MS: u64 = 5_000;
 pub struct ReadPlan {
     /// The consumer's settings.
     pub settings: ConsumerSettings,
-    /// The position in each assigned partition.
+    /// The position in each assigned partition, in the order of their turns.
     pub positions: Vec<ConsumerPosition>,
     /// The topics on which the reader needs Read. Empty unless the broker enforces ACLs.
     pub topics: BTreeSet<TopicName>,
@@ -98,9 +98,13 @@ impl Shard {
                     end,
                 })
             });
+        let mut positions: Vec<ConsumerPosition> = positions.collect();
+        let served =
+            positions.partition_point(|position| Some(position.id) <= consumer.last_served);
+        positions.rotate_left(served);
         Ok(ReadPlan {
             settings: consumer.settings.clone(),
-            positions: positions.collect(),
+            positions,
             topics: match self.enforces_acls() {
                 true => self.consumer_scope(name)?.topics,
                 false => BTreeSet::new(),

@@ -175,8 +175,11 @@ impl ConsumerAction for Deliver {
     const IS_CANCELLABLE: bool = true;
 
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<Self::Response> {
-        let progress = &mut shard.touch_consumer(name)?.progress;
-        Ok(progress.deliver(self.attempt, self.id, self.ranges)?)
+        let consumer = shard.touch_consumer(name)?;
+        consumer.end_turns(&self.ranges);
+        Ok(consumer
+            .progress
+            .deliver(self.attempt, self.id, self.ranges)?)
     }
 }
 

@@ -1,5 +1,7 @@
 //! [`ConsumerSettings`]: the settings of an HTTP consumer.
 
+use std::num::NonZeroUsize;
+
 use serde::{Deserialize, Serialize};
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::EmbeddedFormat;
@@ -7,8 +9,14 @@ use trimaran_api::rest::EmbeddedFormat;
 /// The settings of an HTTP consumer, which are fixed at its creation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerSettings {
-    /// How keys and values are encoded in JSON.
+    /// How values are encoded in JSON, and keys too unless they have a format of their own.
     pub format: EmbeddedFormat,
+    /// How keys are encoded in JSON.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_format: Option<EmbeddedFormat>,
+    /// The maximum number of records of a poll that has no limit of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub poll_records_max: Option<NonZeroUsize>,
     /// Where to start in a partition that has no committed offset.
     pub reset: OffsetReset,
     /// Whether processed offsets are committed automatically.

@@ -41,6 +41,7 @@ fn encode_and_parse(
         bytes_max,
         records_max: usize::MAX,
         format,
+        key_format: format,
         is_v1: false,
     };
     let mut out = Vec::new();

@@ -54,13 +54,20 @@ impl From<EmbeddedFormat> for JsonRepresentation {
 /// The form in which a read returns its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JsonEncoder {
-    /// The representation of keys and values.
+    /// The representation of values.
     pub format: JsonRepresentation,
+    /// The representation of keys.
+    pub key_format: JsonRepresentation,
     /// Whether to omit the topic, the timestamp and the headers, as the v1 API does.
     pub is_v1: bool,
 }
 
 impl JsonEncoder {
+    /// Returns whether keys or values need the registry.
+    pub(crate) fn uses_schemas(self) -> bool {
+        [self.format, self.key_format].contains(&JsonRepresentation::Schema)
+    }
+
     /// Appends the visible records of `read` to `out` as one array; see [`write_records`].
     pub(super) fn encode(
         self,
@@ -76,6 +83,7 @@ impl JsonEncoder {
             bytes_max: read.payload_bytes_max,
             records_max: read.records_max,
             format: self.format,
+            key_format: self.key_format,
             is_v1: self.is_v1,
         };
         write_records(out, &params, records, schemas)
@@ -88,7 +96,6 @@ impl JsonEncoder {
         topic: &TopicName,
         partition: PartitionIndex,
         record: &RecordView<'_>,
-        key_format: JsonRepresentation,
         schemas: Option<&mut RecordSchemas>,
     ) -> OpResult<()> {
         let params = EncodeParams {
@@ -98,11 +105,10 @@ impl JsonEncoder {
             bytes_max: usize::MAX,
             records_max: 1,
             format: self.format,
+            key_format: self.key_format,
             is_v1: self.is_v1,
         };
-        let mut writer = ArrayWriter::new(out, &params, schemas);
-        writer.key_format = key_format;
-        writer.write(record)
+        ArrayWriter::new(out, &params, schemas).write(record)
     }
 }
 
@@ -135,6 +141,7 @@ struct EncodeParams<'a> {
     /// Maximum number of records.
     records_max: usize,
     format: JsonRepresentation,
+    key_format: JsonRepresentation,
     /// Whether to use the v1 format, which omits the topic, timestamp and headers.
     is_v1: bool,
 }
@@ -223,7 +230,6 @@ struct ArrayWriter<'a> {
     count: usize,
     next: Offset,
     payload_bytes: usize,
-    key_format: JsonRepresentation,
 }
 
 impl<'a> ArrayWriter<'a> {
@@ -239,7 +245,6 @@ impl<'a> ArrayWriter<'a> {
             count: 0,
             next: params.offset,
             payload_bytes: 0,
-            key_format: params.format,
         }
     }
 
@@ -269,8 +274,10 @@ impl<'a> ArrayWriter<'a> {
         self.count += 1;
         self.next = record.offset.next();
         // Decoded records can be many times larger than stored ones.
-        self.payload_bytes += match self.params.format {
-            JsonRepresentation::Schema => payload.max(self.out.len() - before),
+        self.payload_bytes += match (self.params.key_format, self.params.format) {
+            (JsonRepresentation::Schema, _) | (_, JsonRepresentation::Schema) => {
+                payload.max(self.out.len() - before)
+            }
             _ => payload,
         };
         Ok(self.payload_bytes < self.params.bytes_max
@@ -342,7 +349,7 @@ impl<'a> ArrayWriter<'a> {
             return Ok(());
         };
         let format = match field {
-            Field::Key => self.key_format,
+            Field::Key => self.params.key_format,
             Field::Value => self.params.format,
         };
         match format {
@@ -396,13 +403,25 @@ impl<'a> ArrayWriter<'a> {
     }
 
     fn format_mismatch_error(&self, what: &str, offset: Offset, form: &str) -> OpError {
+        let (topic, partition) = (self.params.topic, self.params.partition);
+        let next = offset.next();
         let message = format!(
-            "the {what} at offset {offset} is not {form}; read it with Accept: \
-             application/vnd.kafka.binary.v2+json, or continue at the next offset"
+            "the {what} at offset {offset} is not {form}; read {topic}-{partition} with another {what} \
+             format, such as binary, or continue at offset {next}"
         );
         OpError::new(KafkaError::InvalidRequest, message)
             .with_reason(Reason::FormatMismatch)
-            .with_details(serde_json::json!({ "offset": offset }))
+            .with_details(self.position_details(offset, next))
+    }
+
+    /// Returns the details with which a program can skip the offsets from `first` up to `next`.
+    fn position_details(&self, first: Offset, next: Offset) -> serde_json::Value {
+        serde_json::json!({
+            "topic": self.params.topic,
+            "partition": self.params.partition,
+            "offset": first,
+            "next_offset": next,
+        })
     }
 
     /// Creates the error for a batch that has a valid checksum but is undecodable or too large for
@@ -415,13 +434,14 @@ impl<'a> ArrayWriter<'a> {
     ) -> OpError {
         let header = batch.header();
         let (first, next) = (header.base_offset, header.next_offset());
+        let (topic, partition) = (self.params.topic, self.params.partition);
         let message = format!(
-            "the batch at offset {first} cannot be read: {error}; continue at offset {next}"
+            "in {topic}-{partition}, the batch at offset {first} cannot be read: {error}; continue at offset {next}"
         );
         OpError::new(kafka_error, message)
             .with_reason(Reason::UnreadableRecord)
             .with_retriable(false)
-            .with_details(serde_json::json!({ "offset": first, "next_offset": next }))
+            .with_details(self.position_details(first, next))
     }
 
     fn corruption_error(&self, error: &dyn std::error::Error) -> OpError {

@@ -321,6 +321,12 @@ fn records() -> Operation {
             "The `Consumer-Token` of the last response that the client has, or `start`. With it, a \
              lost, delayed or repeated request or response skips no record.",
         )
+        .header(CONSUMER_TOKEN, token_schema(), "An alternative to `token`.")
+        .query(
+            "max_records",
+            json!({ "type": "integer", "minimum": 1, "maximum": i32::MAX }),
+            "The maximum number of records. It overrides the consumer's `max.poll.records`.",
+        )
         .query("read", integer_schema(u64::MAX), READ_DESCRIPTION)
         .response_header(CONSUMER_TOKEN, "The `token` for the next poll or commit.")
         .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
@@ -340,7 +346,9 @@ fn offsets() -> Vec<Operation> {
                  `partitions` the next ones to read.",
             )
             .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
-            .query("token", token_schema(), "The `Consumer-Token` of the last response that a commit without a body covers.").body_as::<CommitBody>(V2_JSON, json!({ "offsets": [offset] }))
+            .query("token", token_schema(), "The `Consumer-Token` of the last response that a commit without a body covers.")
+            .header(CONSUMER_TOKEN, token_schema(), "An alternative to `token`.")
+            .body_as::<CommitBody>(V2_JSON, json!({ "offsets": [offset] }))
             .optional_body()
             .response::<Vec<ConsumerPartitions>>(200)
             .empty_response(204)

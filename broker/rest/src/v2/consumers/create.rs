@@ -1,6 +1,7 @@
 //! Creates consumer instances (`POST /consumers/{group}`) and deletes them.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 
 use axum::http::HeaderMap;
 use serde::Deserialize;
@@ -150,7 +151,9 @@ fn parse_settings(
     instance_timeout_ms: i64,
     reset: OffsetReset,
 ) -> Result<ConsumerSettings, ApiError> {
-    let format = parse_format(body)?;
+    let format = parse_format("format", body.format.as_deref().unwrap_or("binary"))?;
+    let key_format = body.key_format.as_deref();
+    let key_format = key_format.map(|name| parse_format("key.format", name));
     let reset = match body.offset_reset.as_deref() {
         None => reset,
         Some("earliest" | "smallest") => OffsetReset::Earliest,
@@ -205,6 +208,8 @@ fn parse_settings(
     }
     Ok(ConsumerSettings {
         format,
+        key_format: key_format.transpose()?,
+        poll_records_max: parse_poll_records_max(body)?,
         reset,
         auto_commit,
         fetch_min_bytes,
@@ -214,11 +219,20 @@ fn parse_settings(
     })
 }
 
-fn parse_format(body: &CreateConsumerBody) -> Result<EmbeddedFormat, ApiError> {
-    let name = body.format.as_deref().unwrap_or("binary");
+fn parse_poll_records_max(body: &CreateConsumerBody) -> Result<Option<NonZeroUsize>, ApiError> {
+    let parse = |count: i64| {
+        let limit = usize::try_from(count).ok().and_then(NonZeroUsize::new);
+        limit.ok_or_else(|| {
+            invalid_setting("max.poll.records", &count.to_string(), "a positive number")
+        })
+    };
+    body.poll_records_max.map(parse).transpose()
+}
+
+fn parse_format(setting: &str, name: &str) -> Result<EmbeddedFormat, ApiError> {
     let format = EmbeddedFormat::ALL.into_iter().find(|it| it.name() == name);
     let expected = "binary, json, text, avro, jsonschema or protobuf";
-    format.ok_or_else(|| invalid_setting("format", name, expected).with_code(422))
+    format.ok_or_else(|| invalid_setting(setting, name, expected).with_code(422))
 }
 
 fn parse_fetch_min_bytes(body: &CreateConsumerBody) -> Result<Option<u64>, ApiError> {
@@ -261,6 +275,8 @@ mod tests {
     fn invalid_settings_get_rest_proxy_error_codes() {
         for (json, status, code) in [
             (r#"{"format":"xml"}"#, 422, 422),
+            (r#"{"key.format":"xml"}"#, 422, 422),
+            (r#"{"max.poll.records":0}"#, 422, 42204),
             (r#"{"auto.offset.reset":"soon"}"#, 422, 42204),
             (r#"{"auto.commit.enable":"perhaps"}"#, 422, 42204),
             (r#"{"isolation.level":"committed"}"#, 422, 42204),

@@ -31,6 +31,16 @@ struct CommitAllBody {
     _partitions: IgnoredAny,
 }
 
+/// The fields allowed in a seek that names no partition.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct EmptySeekBody {
+    #[serde(rename = "offsets", alias = "partitions")]
+    _offsets: IgnoredAny,
+    #[serde(rename = "timestamps")]
+    _timestamps: IgnoredAny,
+}
+
 /// Commits the offsets in the body or, if there are none, all records that were delivered.
 pub(crate) async fn commit(
     Caller { ops, context, .. }: Caller,
@@ -61,7 +71,7 @@ pub(crate) async fn commit(
         OffsetsToCommit::Positions(to_commit)
     };
     ops.consumers
-        .commit_consumer(&context, name, to_commit, token(&query)?)
+        .commit_consumer(&context, name, to_commit, token(&query, &headers)?)
         .await?;
     if is_redpanda_form || behaviour.commit_returns_no_content {
         return Ok(no_content());
@@ -131,8 +141,13 @@ pub(crate) async fn committed(
 pub(crate) async fn seek(
     caller: Caller,
     ConsumerPath(name): ConsumerPath,
-    OptionalBody(body): OptionalBody<SeekBody>,
+    RawBody(bytes): RawBody,
 ) -> HttpResult {
+    let body: SeekBody = parse(&bytes)?;
+    if body == SeekBody::default() {
+        // A misspelled field must not turn a seek into a success without an effect.
+        parse::<EmptySeekBody>(&bytes)?;
+    }
     let mut targets = Vec::new();
     for entry in body.offsets {
         if entry.offset.0 < 0 {

@@ -4,14 +4,15 @@
 use std::sync::Arc;
 
 use axum::extract::{FromRequest, FromRequestParts, Request};
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trimaran_api::ApiError;
+use trimaran_api::headers::CONSUMER_TOKEN;
 use trimaran_api::rest::ConsumerPartitions;
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::consumers::{ConsumerName, DeliveryId, GroupId, MemberId};
@@ -22,6 +23,14 @@ use crate::content_type::V2;
 use crate::error::json_bytes;
 use crate::params::{PathParams, QueryArgs};
 use crate::{HttpError, request_body};
+
+/// The spellings of the query parameter with the token.
+const TOKEN_PARAMETERS: [&str; 4] = [
+    "token",
+    "consumer_token",
+    "consumer-token",
+    "Consumer-Token",
+];
 
 /// Parses a group id from a path.
 pub(crate) fn group_id(text: &str) -> Result<GroupId, ApiError> {
@@ -115,19 +124,28 @@ pub(super) fn listed_partitions(body: ConsumerPartitions) -> Vec<TopicPartition>
     partitions.collect()
 }
 
-/// Parses the `token` argument. An empty one counts as `start`, so that a client can begin with an empty variable.
-pub(super) fn token(query: &QueryArgs) -> Result<Option<DeliveryId>, ApiError> {
-    let parse = |text: &str| {
-        if text.is_empty() {
-            Ok(DeliveryId::START)
-        } else {
-            text.parse()
+/// Parses the token, which is the parameter `token` or the header `Consumer-Token`. An empty one counts
+/// as `start`, so that a client can begin with an empty variable.
+pub(super) fn token(
+    query: &QueryArgs,
+    headers: &HeaderMap,
+) -> Result<Option<DeliveryId>, ApiError> {
+    let invalid = |cause: &str| ApiError::new(400, format!("invalid token: {cause}"));
+    let in_query = TOKEN_PARAMETERS
+        .into_iter()
+        .filter_map(|name| query.all(name).into_iter().next());
+    let in_header = headers
+        .get(CONSUMER_TOKEN)
+        .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    let mut found = None;
+    for text in in_query.chain(in_header) {
+        let token = match text.trim() {
+            "" => DeliveryId::START,
+            text => text.parse().map_err(invalid)?,
+        };
+        if *found.get_or_insert(token) != token {
+            return Err(invalid("the request has two different ones"));
         }
-    };
-    let token = query
-        .all("token")
-        .first()
-        .map(|it| parse(it.trim()))
-        .transpose();
-    token.map_err(|cause| ApiError::new(400, format!("invalid token: {cause}")))
+    }
+    Ok(found)
 }
