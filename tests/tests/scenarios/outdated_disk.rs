@@ -18,6 +18,7 @@ const OUTDATED: NodeName = NodeName::Broker(1);
 const INTACT: NodeName = NodeName::Broker(2);
 /// The outdated leader commits a new record only in the topic `written`.
 const TOPICS: [&str; 2] = ["idle", "written"];
+const STATE_TOPIC: &str = "__transaction_state";
 
 #[test]
 fn committed_records_survive_a_leader_with_an_outdated_disk() {
@@ -95,7 +96,7 @@ fn transactions_keep_their_outcomes_or_are_reported_as_hanging() {
         let unmarked_commit = OpenTransaction::begin(cluster, "unmarked-commit", 1).await?;
         let unmarked_abort = OpenTransaction::begin(cluster, "unmarked-abort", 1).await?;
         let running = OpenTransaction::begin(cluster, "running", 1).await?;
-        move_to(&admin, "__transaction_state", 0, &[3]).await?;
+        move_to(&admin, STATE_TOPIC, 0, &[3]).await?;
         stop_and_copy_disk(cluster, &admin).await?;
 
         unmarked_commit.end(true).await?;
@@ -135,6 +136,46 @@ fn transactions_keep_their_outcomes_or_are_reported_as_hanging() {
         running.end(true).await?;
         wait_for_values(cluster, 1, &["unmarked-commit 0", "running 0"]).await?;
         cluster.wait_for_health(3, "HEALTHY", &[]).await?;
+        Ok(())
+    });
+}
+
+/// The outdated coordinator may have aborted it in some partitions.
+#[test]
+fn transaction_that_is_ongoing_in_a_recovered_coordinator_cannot_commit() {
+    let spec = ClusterSpec::new(1, 3)
+        .broker_setting("transaction.state.log.num.partitions", 1)
+        .broker_setting("transaction.state.log.replication.factor", 2)
+        .broker_setting("transaction.state.log.min.isr", 1);
+    scenario(&spec, async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        admin
+            .create_topic(TOPIC, 1, 1, &[("retention.ms", "-1")])
+            .await?;
+        move_to(&admin, TOPIC, 0, &[3]).await?;
+        OpenTransaction::begin(cluster, "earlier", 0)
+            .await?
+            .end(true)
+            .await?;
+        move_to(&admin, STATE_TOPIC, 0, &[1, 2]).await?;
+        stop_and_copy_disk(cluster, &admin).await?;
+        let ongoing = OpenTransaction::begin(cluster, "ongoing", 0).await?;
+        cluster.restart(OUTDATED).await?;
+        admin.wait_for_full_isr(STATE_TOPIC, TIMEOUT).await?;
+        lead_from_the_copy(cluster, &admin).await?;
+        cluster.restart(INTACT).await?;
+        let advice = ["trimaran elect --recover __transaction_state-0"];
+        cluster.wait_for_health(3, "CRITICAL", &advice).await?;
+        cluster
+            .trimaran(&["elect", "--recover", "__transaction_state-0"])
+            .await?;
+
+        OpenTransaction::begin(cluster, "later", 0)
+            .await?
+            .end(true)
+            .await?;
+        wait_for_values(cluster, 0, &["earlier 0", "later 0"]).await?;
+        ensure!(ongoing.producer.end(ongoing.identity, true).await.is_err());
         Ok(())
     });
 }

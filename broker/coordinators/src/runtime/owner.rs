@@ -82,6 +82,7 @@ impl<S: CoordinatedState> Owner<S> {
             let mut shard = S::new(ShardContext {
                 shared: &self.shared,
                 image,
+                partition: self.log.id,
                 epoch: self.log.epoch,
                 handle: &self.handle,
             });

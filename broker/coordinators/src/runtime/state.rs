@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use trimaran_metadata::MetadataImage;
 use trimaran_records::TransactionEnd;
-use trimaran_types::{LeaderEpoch, MonotonicTime, ProducerId, Timestamp};
+use trimaran_types::{LeaderEpoch, MonotonicTime, ProducerId, Timestamp, TopicIdPartition};
 
 use super::error::CoordinationError;
 use super::handle::Handle;
@@ -71,6 +71,8 @@ pub struct ShardContext<'a, S: CoordinatedState> {
     pub shared: &'a S::Shared,
     /// The latest metadata image.
     pub image: Arc<MetadataImage>,
+    /// The partition of the internal topic.
+    pub partition: TopicIdPartition,
     /// This broker's leader epoch for the partition.
     pub epoch: LeaderEpoch,
     /// A handle to the state's own owner, through which background tasks report back.

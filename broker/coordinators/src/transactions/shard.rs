@@ -80,6 +80,9 @@ pub struct TransactionShard {
     /// writes all markers again.
     marker_tasks: JoinSet<()>,
     markers: MarkerSender,
+    /// Whether a recovery has elected this log. The outdated coordinator before it may have written
+    /// abort markers for the transactions that are ongoing here, so their commits must fail.
+    is_recovered: bool,
     epoch: LeaderEpoch,
     handle: Handle<Self>,
 }
@@ -111,6 +114,8 @@ impl CoordinatedState for TransactionShard {
             counts: counts.clone(),
             marker_tasks: JoinSet::new(),
             markers: markers.clone(),
+            is_recovered: (context.image.partition(context.partition))
+                .is_some_and(|state| state.history.is_recovering),
             epoch: context.epoch,
             handle: context.handle.clone(),
         }
@@ -127,6 +132,12 @@ impl CoordinatedState for TransactionShard {
 
     fn start(&mut self) {
         self.pending_markers = self.transactions.pending_markers().collect();
+        if self.is_recovered {
+            for decision in self.transactions.abort_ongoing(self.wall_time) {
+                // No caller waits for a reply.
+                let _ = self.apply_decision(decision);
+            }
+        }
         // The log does not record connections, so any that is already open may hold a delayed request.
         for (id, transaction) in self.transactions.iter() {
             if transaction.state == TransactionState::Ongoing {

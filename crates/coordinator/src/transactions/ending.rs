@@ -205,6 +205,18 @@ impl Transactions {
         self.write(id, transaction, reply)
     }
 
+    /// Aborts every ongoing transaction, as its timeout would. The owner calls this if another
+    /// coordinator may have aborted some of them without a trace in this log.
+    pub fn abort_ongoing(&mut self, now: Timestamp) -> Vec<TransactionDecision<()>> {
+        let all = self.by_id.iter();
+        let ongoing = all.filter(|(_, stored)| stored.state == TransactionState::Ongoing);
+        let ongoing: Vec<_> = ongoing
+            .map(|(id, stored)| (id.clone(), stored.epoch))
+            .collect();
+        let abort = |(id, epoch)| self.fence(now, &id, Some(epoch), Ok(()));
+        ongoing.into_iter().map(abort).collect()
+    }
+
     /// Completes a transaction after all its markers are written.
     pub fn markers_written(
         &mut self,
