@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{MetadataRequest, TopicName};
 use serde_json::{Value, json};
 use trimaran_tests::client::KafkaConnection;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
@@ -277,6 +279,35 @@ fn replacement_is_rejected_while_clients_use_the_name_or_cannot_be_checked() {
         let output = run(cluster, &format!("{REPLACE} --force")).await?;
         ensure!(output.contains("warning: not all clients"), "{output}");
         Ok(())
+    });
+}
+
+#[test]
+fn client_that_waits_for_a_reused_name_is_named_after_a_purge_and_a_restart() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        create(cluster, 1, &["old0"]).await?;
+        run(cluster, "topic delete orders").await?;
+        create(cluster, 1, &["new0"]).await?;
+        let deleted = run(cluster, "topic list --deleted --json").await?;
+        run(cluster, "config set delete.topic.grace.ms=0").await?;
+        run(cluster, "topic delete orders").await?;
+        ensure!(run(cluster, "topic list --deleted --json").await? == deleted);
+        cluster.kill(NodeName::Broker(1))?;
+        cluster.restart(NodeName::Broker(1)).await?;
+
+        let topic = MetadataRequestTopic::default().with_name(Some(TopicName("orders".into())));
+        let request = MetadataRequest::default()
+            .with_topics(Some(vec![topic]))
+            .with_allow_auto_topic_creation(false);
+        let mut kafka = KafkaConnection::open_any(&cluster.bootstrap_servers()).await?;
+        kafka.call(9, &request).await?;
+        let rejection = format!("{:?}", run(cluster, "topic undelete orders").await);
+        ensure!(rejection.contains("lose records: client '"), "{rejection}");
+        drop(kafka);
+        cluster
+            .wait_for_output("topic undelete orders", &["was restored"])
+            .await?;
+        expect(cluster, &["old0"], None).await
     });
 }
 

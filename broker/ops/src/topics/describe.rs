@@ -15,7 +15,7 @@ use super::TopicOps;
 use crate::fan_out::join_bounded;
 use crate::leaders::wait_for_failure_notice;
 use crate::security::Access;
-use crate::topics::TopicRef;
+use crate::topics::{TopicRef, TopicUse};
 use crate::{OpResult, RequestContext};
 
 /// The maximum number of partitions in one page (`max.request.partition.size.limit`).
@@ -237,6 +237,15 @@ impl TopicOps {
         ClusterMetadata { brokers, topics }
     }
 
+    /// Notes a client that would use a deleted topic of this name as soon as it is restored.
+    fn record_waiting_client(&self, context: &RequestContext, name: &TopicName) {
+        let image = self.metadata.image();
+        if let Some(deleted) = image.deleted_topics.named(name).next() {
+            self.users
+                .record(context, &image, &deleted.topic, TopicUse::Wait);
+        }
+    }
+
     /// Waits for a topic that has just been created, or creates it if `create_missing` is set.
     ///
     /// # Errors
@@ -250,7 +259,13 @@ impl TopicOps {
         self.authorizer
             .require_on_topic(context, Operation::Describe, name)?;
         let exists = match TopicName::new(name) {
-            Ok(name) => self.resolve_topic(&name).await.is_ok(),
+            Ok(name) => {
+                let exists = self.resolve_topic(&name).await.is_ok();
+                if !exists {
+                    self.record_waiting_client(context, &name);
+                }
+                exists
+            }
             Err(_) => false,
         };
         if !exists && create_missing {

@@ -24,6 +24,8 @@ pub(crate) enum TopicUser {
     Consumer(String),
     /// A connection that produces, by its client id and host.
     Producer(String),
+    /// A connection that has asked for the name while no topic had it, by its client id and host.
+    Waiting(String),
 }
 
 /// How a request uses a topic.
@@ -31,7 +33,11 @@ pub(crate) enum TopicUser {
 pub(crate) enum TopicUse<'a> {
     Fetch,
     Produce,
-    Commit { group: &'a str },
+    /// A request for the metadata of a deleted topic's name.
+    Wait,
+    Commit {
+        group: &'a str,
+    },
 }
 
 #[derive(Debug)]
@@ -42,6 +48,7 @@ struct UsedTopic {
     consumer: Option<TopicUser>,
     producer: Option<TopicUser>,
     group: Option<TopicUser>,
+    waiting: Option<TopicUser>,
 }
 
 type ConnectionTopics = Mutex<BTreeMap<TopicId, UsedTopic>>;
@@ -83,6 +90,7 @@ impl TopicUsers {
             consumer: None,
             producer: None,
             group: None,
+            waiting: None,
         });
         used.used_at = used.used_at.max(image.position.next_offset);
         match usage {
@@ -92,6 +100,9 @@ impl TopicUsers {
             TopicUse::Produce => used
                 .producer
                 .get_or_insert_with(|| TopicUser::Producer(client_label(context))),
+            TopicUse::Wait => used
+                .waiting
+                .get_or_insert_with(|| TopicUser::Waiting(client_label(context))),
             TopicUse::Commit { group } => used
                 .group
                 .get_or_insert_with(|| TopicUser::Group(group.to_owned())),
@@ -118,17 +129,33 @@ impl TopicUsers {
         topic_id: TopicId,
         since: MetadataOffset,
     ) -> Vec<TopicUser> {
+        self.select(name, since, |id, used| {
+            let users = [&used.consumer, &used.producer, &used.group].into_iter();
+            users
+                .flatten()
+                .filter(|_| id != topic_id)
+                .cloned()
+                .collect()
+        })
+    }
+
+    /// Returns the clients that have asked for `name` after `since`, while no topic had it.
+    pub(crate) fn waiting_for(&self, name: &TopicName, since: MetadataOffset) -> Vec<TopicUser> {
+        self.select(name, since, |_, used| Vec::from_iter(used.waiting.clone()))
+    }
+
+    fn select(
+        &self,
+        name: &TopicName,
+        since: MetadataOffset,
+        users_of: impl Fn(TopicId, &UsedTopic) -> Vec<TopicUser>,
+    ) -> Vec<TopicUser> {
         let connections = self.connections.lock().clone();
         let mut users = Vec::new();
         for topics in connections.iter().filter_map(Weak::upgrade) {
             for (id, used) in topics.lock().iter() {
-                if *id != topic_id && used.name == *name && used.used_at > since {
-                    users.extend(
-                        [&used.consumer, &used.producer, &used.group]
-                            .into_iter()
-                            .flatten()
-                            .cloned(),
-                    );
+                if used.name == *name && used.used_at > since {
+                    users.extend(users_of(*id, used));
                 }
             }
         }

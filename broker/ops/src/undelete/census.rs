@@ -37,9 +37,10 @@ pub struct UsersQuery {
 /// Where a broker looks for clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Scope {
-    /// The metadata shows no reuse of the name, but connections may have used a purged topic.
+    /// The metadata shows no reuse of the name. Below `metadata.version` 11 it shows no purged topic,
+    /// which connections may have used.
     Connections,
-    /// Connections, groups, transactions and mirrors.
+    /// Connections, also those that only wait for the name, and groups, transactions and mirrors.
     All,
     /// The broker first waits until it has applied the restoration.
     ConnectionsAfterRestoration,
@@ -75,7 +76,12 @@ impl UndeleteOps {
         let mut report = UsersReport::default();
         match query.scope {
             Scope::Connections => {}
-            Scope::All => report = self.query_coordinators(query).await?,
+            Scope::All => {
+                report = self.query_coordinators(query).await?;
+                // Such a client may have used the other topic on an earlier connection.
+                let waiting = self.topics.users.waiting_for(&query.name, query.deleted_at);
+                report.users.extend(waiting);
+            }
             Scope::ConnectionsAfterRestoration => {
                 let is_restored =
                     |image: &MetadataImage| image.topics.get(query.topic_id).is_some();

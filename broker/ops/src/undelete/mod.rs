@@ -220,7 +220,9 @@ fn plan_census(
     if selected.next().is_some() || (is_taken && !request.replace) {
         return None;
     }
-    let was_reused = is_taken || namesakes().any(|other| other.offset > deletion.offset);
+    let was_reused = is_taken
+        || deletion.has_purged_namesake
+        || namesakes().any(|other| other.offset > deletion.offset);
     Some(UsersQuery {
         name: name.clone(),
         topic_id: deletion.topic_id,
@@ -264,6 +266,7 @@ fn name_users(access: &Access<'_>, users: &BTreeSet<TopicUser>) -> String {
             .then(|| format!("the open transaction of '{id}'")),
         TopicUser::Mirror(name) => sees_cluster.then(|| format!("mirror '{name}'")),
         TopicUser::Consumer(label) => sees_cluster.then(|| format!("consumer {label}")),
+        TopicUser::Waiting(label) => sees_cluster.then(|| format!("client {label}")),
         TopicUser::Producer(label) => sees_cluster.then(|| format!("producer {label}")),
     });
     let mut names: Vec<_> = visible.collect();

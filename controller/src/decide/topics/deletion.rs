@@ -67,6 +67,7 @@ pub(crate) fn delete_topic(
                 deleted_at,
                 offset: view.position.next_offset,
                 expires_at: Timestamp(deleted_at.0.saturating_add_unsigned(grace_ms)),
+                has_purged_namesake: false,
             };
             vec![deletion.into()]
         }

@@ -138,7 +138,7 @@ metadata_records! {
     /// A mode of the schema registry was set or removed.
     SchemaMode = 1;
     /// A topic was deleted, and can still be restored.
-    SoftDeleteTopic = 0;
+    SoftDeleteTopic = 1;
     /// A deleted topic was restored.
     RestoreTopic = 0;
     /// A transaction ended while one of its topics was deleted.
@@ -214,6 +214,7 @@ impl MetadataRecord {
             Self::Config(record) if matches!(record.resource_type, ConfigResourceType::Group) => 1,
             Self::FeatureLevel(record) if record.origin.is_some() => 1,
             Self::Partition(record) => (!record.history.is_empty()).into(),
+            Self::SoftDeleteTopic(record) => record.has_purged_namesake.into(),
             Self::RegisterBroker(_) | Self::Config(_) | Self::FeatureLevel(_) => 0,
             _ => self.record_type().version_max(),
         }
@@ -261,6 +262,7 @@ impl MetadataRecord {
 
             (RecordType::Config, 1) => MetadataVersion::V6,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
+            (RecordType::Partition | RecordType::SoftDeleteTopic, 1) => MetadataVersion::V11,
             (
                 RecordType::SoftDeleteTopic
                 | RecordType::RestoreTopic
@@ -279,7 +281,6 @@ impl MetadataRecord {
                 | RecordType::RemotePartition,
                 _,
             ) => MetadataVersion::V10,
-            (RecordType::Partition, 1) => MetadataVersion::V11,
             _ => MetadataVersion::V1,
         }
     }

@@ -81,6 +81,16 @@ fn register_with_kafka() -> MetadataRecord {
     .into()
 }
 
+fn deletion_with_purged_namesake() -> MetadataRecord {
+    MetadataRecord::from(SoftDeleteTopic {
+        topic_id: topic_id(),
+        deleted_at: Timestamp(1_000),
+        offset: MetadataOffset(7),
+        expires_at: Timestamp(901_000),
+        has_purged_namesake: true,
+    })
+}
+
 fn partition_with_history() -> MetadataRecord {
     let history = ReplicaHistory {
         unclean_epoch: Some(LeaderEpoch(0)),
@@ -294,6 +304,7 @@ fn maintenance_samples() -> Vec<(&'static str, MetadataRecord)> {
         deleted_at: Timestamp(1_000),
         offset: MetadataOffset(7),
         expires_at: Timestamp(901_000),
+        has_purged_namesake: false,
     };
     let marker = DeferredMarker {
         partition: TopicIdPartition {
@@ -491,7 +502,10 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         context_samples(),
         mirror_samples(),
         remote_samples(),
-        vec![("partition-history", partition_with_history())],
+        vec![
+            ("partition-history", partition_with_history()),
+            ("purged-namesake", deletion_with_purged_namesake()),
+        ],
     ]
     .concat()
 }

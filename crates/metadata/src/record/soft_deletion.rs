@@ -17,6 +17,10 @@ pub struct SoftDeleteTopic {
     pub offset: MetadataOffset,
     /// When the active controller purges the topic.
     pub expires_at: Timestamp,
+    /// Whether a later topic of this name has been purged. Replay derives it from `metadata.version`
+    /// 11, so it is set only in snapshots, in version 1.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_purged_namesake: bool,
 }
 
 /// A deleted topic was restored with its partitions and settings. Their elections follow in the

@@ -57,6 +57,9 @@ pub(super) fn set_feature_level(
     image.features.replay(record, origin);
     super::replica_history::on_level_change(image, previous_level);
     image.schemas.set_metadata_version(image.metadata_version());
+    if image.metadata_version() < MetadataVersion::V11 {
+        super::topics::clear_namesake_marks(image);
+    }
     if image.metadata_version() < MetadataVersion::V8 {
         image.log_directories.clear();
         super::topics::clear_deferred_markers(image);

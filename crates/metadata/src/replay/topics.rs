@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use trimaran_types::{LeaderEpoch, PartitionEpoch, TopicId};
+use trimaran_types::{LeaderEpoch, MetadataOffset, PartitionEpoch, TopicId, TopicName};
 
 use super::InvalidRecord;
-use crate::DeletedTopic;
 use crate::image::{ConfigResource, MetadataImage, PartitionState, TopicImage};
 use crate::record::{
     DeferredMarker, RemotePartition, RemoveTopic, RestoreTopic, SoftDeleteTopic, Topic,
 };
+use crate::{DeletedTopic, MetadataVersion};
 
 pub(super) fn create(image: &mut MetadataImage, record: &Topic) -> Result<(), InvalidRecord> {
     let topic_id = record.topic_id;
@@ -29,7 +29,8 @@ pub(super) fn create(image: &mut MetadataImage, record: &Topic) -> Result<(), In
 pub(super) fn remove(image: &mut MetadataImage, record: &RemoveTopic) -> Result<(), InvalidRecord> {
     let topic_id = record.topic_id;
     image.mirrors.on_topic_removed(topic_id);
-    if image.deleted_topics.by_id.remove(&topic_id).is_some() {
+    if let Some(purged) = image.deleted_topics.by_id.remove(&topic_id) {
+        mark_namesakes(image, &purged.topic.name, purged.deletion.offset);
         return Ok(());
     }
     let topic = image
@@ -37,7 +38,39 @@ pub(super) fn remove(image: &mut MetadataImage, record: &RemoveTopic) -> Result<
         .remove(topic_id)
         .ok_or(InvalidRecord::UnknownTopic { topic_id })?;
     image.configs.remove_topic(&topic.name);
+    mark_namesakes(image, &topic.name, MetadataOffset(u64::MAX));
     Ok(())
+}
+
+/// Records a purge in the topics of the same name that were deleted before the offset `before`.
+fn mark_namesakes(image: &mut MetadataImage, name: &TopicName, before: MetadataOffset) {
+    if image.metadata_version() >= MetadataVersion::V11 {
+        set_namesake_marks(image, true, |deleted| {
+            deleted.topic.name == *name && deleted.deletion.offset < before
+        });
+    }
+}
+
+/// Removes the marks of purged namesakes, which a snapshot below `metadata.version` 11 cannot hold.
+pub(super) fn clear_namesake_marks(image: &mut MetadataImage) {
+    set_namesake_marks(image, false, |deleted| deleted.deletion.has_purged_namesake);
+}
+
+fn set_namesake_marks(
+    image: &mut MetadataImage,
+    is_marked: bool,
+    is_selected: impl Fn(&DeletedTopic) -> bool,
+) {
+    let selected = image
+        .deleted_topics
+        .iter()
+        .filter(|deleted| is_selected(deleted));
+    let ids: Vec<TopicId> = selected.map(|deleted| deleted.topic.topic_id).collect();
+    for id in ids {
+        if let Some(deleted) = image.deleted_topics.by_id.get_mut(&id) {
+            Arc::make_mut(deleted).deletion.has_purged_namesake = is_marked;
+        }
+    }
 }
 
 /// Moves a topic to the deleted topics, and ends the leader epochs of its partitions.
