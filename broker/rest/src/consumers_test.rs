@@ -442,7 +442,7 @@ async fn only_a_returned_token_confirms_records() {
     let first = poll("start", json!(0)).await;
     poll("", json!(0)).await;
     let second = poll(&first, json!(1)).await;
-    poll("start", json!(1)).await;
+    poll(&first, json!(1)).await;
     assert_eq!(commit("").await, (409, None));
     assert_eq!(commit("token=7").await, (400, None));
     assert_eq!(commit(&format!("token={second}")).await, (200, Some(2)));
@@ -752,9 +752,15 @@ async fn polls_with_a_record_limit_serve_the_partitions_in_turn() {
 #[tokio::test]
 async fn keys_have_a_format_of_their_own() {
     let broker = TestBroker::coordinating().await;
+    let settings = json!({ "key.format": "text" });
+    let too_early = broker
+        .send(Method::POST, "/consumers/g", settings.clone())
+        .await;
+    assert_eq!(too_early.status, StatusCode::BAD_REQUEST);
+    let upgrade = trimaran_metadata::MetadataVersion::V11.record().into();
+    broker.edit_image(|image| *image = image.replay_pending(&[upgrade]).unwrap());
     let record = json!({ "records": [{ "key": "order-1", "value": "30" }] }).to_string();
     broker.post("/topics/t/partitions/0", TEXT, &record).await;
-    let settings = json!({ "key.format": "text" });
     let consumer = broker.create_consumer("a", settings).await;
     let records = broker.get(&format!("{consumer}/records")).await.json();
     assert_eq!(records[0]["key"], "order-1");
