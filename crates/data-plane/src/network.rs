@@ -10,7 +10,8 @@ use trimaran_replication::leader::{IsrProposal, IsrResponse};
 use trimaran_types::replica::IncrementalFetchRequest;
 use trimaran_types::replica::StreamedResponse;
 use trimaran_types::{
-    BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, TopicPartition,
+    BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, Offset, TopicId, TopicIdPartition,
+    TopicPartition,
 };
 
 use crate::transfer_progress::TransferProgress;
@@ -38,6 +39,17 @@ pub trait Network: Debug + Send + Sync {
         timeout: Duration,
     ) -> BoxFuture<'a, Option<Vec<(TopicIdPartition, u64)>>>;
 
+    /// Returns what the broker `leader` has at `offset` of a partition, or `None` if it does not
+    /// respond within `timeout`, or cannot tell because the record has expired or was compacted.
+    fn leader_record<'a>(
+        &'a self,
+        leader: BrokerId,
+        address: &'a str,
+        partition: TopicIdPartition,
+        offset: Offset,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Option<LeaderRecord>>;
+
     /// Sends this broker's ISR proposals to the controllers, without retrying.
     fn alter_isr<'a>(
         &'a self,
@@ -63,6 +75,15 @@ pub trait Network: Debug + Send + Sync {
         metadata_end: MetadataOffset,
         timeout: Duration,
     ) -> BoxFuture<'a, Option<FollowerView>>;
+}
+
+/// What a leader's log has at an offset.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaderRecord {
+    /// The log ends before the offset.
+    Missing,
+    /// The log has a committed record of this leader epoch.
+    InEpoch(LeaderEpoch),
 }
 
 /// What another broker's metadata shows about this broker's leaderships.

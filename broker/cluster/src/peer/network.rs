@@ -10,17 +10,22 @@ use trimaran_api::controller::{
     TopicStatus,
 };
 use trimaran_api::controller::{RemoteChange, RemoteChanged};
-use trimaran_api::replica::{LeadershipsQuery, LeadershipsResponse};
+use trimaran_api::replica::{
+    Isolation, LeadershipsQuery, LeadershipsResponse, PartitionOffsets, ReadQuery,
+};
 use trimaran_api::rpc::Request;
 use trimaran_api::{headers, paths};
 use trimaran_data_plane::log_tiering::Registrar;
 use trimaran_data_plane::network::{
-    FetchStream, FollowerView, Network, PartitionLeadership, RpcError,
+    FetchStream, FollowerView, LeaderRecord, Network, PartitionLeadership, RpcError,
 };
 use trimaran_metadata::record::RemoteState;
+use trimaran_records::BatchHeader;
 use trimaran_replication::leader::{IsrProposal, IsrResponse, ProposedMember};
 use trimaran_types::LeaderEpoch;
-use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
+use trimaran_types::{
+    BrokerEpoch, BrokerId, MetadataOffset, Offset, TopicIdPartition, TopicPartition,
+};
 
 use super::PeerClient;
 use crate::ControllerClient;
@@ -89,6 +94,41 @@ impl Network for NodeNetwork {
                     .map(|size| (size.partition, size.bytes))
                     .collect(),
             )
+        }
+        .boxed()
+    }
+
+    fn leader_record<'a>(
+        &'a self,
+        leader: BrokerId,
+        address: &'a str,
+        partition: TopicIdPartition,
+        offset: Offset,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Option<LeaderRecord>> {
+        let get = move |path: &str| {
+            let path = paths::fill(path, &[&partition.topic_id, &partition.partition]);
+            Request::get(path).timeout(timeout)
+        };
+        async move {
+            let request = get(paths::PARTITION_OFFSETS);
+            let offsets: PartitionOffsets = self.peers.call(leader, address, request).await.ok()?;
+            if offset >= offsets.log_end {
+                return Some(LeaderRecord::Missing);
+            }
+            let query = ReadQuery {
+                offset,
+                bytes_max: 1,
+                bytes_min: 1,
+                wait_ms: 0,
+                isolation: Isolation::ReadUncommitted,
+            };
+            let request = get(paths::PARTITION_READ).query(&query);
+            let mut response = self.peers.send(leader, address, request).await.ok()?;
+            let bytes = response.bytes_unless_stalled(timeout).await.ok()?;
+            let header = BatchHeader::parse(&bytes).ok()?;
+            let epoch = header.leader_epoch.filter(|_| header.base_offset <= offset);
+            epoch.map(LeaderRecord::InEpoch)
         }
         .boxed()
     }

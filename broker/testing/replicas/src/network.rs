@@ -7,10 +7,12 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use trimaran_data_plane::network::{
-    FetchStream, FollowerView, Network, PartitionLeadership, RpcError,
+    FetchStream, FollowerView, LeaderRecord, Network, PartitionLeadership, RpcError,
 };
 use trimaran_replication::leader::{IsrProposal, IsrResponse};
-use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
+use trimaran_types::{
+    BrokerEpoch, BrokerId, MetadataOffset, Offset, TopicIdPartition, TopicPartition,
+};
 
 /// Controllers that only confirm leaderships, and brokers that never respond.
 #[derive(Debug, Default)]
@@ -35,6 +37,17 @@ impl Network for TestNetwork {
         _: Duration,
     ) -> BoxFuture<'a, Option<Vec<(TopicIdPartition, u64)>>> {
         Box::pin(std::future::ready(Some(Vec::new())))
+    }
+
+    fn leader_record<'a>(
+        &'a self,
+        _: BrokerId,
+        _: &'a str,
+        _: TopicIdPartition,
+        _: Offset,
+        _: Duration,
+    ) -> BoxFuture<'a, Option<LeaderRecord>> {
+        Box::pin(std::future::ready(None))
     }
 
     fn alter_isr<'a>(

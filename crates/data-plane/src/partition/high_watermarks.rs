@@ -41,14 +41,16 @@ impl HighWatermarkCheckpoint {
         Ok(())
     }
 
-    /// Lowers the entry of a log to `to`, if it is higher. After an error, the next update does so.
-    pub(crate) fn lower(&self, partition: &TopicPartition, to: Offset) {
+    /// Lowers those entries of `names` that are above `to`. After an error, the next update does so.
+    pub(crate) fn lower(&self, names: &[&TopicPartition], to: Offset) {
         let mut written = self.written.lock();
-        if written.get(partition) <= Some(&to) {
+        let mut too_high = names.to_vec();
+        too_high.retain(|name| written.get(name) > Some(&to));
+        let Some(partition) = too_high.first() else {
             return;
-        }
+        };
         let mut lowered = written.clone();
-        lowered.insert(partition.clone(), to);
+        lowered.extend(too_high.iter().map(|name| ((*name).clone(), to)));
         match self.context.write_high_watermarks(&lowered) {
             Ok(()) => *written = lowered,
             Err(error) => tracing::warn!(%partition, %error, "cannot lower a high watermark yet"),

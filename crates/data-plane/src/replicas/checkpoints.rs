@@ -1,7 +1,7 @@
 //! Writes each directory's checkpoints: flushed end offsets every second, high watermarks every 5 s
 //! and recovery points every minute.
 //!
-//! They speed up a restart. No durability guarantee depends on them.
+//! They speed up a restart, and the high watermarks show which records a replica must keep (ADR 0060).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use futures_util::StreamExt as _;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior};
 use trimaran_commit_log::parked_name;
-use trimaran_types::{DirectoryId, TopicIdPartition};
+use trimaran_types::{DirectoryId, TopicIdPartition, TopicPartition};
 
 use super::{DataDir, Replicas};
 use crate::partition::{Event, LocalReplicaStatus, PartitionHandle, PartitionRole};
@@ -165,16 +165,29 @@ impl Replicas {
     pub(super) fn write_high_watermarks(&self, dir: &DataDir) {
         let is_in_directory = |handle: &PartitionHandle| handle.directory_id() == dir.id();
         let read = || {
+            // A replica enters the table before it leaves this map, so it is in at least one copy.
+            let closed = self.closed_high_watermarks.lock().clone().into_iter();
+            let closed = closed.map(|(id, offset)| (parked_name(id), offset));
             let open = self.table.open_where(is_in_directory).into_iter();
             let open = open.map(|handle| (handle.topic().clone(), handle.status().high_watermark));
-            let parked = self.parked_high_watermarks.lock().clone().into_iter();
-            let parked = parked
-                .map(|(id, offset)| (parked_name(id), offset))
-                .filter(|(name, _)| dir.dir.is_registered(name));
-            open.chain(parked).collect()
+            open.chain(closed).collect()
         };
         if let Err(error) = dir.shared.high_watermarks.update(read) {
             tracing::error!(%error, "cannot write the high watermarks");
+        }
+    }
+
+    /// Takes over the checkpointed high watermark of a log that exists at start-up. The entry under its
+    /// parked name is the later one if the log was closed or reopened since the last checkpoint.
+    pub(super) fn load_high_watermark(
+        &self,
+        dir: &DataDir,
+        name: &TopicPartition,
+        id: TopicIdPartition,
+    ) {
+        let checkpointed = dir.dir.high_watermark(name);
+        if let Some(offset) = checkpointed.max(dir.dir.high_watermark(&parked_name(id))) {
+            self.closed_high_watermarks.lock().insert(id, offset);
         }
     }
 

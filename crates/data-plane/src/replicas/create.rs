@@ -392,9 +392,14 @@ impl Replicas {
             opened => opened,
         };
         let (log, _) = opened?;
-        // The entry of this name may belong to an earlier log.
-        if origin != LogOrigin::Abandoned {
-            log_dir.shared.high_watermarks.lower(topic, Offset::ZERO);
+        let checkpoint = &log_dir.shared.high_watermarks;
+        if log.log_end() == Offset::ZERO {
+            // These entries belong to an earlier log of the partition.
+            self.closed_high_watermarks.lock().remove(&id);
+            checkpoint.lower(&[topic, &parked_name(id)], Offset::ZERO);
+        } else if origin == LogOrigin::New {
+            // The entry of this name may belong to another topic.
+            checkpoint.lower(&[topic], Offset::ZERO);
         }
         // Record the log before any acknowledgement, so that its later absence is detected as data
         // loss.
@@ -416,16 +421,7 @@ impl Replicas {
         settings: TopicSettings,
         existed_at_startup: bool,
     ) -> PartitionHandle {
-        // The checkpoint goes by name, so its entry for a parked log may belong to another topic.
-        let checkpointed = dir
-            .dir
-            .high_watermark(&topic)
-            .filter(|_| existed_at_startup);
-        let high_watermark = self
-            .parked_high_watermarks
-            .lock()
-            .remove(&id)
-            .or(checkpointed);
+        let high_watermark = self.closed_high_watermarks.lock().get(&id).copied();
         let owner_threads = dir.enter_owner_threads();
         let handle = PartitionHandle::start(PartitionStart {
             id,
@@ -443,6 +439,7 @@ impl Replicas {
             is_suspect: false,
         };
         self.table.set(id, replica);
+        self.closed_high_watermarks.lock().remove(&id);
         handle
     }
 }

@@ -413,7 +413,11 @@ impl Replicas {
             self.close_for_parking(&replica).await;
             self.in_directory(replica.directory_id(), move |replicas, source| {
                 source.dir.park_logs(&[log]).map_err(io::Error::other)?;
-                copy.finish(&source.dir, &replicas.working_dir(target)?.dir)
+                let target = replicas.working_dir(target)?;
+                // After a crash, the log may be opened in either directory.
+                replicas.write_high_watermarks(source);
+                replicas.write_high_watermarks(target);
+                copy.finish(&source.dir, &target.dir)
             })
             .await
         } else {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use trimaran_commit_log::{LogReader, ReadError};
+use trimaran_records::BatchHeader;
 use trimaran_replication::leader::{FetchDecision, FollowerFetch};
 use trimaran_types::limits::{REPLICA_FETCH_BYTES_MAX, REPLICA_FETCH_PARTITION_BYTES_MAX};
 use trimaran_types::replica::{DivergingEpoch, FetchPartition, FetchPartitionResult};
@@ -65,6 +66,42 @@ pub(super) async fn checked_result(
     Some((result, is_damaged))
 }
 
+/// Returns the bytes that accompany a divergence at `end`. For a compacted log they are the end of its
+/// last batch below that offset, with which the follower tells a gap from other records. Returns `None`
+/// if that needs the disk and the caller may not wait.
+async fn encode_records_end(
+    handle: &PartitionHandle,
+    end: Offset,
+    may_wait: bool,
+) -> Option<Bytes> {
+    if !handle.status().needs_keys {
+        return Some(Bytes::new());
+    }
+    let search = move |log: &LogReader| records_end_before(log, end);
+    let found = match may_wait {
+        true => handle.read_log(search).await.ok(),
+        false => Some(handle.read_cached(search)?),
+    };
+    // Without proof of a gap, the follower must keep its committed records.
+    let records_end = found.and_then(Result::ok).unwrap_or(end);
+    Some(Bytes::copy_from_slice(&records_end.0.to_be_bytes()))
+}
+
+/// Returns the end of the last batch below `before`, or the log start offset if there is none.
+fn records_end_before(log: &LogReader, before: Offset) -> Result<Offset, ReadError> {
+    // The result lies between these two offsets. The first probe succeeds unless there is a gap.
+    let (mut lowest, mut highest) = (log.log_start(), before);
+    let mut probe = before.plus(-1);
+    while lowest < highest {
+        match BatchHeader::parse(&log.read(probe, before, 1)?) {
+            Ok(header) => lowest = header.next_offset(),
+            Err(_) => highest = probe,
+        }
+        probe = lowest.plus((highest.0 - lowest.0) / 2);
+    }
+    Ok(lowest)
+}
+
 async fn result_of(
     handle: &PartitionHandle,
     epoch: LeaderEpoch,
@@ -96,13 +133,14 @@ async fn result_of(
             })
         }
         FetchDecision::Rejected(error) => Some(error_result(handle.id(), error, bounds)),
-        FetchDecision::Diverging { epoch, end } => Some(success(
-            Some(DivergingEpoch {
+        FetchDecision::Diverging { epoch, end } => {
+            let diverging = DivergingEpoch {
                 epoch,
                 end_offset: end,
-            }),
-            Bytes::new(),
-        )),
+            };
+            let records_end = encode_records_end(handle, end, may_wait).await?;
+            Some(success(Some(diverging), records_end))
+        }
         FetchDecision::Read { from, before } if from == before => None,
         FetchDecision::Read { from, before } => {
             let bytes_max = bytes_max?;

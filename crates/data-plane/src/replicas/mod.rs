@@ -21,6 +21,7 @@ mod failure_watch;
 mod fetch;
 mod follower_session;
 mod leader_proof;
+mod moved_logs;
 mod open_all;
 mod overview;
 mod panics;
@@ -85,8 +86,9 @@ pub struct Replicas {
     panic_count: AtomicU64,
     read_count: AtomicU64,
     marker_writer: OnceLock<Arc<dyn MarkerWriter>>,
-    /// The high watermarks of the logs that this process has parked, or whose owners have panicked.
-    parked_high_watermarks: Mutex<BTreeMap<TopicIdPartition, Offset>>,
+    /// The high watermarks of the logs that are parked, moving or not open yet, or whose owners have
+    /// panicked. The checkpoints list them under their parked names.
+    closed_high_watermarks: Mutex<BTreeMap<TopicIdPartition, Offset>>,
     /// The in-sync replicas for which the disks had no log when this process started.
     uncreated_at_startup: Mutex<Vec<TopicPartition>>,
     moves: dir_moves::DirMoves,
@@ -118,7 +120,7 @@ impl Replicas {
             panic_count: AtomicU64::new(0),
             read_count: AtomicU64::new(0),
             marker_writer: OnceLock::new(),
-            parked_high_watermarks: Mutex::default(),
+            closed_high_watermarks: Mutex::default(),
             uncreated_at_startup: Mutex::default(),
             moves: dir_moves::DirMoves::default(),
             admission: admission::Admission::default(),

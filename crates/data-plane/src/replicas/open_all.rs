@@ -99,7 +99,7 @@ impl Replicas {
         self.reconcile_parked(image)?;
         let ScanResult {
             to_open,
-            strays,
+            mut strays,
             deleted: ended,
             misnamed,
             lost,
@@ -123,6 +123,8 @@ impl Replicas {
                 "renaming logs that the metadata does not assign to this broker to -stray"
             );
         }
+        let committed = self.take_committed_strays(image, &mut strays).await;
+        self.set_aside_all(&committed, RetireReason::CommittedStray)?;
         self.set_aside_all(&strays, RetireReason::Stray)?;
         if !uncreated.is_empty() {
             tracing::warn!(

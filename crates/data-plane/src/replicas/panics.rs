@@ -45,7 +45,7 @@ impl Replicas {
             "the task of a replica has panicked, which is a bug in Trimaran: please report it; the \
              log is kept, and will be verified and opened again"
         );
-        self.parked_high_watermarks
+        self.closed_high_watermarks
             .lock()
             .insert(handle.id(), handle.status().high_watermark);
         let reader = handle.reader().clone();

@@ -123,7 +123,7 @@ impl Replicas {
             tracing::warn!(partition = %handle.topic(), cause, "a log was not closed cleanly, and is verified when it opens again");
         }
         handle.reader().retire();
-        self.parked_high_watermarks
+        self.closed_high_watermarks
             .lock()
             .insert(handle.id(), handle.status().high_watermark);
     }
@@ -241,7 +241,7 @@ impl Replicas {
                 |id: TopicIdPartition| image.live_or_deleted_topic(id.topic_id).is_none();
             names.retain(|name| parked_id(&image, name).is_some_and(is_purged));
             replicas
-                .parked_high_watermarks
+                .closed_high_watermarks
                 .lock()
                 .retain(|id, _| !is_purged(*id));
             if let Err(error) = replicas.delete_logs(dir, &names) {
@@ -310,9 +310,8 @@ impl Replicas {
         for log in logs {
             if let Some(id) = parked_id(image, &log.partition).or_else(|| own_id(image, log))
                 && dir.dir.is_registered(&parked_name(id))
-                && let Some(offset) = dir.dir.high_watermark(&log.partition)
             {
-                self.parked_high_watermarks.lock().insert(id, offset);
+                self.load_high_watermark(dir, &log.partition, id);
             }
         }
     }

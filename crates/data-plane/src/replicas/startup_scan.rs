@@ -127,6 +127,7 @@ impl Replicas {
                     }
                     tracing::warn!(partition = %topic, path = %dir.display(), "a log is not in the log directory recorded in the metadata; serving it from its current location");
                 }
+                self.load_high_watermark(log_dir, &topic, id);
                 let log = self.log_to_open(image, id, topic, state);
                 scan.to_open.entry(log_dir.id()).or_default().push(log);
             }

@@ -36,11 +36,13 @@ impl Follower {
                 epoch,
                 end,
                 log_start,
+                records_end,
             } => {
                 actions.push(self.handle_divergence(
                     *epoch,
                     *end,
                     *log_start,
+                    *records_end,
                     end_offset_for_epoch,
                 ));
             }

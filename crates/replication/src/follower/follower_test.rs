@@ -193,6 +193,7 @@ fn the_log_is_truncated_by_epochs() {
             epoch: LeaderEpoch(epoch),
             end: Offset(end),
             log_start: Offset::ZERO,
+            records_end: None,
         };
         assert_eq!(
             apply_response(&mut follower, &diverging),
@@ -207,6 +208,7 @@ fn the_log_is_truncated_by_epochs() {
         epoch: LeaderEpoch(1),
         end: Offset(1),
         log_start: Offset::ZERO,
+        records_end: None,
     };
     assert_eq!(
         apply_response(&mut trimmed_follower, &diverging),
@@ -331,6 +333,7 @@ fn committed_records_are_truncated_only_with_evidence() {
             epoch: LeaderEpoch(epoch),
             end: Offset(end),
             log_start: Offset(log_start),
+            records_end: None,
         };
         let actual = match apply_response(&mut follower, &response)[..] {
             [Action::KeepCommitted { from }] => Some(from.0),
@@ -339,5 +342,26 @@ fn committed_records_are_truncated_only_with_evidence() {
         };
         assert_eq!(actual, kept_from, "{case}");
         assert_eq!(follower.next_fetch().is_none(), actual.is_some(), "{case}");
+    }
+}
+
+#[test]
+fn compaction_explains_a_missing_epoch_only_if_the_leader_has_a_gap_there() {
+    // The local log has epoch 4 from offset 4. The leader's epoch 2 ends at offset 9.
+    for (records_end, is_kept) in [(4, false), (5, true), (9, true)] {
+        let mut follower = follower(0, 10, 6);
+        follower.set_evidence(TruncationEvidence {
+            is_compacted: true,
+            ..TruncationEvidence::default()
+        });
+        let response = LeaderResponse::Diverging {
+            epoch: LeaderEpoch(2),
+            end: Offset(9),
+            log_start: Offset::ZERO,
+            records_end: Some(Offset(records_end)),
+        };
+        let actions = apply_response(&mut follower, &response);
+        let kept = [Action::KeepCommitted { from: Offset(4) }];
+        assert_eq!(actions == kept, is_kept, "{actions:?}");
     }
 }

@@ -38,6 +38,9 @@ pub enum LeaderResponse {
         end: Offset,
         /// The leader's log start offset.
         log_start: Offset,
+        /// The end of the leader's last batch below `end`, if its log is compacted and it has
+        /// reported that.
+        records_end: Option<Offset>,
     },
     /// The leader rejected the fetch.
     Rejected {

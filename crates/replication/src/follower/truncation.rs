@@ -32,6 +32,7 @@ impl Follower {
         epoch: LeaderEpoch,
         end: Offset,
         leader_log_start: Offset,
+        records_end: Option<Offset>,
         end_offset_for_epoch: impl FnOnce(LeaderEpoch) -> Option<(LeaderEpoch, Offset)>,
     ) -> Action {
         let log_end = self.positions.log_end;
@@ -48,8 +49,10 @@ impl Follower {
         }
         // A leader does not know the epochs of records that compaction or retention removed before
         // it copied the log. Then only the start of its next epoch shows which offsets it has had.
+        // That explains only a gap, and not other records at the same offsets.
+        let may_have_gap = self.evidence.is_compacted && records_end <= Some(to);
         let may_lack_epochs =
-            !self.evidence.is_recovering && (self.evidence.is_compacted || leader_log_start >= end);
+            !self.evidence.is_recovering && (may_have_gap || leader_log_start >= end);
         let differs_from = if may_lack_epochs { end } else { to };
         if self.must_keep(differs_from) {
             self.parked = true;

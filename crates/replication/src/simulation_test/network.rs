@@ -244,6 +244,7 @@ impl Cluster {
                     epoch,
                     end,
                     log_start: bounds.log_start,
+                    records_end: None,
                 },
                 FetchDecision::Rejected(error) => LeaderResponse::Rejected { error, bounds },
             };

@@ -66,7 +66,8 @@ impl Owner {
         self.publish();
         self.flush_if_due();
         self.persist_log_start();
-        let has_records = result.error.is_none() && !result.records.is_empty();
+        let has_records =
+            result.error.is_none() && result.diverging.is_none() && !result.records.is_empty();
         if has_records && self.log.log_end() < result.high_watermark {
             self.following
                 .reply_while_catching_up(reply, self.log.log_end(), pause);
@@ -276,7 +277,8 @@ impl Owner {
         let high_watermark = self.replication.high_watermark();
         if high_watermark < previous {
             let checkpoint = &self.context.dir.high_watermarks;
-            checkpoint.lower(&self.context.topic, high_watermark);
+            let parked = trimaran_commit_log::parked_name(self.context.id);
+            checkpoint.lower(&[&self.context.topic, &parked], high_watermark);
         }
     }
 
@@ -374,6 +376,8 @@ fn parse_response(result: &FetchPartitionResult) -> Option<LeaderResponse> {
             epoch: diverging.epoch,
             end: diverging.end_offset,
             log_start: result.log_start,
+            records_end: (result.records[..].try_into().ok())
+                .map(|bytes| Offset(i64::from_be_bytes(bytes))),
         });
     }
     let records = match result.records.is_empty() {

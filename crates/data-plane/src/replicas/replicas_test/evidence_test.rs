@@ -64,14 +64,28 @@ async fn leader_without_a_committed_record() -> (Pair, TopicIdPartition) {
     (pair, id)
 }
 
-async fn until_set_aside(pair: &Pair) {
-    let set_aside = async {
-        while pair.broker(ONE).replicas.dirs().strays_kept() == 0 {
+const fn soft_deletion(id: TopicIdPartition) -> SoftDeleteTopic {
+    SoftDeleteTopic {
+        topic_id: id.topic_id,
+        deleted_at: Timestamp(0),
+        offset: MetadataOffset::ZERO,
+        expires_at: Timestamp(1),
+        has_purged_namesake: false,
+    }
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    let reached = async {
+        while !condition() {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
     };
     let timeout = std::time::Duration::from_secs(60);
-    tokio::time::timeout(timeout, set_aside).await.unwrap();
+    tokio::time::timeout(timeout, reached).await.unwrap();
+}
+
+async fn until_set_aside(pair: &Pair) {
+    until(|| pair.broker(ONE).replicas.dirs().strays_kept() > 0).await;
 }
 
 #[tokio::test]
@@ -110,6 +124,46 @@ async fn returning_broker_keeps_a_moved_log_that_the_leader_may_lack() {
     move_to_broker_two(&pair, id);
     let report = pair.restart(ONE).await;
     assert_eq!((report.ended, report.strays), (0, 1));
+    assert_eq!(pair.broker(ONE).replicas.dirs().committed_strays_kept(), 1);
+}
+
+#[tokio::test]
+async fn committed_record_is_kept_after_a_crash_that_follows_a_restoration() {
+    let (mut pair, id) = leader_without_a_committed_record().await;
+    pair.quorum.change(&[soft_deletion(id).into()]);
+    let entry = format!("{} 0 2\n", trimaran_commit_log::parked_name(id).topic);
+    let checkpoint = pair.log_dir(ONE, "replication-offset-checkpoint");
+    until(|| std::fs::read_to_string(&checkpoint).is_ok_and(|text| text.contains(&entry))).await;
+    let topic_id = id.topic_id;
+    let election = only_broker_two(id, ChangeReason::Elected);
+    pair.quorum
+        .change(&[RestoreTopic { topic_id }.into(), election.into()]);
+    pair.until(ONE, id, |status| status.kept_from.is_some())
+        .await;
+    pair.crash(ONE).await;
+    pair.restart(ONE).await;
+    pair.until(ONE, id, |status| status.kept_from == Some(Offset(1)))
+        .await;
+}
+
+#[tokio::test]
+async fn committed_record_of_a_compacted_log_is_kept_although_the_leader_has_a_longer_tail() {
+    let (mut pair, id) = replicated_record().await;
+    // From offset 1, broker 2 has "x" and "y", and broker 1 has "b" in a later epoch.
+    pair.elect(id, TWO);
+    assert!(pair.stop(ONE).await);
+    pair.shrink_isr(id, &[TWO]);
+    pair.append(TWO, id, "x").await.unwrap();
+    pair.append(TWO, id, "y").await.unwrap();
+    assert!(pair.stop(TWO).await);
+    pair.set_isr(id, ONE, &[ONE]);
+    pair.restart(ONE).await;
+    pair.append(ONE, id, "b").await.unwrap();
+    pair.set_config(id, "cleanup.policy", "compact");
+    pair.set_isr(id, TWO, &[TWO]);
+    pair.restart(TWO).await;
+    pair.until(ONE, id, |status| status.kept_from == Some(Offset(1)))
+        .await;
 }
 
 #[tokio::test]
@@ -117,13 +171,7 @@ async fn parked_log_keeps_its_high_watermark_across_restarts() {
     let (mut pair, id) = leader_without_a_committed_record().await;
     assert!(pair.stop(ONE).await);
     let topic_id = id.topic_id;
-    let deletion = SoftDeleteTopic {
-        topic_id,
-        deleted_at: Timestamp(0),
-        offset: MetadataOffset::ZERO,
-        expires_at: Timestamp(1),
-    };
-    pair.quorum.change(&[deletion.into()]);
+    pair.quorum.change(&[soft_deletion(id).into()]);
     // The first start parks the log, and the second finds it parked.
     pair.restart(ONE).await;
     assert!(pair.stop(ONE).await);
@@ -173,6 +221,7 @@ async fn returning_broker_deletes_a_moved_log_only_with_proof_and_a_leader() {
             (0, 1)
         };
         assert_eq!((report.ended, report.strays), expected);
+        assert_eq!(pair.broker(ONE).replicas.dirs().committed_strays_kept(), 0);
     }
 }
 

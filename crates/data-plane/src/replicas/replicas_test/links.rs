@@ -13,10 +13,14 @@ use tokio::sync::mpsc;
 use trimaran_replication::leader::{IsrProposal, IsrResponse};
 use trimaran_types::replica::IncrementalFetchRequest;
 use trimaran_types::replica::StreamedResponse;
-use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
+use trimaran_types::{
+    BrokerEpoch, BrokerId, MetadataOffset, Offset, TopicIdPartition, TopicPartition,
+};
 
 use super::quorum::Quorum;
-use crate::network::{FetchStream, FollowerView, Network, PartitionLeadership, RpcError};
+use crate::network::{
+    FetchStream, FollowerView, LeaderRecord, Network, PartitionLeadership, RpcError,
+};
 use crate::replicas::{FetchInterrupt, PipelinedSession};
 use crate::replicas::{FollowerSession, Replicas};
 
@@ -97,6 +101,27 @@ impl Network for Links {
                 .collect()
         });
         std::future::ready(Some(sizes)).boxed()
+    }
+
+    fn leader_record<'a>(
+        &'a self,
+        _leader: BrokerId,
+        address: &'a str,
+        partition: TopicIdPartition,
+        offset: Offset,
+        _timeout: Duration,
+    ) -> BoxFuture<'a, Option<LeaderRecord>> {
+        let leader = self.brokers.lock().get(address).and_then(Weak::upgrade);
+        let replica = leader.and_then(|replicas| replicas.get(partition));
+        let record = replica.and_then(|replica| match offset < replica.reader().log_end() {
+            true => replica
+                .reader()
+                .epochs()
+                .epoch_at(offset)
+                .map(LeaderRecord::InEpoch),
+            false => Some(LeaderRecord::Missing),
+        });
+        std::future::ready(record).boxed()
     }
 
     fn alter_isr<'a>(

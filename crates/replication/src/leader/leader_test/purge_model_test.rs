@@ -124,6 +124,7 @@ impl Model {
                 epoch,
                 end: to,
                 log_start: Offset::ZERO,
+                records_end: None,
             };
             let actions = follower.on_fetch_response(&position, &response, |_| None);
             assert_eq!(actions, [FollowerAction::ResyncFromStart]);
