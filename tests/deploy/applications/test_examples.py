@@ -18,6 +18,8 @@ from containers.downloads import java_libraries
 from support.programs import REPOSITORY, run
 from support.wait import wait_until
 
+# A linter may leave a hidden cache beside the examples.
+EXAMPLES = sorted(REPOSITORY.glob("examples/[!.]*/*/"))
 # A double cannot hold these ids.
 VALUES = [{"id": 2**63 - 1 - number, "name": "Zoë"} for number in range(5)]
 
@@ -71,7 +73,7 @@ def command(directory: Path, program: str, build: Path) -> list[str | Path]:
 
 
 @pytest.mark.short
-@pytest.mark.parametrize("directory", sorted(REPOSITORY.glob("examples/*/*/")), ids=lambda it: f"{it.parent.name}-{it.name}")
+@pytest.mark.parametrize("directory", EXAMPLES, ids=lambda it: f"{it.parent.name}-{it.name}")
 def test_examples_store_each_record_once_and_process_all(
     directory: Path, cluster: DevCluster, topic: str, lossy_server: str, tmp_path: Path
 ) -> None:
