@@ -215,11 +215,12 @@ async fn assert_documented_response(
         .iter()
         .find(|documented| documented.status == status);
     let media = documented.map_or(operation.group.error_media, |documented| documented.media);
-    // No controller is running, so changes and views fail with 5xx, and the broker has no bucket. Any
-    // other error would mean that the description's example is invalid.
+    // No controller is running, so changes and views fail with 5xx. The broker has no bucket and no
+    // hanging transaction. Any other error would mean that the description's example is invalid.
     let lacks_bucket = operation.group.name == "backup" && status == 409;
+    let lacks_transaction = status == 404 && response.text.contains("no hanging transaction");
     assert!(
-        documented.is_some() || status >= 500 || lacks_bucket,
+        documented.is_some() || status >= 500 || lacks_bucket || lacks_transaction,
         "{label}: {response:?}"
     );
     assert!(
@@ -271,6 +272,12 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
     for body in moves.flat_map(|it| &mut it.bodies) {
         body.example["topic"] = "t".into();
         body.example["path"] = dirs[0].path.to_str().into();
+    }
+    let hanging = operations
+        .iter_mut()
+        .filter(|operation| operation.route.contains("/hanging-transactions"));
+    for body in hanging.flat_map(|operation| &mut operation.bodies) {
+        body.example["topic"] = "t".into();
     }
     let checks = operations.iter().flat_map(|operation| {
         let broker = match &operation.route {
