@@ -8,19 +8,24 @@ use serde_json::json;
 use trimaran_api::controller::QuorumStatus;
 use trimaran_api::paths;
 use trimaran_tests::client::Admin;
-use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, is_long_run, scenario};
 use trimaran_tests::until;
 use trimaran_tests::workload::{Workload, WorkloadPlan};
 
-const MISSED_ENTRIES: u64 = 10_000;
 /// How many topics the controller misses the creation and the deletion of.
 const MISSED_TOPICS: usize = 50;
 /// More writers would mostly share entries.
 const WRITERS: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Returns how many entries the controller misses. Even the short form spans two snapshots, and
+/// four times the entries that the others keep.
+fn missed_entries() -> u64 {
+    if is_long_run() { 10_000 } else { 2_000 }
+}
+
 #[test]
-fn a_controller_that_missed_ten_thousand_entries_catches_up_by_snapshot() {
+fn a_controller_that_missed_thousands_of_entries_catches_up_by_snapshot() {
     let spec = ClusterSpec::three_and_three()
         .controller_setting("metadata.log.entries.between.snapshots", 1_000)
         .controller_setting("metadata.log.entries.kept", 500);
@@ -37,7 +42,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     create_and_delete_topics(&admin).await?;
     let leader = cluster.node(NodeName::Controller(active))?.address();
     let writers = (0..WRITERS)
-        .map(|writer| write_entries(&admin, leader, writer, missed_from + MISSED_ENTRIES));
+        .map(|writer| write_entries(&admin, leader, writer, missed_from + missed_entries()));
     try_join_all(writers).await?;
 
     cluster.restart(NodeName::Controller(offline)).await?;
@@ -91,7 +96,7 @@ async fn create_and_delete_topics(admin: &Admin) -> Result<()> {
 /// entry makes no broker create files.
 async fn write_entries(admin: &Admin, controller: &str, writer: usize, goal: u64) -> Result<()> {
     let url = format!("http://{controller}{}", paths::GROUP_CONFIGS);
-    for number in 0..MISSED_ENTRIES {
+    for number in 0..missed_entries() {
         let value = (45_001 + number).to_string();
         let change = json!({
             "group": format!("writer-{writer}"),
