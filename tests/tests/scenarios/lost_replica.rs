@@ -1,10 +1,11 @@
-//! The directory of the most up-to-date replica is deleted while all brokers are down, before it
-//! has a recovery point. It must not return as an empty leader.
+//! The most up-to-date replica loses its log while all brokers are down. It must not return as an empty
+//! leader, even if the log had no recovery point yet, or the broker restarts repeatedly.
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use trimaran_api::controller::BrokerState;
+use trimaran_tests::client::write_one;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, Storage, scenario};
 use trimaran_tests::workload::{Workload, WorkloadPlan};
 use trimaran_types::BrokerId;
@@ -70,4 +71,67 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let batches = cluster.compare_replicas(TOPIC, 4, &all)?;
     ensure!(batches > 0, "no batch was compared");
     Ok(())
+}
+
+/// Leaves a partition with ten records whose last leader, broker 1, has found its log corrupt and has then
+/// restarted twice with a new disk. Any other broker is down.
+async fn replace_disk_of_last_leader(cluster: &mut Cluster, replicas: u32) -> Result<()> {
+    let ((rest, admin), last) = (cluster.clients()?, NodeName::Broker(1));
+    admin
+        .create_topic(TOPIC, 1, replicas, &[("min.insync.replicas", "1")])
+        .await?;
+    for _ in 0..10 {
+        write_one(&rest, TOPIC, 0).await?;
+    }
+    for other in (2..=replicas).map(NodeName::Broker) {
+        cluster.node_mut(other)?.terminate(TIMEOUT).await?;
+    }
+    cluster.kill(last)?;
+    let segment = cluster
+        .replica_dir(last, TOPIC, 0)?
+        .join("00000000000000000000.log");
+    let mut bytes = std::fs::read(&segment)?;
+    bytes[100..150].fill(0xff);
+    std::fs::write(&segment, bytes)?;
+    cluster.restart(last).await?;
+    cluster.node_mut(last)?.terminate(TIMEOUT).await?;
+    cluster.node_mut(last)?.wipe()?;
+    cluster.restart(last).await?;
+    cluster.node_mut(last)?.terminate(TIMEOUT).await?;
+    cluster.restart(last).await?;
+    ensure!(!segment.exists(), "the broker created an empty log");
+    let partition = admin.partition(TOPIC, 0).await?;
+    ensure!(partition.leader.is_none(), "{partition:?}");
+    Ok(())
+}
+
+/// Runs an unclean election, and returns the offset of the next record.
+async fn elect_and_write(cluster: &Cluster) -> Result<i64> {
+    let (rest, admin) = cluster.clients()?;
+    cluster
+        .trimaran(&["elect", &format!("{TOPIC}-0"), "--unclean"])
+        .await?;
+    admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+    Ok(write_one(&rest, TOPIC, 0).await?.0)
+}
+
+#[test]
+fn last_leader_with_a_new_disk_does_not_erase_the_other_replica() {
+    scenario(&ClusterSpec::new(1, 2).short_sessions(), async |cluster| {
+        replace_disk_of_last_leader(cluster, 2).await?;
+        cluster.restart(NodeName::Broker(2)).await?;
+        let offset = elect_and_write(cluster).await?;
+        ensure!(offset == 10, "the log has {offset} of 10 records");
+        Ok(())
+    });
+}
+
+#[test]
+fn operator_can_give_up_the_only_replica_after_replacing_its_disk() {
+    scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
+        replace_disk_of_last_leader(cluster, 1).await?;
+        let offset = elect_and_write(cluster).await?;
+        ensure!(offset == 0, "the new log starts at {offset}");
+        Ok(())
+    });
 }

@@ -228,7 +228,7 @@ fn unclean_leader(
     };
     let leader = elected.leader.ok_or_else(|| {
         let message =
-            format!("no broker with a replica of {name} is in service; start one of them");
+            format!("no broker that is in service has a usable log of {name}; start one that has, or restore its directory");
         OpError::new(KafkaError::EligibleLeadersNotAvailable, message)
     })?;
     Ok(ElectedLeader {
@@ -279,7 +279,7 @@ fn check_outcome(
         ),
         _ => OpError::new(
             KafkaError::EligibleLeadersNotAvailable,
-            format!("no broker with a replica of {partition} is in service"),
+            format!("no broker that is in service has a usable log of {partition}"),
         ),
     })
 }

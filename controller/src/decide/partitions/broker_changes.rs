@@ -4,7 +4,7 @@
 
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
-use trimaran_types::{BrokerId, MetadataOffset, TopicIdPartition, TopicName};
+use trimaran_types::{BrokerId, MetadataOffset, TopicIdPartition};
 
 use super::change_builder::{ChangeBuilder, rebase_change};
 use super::election::has_assigned_directory;
@@ -119,7 +119,7 @@ fn departure_change(
     let is_lost = directory_is_missing
         || match loss {
             RestartLoss::Nothing => false,
-            RestartLoss::Unsynced => !acks_survive_crash(view, &partition.topic.name),
+            RestartLoss::Unsynced => !view.acks_survive_crash(&partition.topic.name),
         };
     let reason = match reason {
         ChangeReason::BrokerFenced | ChangeReason::ReplicaUncleanRestart
@@ -177,7 +177,7 @@ pub(in crate::decide) fn restoration_change(
     };
     let is_complete = |broker: &BrokerId| {
         has_assigned_directory(&view.brokers, old, *broker)
-            && (acks_survive_crash(view, &partition.topic.name) || !has_restarted(*broker))
+            && (view.acks_survive_crash(&partition.topic.name) || !has_restarted(*broker))
     };
     let mut state = old.clone();
     state.isr.retain(is_complete);
@@ -199,16 +199,6 @@ pub(in crate::decide) fn restoration_change(
             PartitionChange::new(id.topic_id, id.partition, ChangeReason::Elected)
         }),
     )
-}
-
-/// Returns whether acknowledged records of this topic survive a process or machine crash. They do
-/// if every batch is synced before it is acknowledged, which is the default.
-///
-/// Such a replica has lost nothing below the high watermark, so it stays eligible. After a
-/// cluster-wide power failure, more than one replica can therefore become leader.
-fn acks_survive_crash(view: &MetadataImage, topic: &TopicName) -> bool {
-    view.effective_config(topic, "flush.messages")
-        .is_none_or(|messages| messages == "1")
 }
 
 pub(super) fn collect_within_budget(

@@ -6,7 +6,7 @@
 //! displaces a leader, so leaderships accumulate on the brokers that fail least. Running this
 //! election periodically rebalances them.
 //!
-//! [`elect_unclean`] runs on an operator's request (KIP-460). It elects the usable replica with the
+//! [`elect_unclean`] runs on an operator's request (KIP-460). It elects the replica with the
 //! latest record, by leader epoch and then by offset. The other replicas must truncate any records
 //! that the new leader does not have. The response reports which records may be lost.
 
@@ -170,17 +170,31 @@ fn elect_unclean_with_budget(
     Decision { records, response }
 }
 
-/// Returns the usable replica with the latest record. Ties go to the first in replica order.
+/// Returns the replica that has reported the latest record. Ties go to one that the controller knows to
+/// have its log, and then to the first in replica order.
+///
+/// A broker reports only logs that it can serve, so a report also qualifies a replica whose directory has
+/// failed once or was replaced. Such a log may be partial, and does not beat a usable one that is silent.
 fn most_up_to_date_replica(
     view: &MetadataImage,
     partition_ref: PartitionRef<'_>,
     ends: &ReplicaEnds,
 ) -> Option<BrokerId> {
-    let replicas = partition_ref.state.replicas.iter().rev().copied();
-    let usable = replicas.filter(|replica| is_usable(&view.brokers, partition_ref.state, *replica));
-    let with_ends =
-        usable.filter_map(|replica| Some((replica, ends.get(&(partition_ref.id(), replica))?)));
-    let latest = with_ends.max_by_key(|(_, end)| (end.last_epoch, end.log_end));
+    let state = partition_ref.state;
+    let end_of = |replica: BrokerId| ends.get(&(partition_ref.id(), replica));
+    let is_established = |replica: BrokerId| {
+        is_usable(&view.brokers, state, replica) && !state.adding_replicas.contains(&replica)
+    };
+    let replicas = || state.replicas.iter().rev().copied();
+    let has_silent_replica =
+        replicas().any(|replica| is_established(replica) && end_of(replica).is_none());
+    let candidates = replicas().filter(|replica| match has_silent_replica {
+        true => is_established(*replica),
+        false => view.brokers.is_active(*replica),
+    });
+    let with_ends = candidates.filter_map(|replica| Some((replica, end_of(replica)?)));
+    let latest = with_ends
+        .max_by_key(|(replica, end)| (end.last_epoch, end.log_end, is_established(*replica)));
     latest.map(|(replica, _)| replica)
 }
 

@@ -5,7 +5,8 @@
 //! the ISR is empty, among the eligible leader replicas. There are two fallbacks: the last known
 //! leader, if no remaining replica is known to hold every acknowledged record; and any replica, if
 //! the topic allows unclean elections. Inactive brokers are never elected (KAFKA-19522), nor are
-//! lost replicas, whose broker reported their log as corrupt or missing.
+//! lost replicas, whose broker reported their log as corrupt or missing, unless an operator requests it
+//! and the broker reports the log's end.
 
 use trimaran_metadata::{BrokersImage, PartitionState};
 use trimaran_types::{BrokerId, DirectoryId};
@@ -83,10 +84,10 @@ impl Election<'_> {
         self.run_unclean()
     }
 
-    /// Runs an unclean election if allowed. Prefers a replica that still has its directory over an
-    /// empty one, and an original replica over one that a reassignment is adding. Never elects a
-    /// lost replica: it could not serve, and resetting it would discard data that an operator may
-    /// still salvage.
+    /// Runs an unclean election if allowed. Prefers the replica that has reported the latest record,
+    /// then one that still has its directory, and an original replica over one that a reassignment is
+    /// adding. A lost replica needs such a report: otherwise it could not serve, and resetting it would
+    /// discard data that an operator may still salvage.
     fn run_unclean(&self) -> ElectionResult {
         if !self.unclean_allowed {
             return ElectionResult::NoLeader;
@@ -97,7 +98,7 @@ impl Election<'_> {
         let may_lead = |replica: &BrokerId| self.is_requested || !is_adding(replica);
         let replicas = || self.state.replicas.iter().copied().filter(may_lead);
         self.most_up_to_date
-            .filter(|replica| self.is_acceptable(*replica))
+            .filter(|replica| self.brokers.is_active(*replica))
             .or_else(|| {
                 replicas().find(|replica| !is_adding(replica) && self.is_acceptable(*replica))
             })
@@ -106,7 +107,13 @@ impl Election<'_> {
                 let may_start_empty = |replica: &BrokerId| {
                     self.brokers.is_active(*replica) && !self.is_lost(*replica)
                 };
-                replicas().find(may_start_empty)
+                // An empty leader erases every log. Only an operator may give up one that can still return.
+                let may_have_log = |replica: &BrokerId| {
+                    !is_adding(replica)
+                        && has_assigned_directory(self.brokers, self.state, *replica)
+                };
+                let may_erase = self.is_requested || !self.state.replicas.iter().any(may_have_log);
+                replicas().find(may_start_empty).filter(|_| may_erase)
             })
             .map_or(ElectionResult::NoLeader, ElectionResult::Unclean)
     }

@@ -321,6 +321,18 @@ fn replica_that_its_broker_cannot_create_moves_to_another() {
 }
 
 #[test]
+fn restoration_whose_receiver_cannot_create_the_replica_gets_another() {
+    let mut fixture = Fixture::new(TestCluster::with_brokers(4), &[&[1, 2]]);
+    fixture.lose(2);
+    assert_eq!(fixture.start_round(), 1);
+    let receiver = fixture.cluster.state("t", 0).adding_replicas[0].0;
+    fixture.load(receiver).waiting = vec![fixture.cluster.partition_id("t", 0)];
+    assert_eq!(fixture.run(1), 1);
+    let other = if receiver == 3 { 4 } else { 3 };
+    assert_eq!(fixture.replicas(0), ids(&[1, other]));
+}
+
+#[test]
 fn all_partitions_return_to_a_rack_without_a_cooldown() {
     let mut fixture = Fixture::new(
         TestCluster::in_racks(&["a", "a", "b", "c"]),

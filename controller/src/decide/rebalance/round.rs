@@ -134,7 +134,10 @@ impl<'a> Round<'a> {
             }
             let mut layout = self.layout(self.moves_left(), |partition| {
                 let state = partition.state;
-                !state.is_reassigning()
+                // Any other move keeps its destination, which an operator may have chosen.
+                let is_out_of_service = |replica: &BrokerId| !self.view.brokers.is_active(*replica);
+                let replaces_lost_broker = state.removing_replicas.iter().any(is_out_of_service);
+                (!state.is_reassigning() || replaces_lost_broker)
                     && !state.isr.contains(broker)
                     && can_complete(self.view, state, &BTreeSet::new())
             });

@@ -239,7 +239,7 @@ impl Replicas {
         let Some(assigned) = assigned else {
             return Err(CreateError::DirectoryOffline { partition: topic });
         };
-        if origin == LogOrigin::New && !is_relied_on(state, local_id) {
+        if origin == LogOrigin::New && self.must_copy_log(state) {
             Box::pin(self.prepare_copy(image, &topic, id, assigned, damage.is_some())).await?;
         }
         // An abandoned log counts as restored once it is open, so an empty one must not take its place.
@@ -299,7 +299,21 @@ impl Replicas {
         has_directory && is_relied_on(state, local_id) && state.history.joined.contains(&local_id)
     }
 
-    /// Prepares a replica on which its partition does not rely: quarantines a damaged log, and runs
+    /// Returns whether a new log could only be a copy from a leader. That includes the last leader of a
+    /// partition if its directory is gone, because the next start would take an empty log for the lost one.
+    pub(super) fn must_copy_log(&self, state: &PartitionState) -> bool {
+        let local_id = self.context.broker_id;
+        let is_electable =
+            state.isr.contains(&local_id) || state.eligible_leader_replicas.contains(&local_id);
+        !is_relied_on(state, local_id) || !(is_electable || self.has_recorded_directory(state))
+    }
+
+    fn has_recorded_directory(&self, state: &PartitionState) -> bool {
+        let recorded = state.directory_of(self.context.broker_id);
+        self.dirs.working().any(|dir| Some(dir.id()) == recorded)
+    }
+
+    /// Prepares a replica that must be copied: quarantines a damaged log, and runs
     /// the placement check unless a log remains.
     async fn prepare_copy(
         self: &Arc<Self>,
@@ -371,8 +385,8 @@ impl Replicas {
         }
     }
 
-    /// Opens a log and records its creation. A corrupt log is replaced only if `is_spare`, meaning
-    /// that other replicas have all its records.
+    /// Opens a log and records its creation. A missing log is replaced only if `is_spare`, meaning
+    /// that other replicas have all its records. A corrupt one must pass the placement check first.
     fn open_and_record(
         &self,
         log_dir: &DataDir,
@@ -384,8 +398,10 @@ impl Replicas {
     ) -> Result<Log, CreateError> {
         let dir = &log_dir.dir;
         let opened = match open_log(dir, topic, id, settings, origin) {
-            Err(CreateError::Open { cause, .. }) if is_spare && damage_of(&cause).is_some() => {
-                tracing::warn!(partition = %topic, %cause, "a log is damaged");
+            Err(CreateError::Open { cause, .. })
+                if is_spare && damage_of(&cause) == Some(DamageCause::Missing) =>
+            {
+                tracing::warn!(partition = %topic, %cause, "a log is missing");
                 self.quarantine(log_dir, id.topic_id, topic)?;
                 open_log(dir, topic, id, settings, LogOrigin::New)
             }

@@ -14,7 +14,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::{DirectoryId, TopicId, TopicPartition};
 
-use super::create::{LogOrigin, lacks_space, open_log};
+use super::create::{lacks_space, open_log};
 use super::damage::Damage;
 use super::startup_scan::{LogToOpen, LostLog, ScanResult};
 use super::table::{OpenFailure, Replica};
@@ -34,7 +34,8 @@ pub enum OpenAllError {
     /// A replica exists in two directories, and the broker cannot know which copy is valid.
     #[error(
         "{partition} exists in both {} and {}, possibly because a directory came back after \
-         its replicas were copied elsewhere: remove the older copy",
+         its replicas were copied elsewhere: compare both with `trimaran log verify`, keep the one \
+         that ends at the later offset, and move the other out of its log directory",
         first.display(),
         second.display()
     )]
@@ -71,7 +72,7 @@ pub struct OpenReport {
     pub strays: usize,
     /// Logs whose deletion or move was committed while the broker was down.
     pub ended: usize,
-    /// Corrupt logs that were quarantined and will be replicated again.
+    /// Corrupt logs that will be quarantined and replicated again.
     pub refetched: usize,
     /// Corrupt logs that stay out of service because they may hold the only copy of some records.
     pub out_of_service: usize,
@@ -334,7 +335,7 @@ impl Replicas {
         };
         match log {
             Ok((log, settings)) => {
-                self.start_replica(dir, topic, id, log, settings, !refetched);
+                self.start_replica(dir, topic, id, log, settings, true);
             }
             Err(cause) => {
                 let damage = Damage::at_opening(topic, cause);
@@ -345,7 +346,8 @@ impl Replicas {
         Ok(opened)
     }
 
-    /// Opens an existing log, and quarantines and recreates it if it is corrupt and spare. Blocks.
+    /// Opens an existing log. A corrupt one stays out of service until the placement check admits its
+    /// replacement. Blocks.
     fn open_blocking(
         &self,
         log_dir: &DataDir,
@@ -374,21 +376,9 @@ impl Replicas {
             });
         };
         tracing::error!(partition = %topic, %cause, is_spare, "a log is damaged");
-        if !is_spare {
-            return Ok(RecoveryOutcome::out_of_service(damage_cause));
-        }
-        match self.quarantine(log_dir, id.topic_id, &topic) {
-            Err(error @ CreateError::TooManyDamaged { .. }) => {
-                tracing::error!(%error, "a damaged replica stays out of service");
-                return Ok(RecoveryOutcome::out_of_service(damage_cause));
-            }
-            moved => moved?,
-        }
-        let (log, report) = open_log(&log_dir.dir, &topic, id, &settings, LogOrigin::New)?;
         Ok(RecoveryOutcome {
-            log: Ok((log, settings)),
-            report,
-            refetched: true,
+            refetched: is_spare,
+            ..RecoveryOutcome::out_of_service(damage_cause)
         })
     }
 }
@@ -428,7 +418,7 @@ impl OpenOutcome {
 
     pub(super) fn add_to(&self, report: &mut OpenReport) {
         report.opened += usize::from(self.in_service);
-        report.out_of_service += usize::from(!self.in_service);
+        report.out_of_service += usize::from(!self.in_service && !self.refetched);
         report.torn += usize::from(self.torn);
         report.refetched += usize::from(self.refetched);
         report.scanned_bytes = report.scanned_bytes.saturating_add(self.scanned_bytes);

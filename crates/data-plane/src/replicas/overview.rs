@@ -1,10 +1,11 @@
 //! The status of replicas and log directories, for operators and metrics.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use trimaran_types::replica::{ReplicaEnd, ReplicaSize};
-use trimaran_types::{DirectoryId, TopicIdPartition};
+use trimaran_types::{DirectoryId, Offset, TopicIdPartition};
 
 use super::table::OpenFailure;
 use super::{DirMove, Replicas};
@@ -198,17 +199,38 @@ impl Replicas {
             .open_where(|handle| handle.status().kept_from.is_some())
     }
 
-    /// Returns the end positions of the local replicas of these partitions.
+    /// Returns the end positions of the local replicas of these partitions. A replica that has no log
+    /// because there is no leader to copy from counts as empty, and one that has failed is left out.
     pub async fn replica_ends(&self, partitions: Vec<TopicIdPartition>) -> Vec<ReplicaEnd> {
-        let replicas: Vec<_> = partitions
-            .into_iter()
-            .filter_map(|it| self.get(it))
+        let image = self.context.current_image();
+        let failures = self.table.open_failures().into_iter();
+        let waiting: BTreeSet<_> = failures
+            .filter(|(_, failure)| failure.obstacle.is_some())
+            .map(|(id, _)| id)
             .collect();
+        let is_empty = |id: &&TopicIdPartition| {
+            waiting.contains(id)
+                && image
+                    .partition(**id)
+                    .is_some_and(|state| state.leader.is_none())
+        };
+        let empty = partitions.iter().filter(is_empty).map(|id| ReplicaEnd {
+            partition: *id,
+            last_epoch: None,
+            log_end: Offset::ZERO,
+            last_timestamp: None,
+            high_watermark: Some(Offset::ZERO),
+            kept_from: None,
+        });
+        let open = partitions.iter().filter_map(|id| self.get(*id));
+        let replicas: Vec<_> = open.filter(PartitionHandle::is_in_service).collect();
         // Each replica's last batch may have to be read from disk.
         let read = move || replicas.iter().map(PartitionHandle::end).collect();
-        trimaran_runtime::spawn_blocking(read)
+        let mut ends: Vec<ReplicaEnd> = trimaran_runtime::spawn_blocking(read)
             .await
-            .unwrap_or_default()
+            .unwrap_or_default();
+        ends.extend(empty);
+        ends
     }
 
     /// Returns the status of every log directory.

@@ -219,7 +219,7 @@ impl Replicas {
             if is_lost || !dir.dir.has_checkpoints() {
                 let log_dir = dir.id();
                 scan.lost.push(LostLog { id, topic, log_dir });
-            } else if !self.must_have_log(state) {
+            } else if !self.must_have_log(state) && !self.must_copy_log(state) {
                 scan.uncreated.push(topic);
             }
         }

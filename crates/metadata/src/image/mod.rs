@@ -143,6 +143,16 @@ impl MetadataImage {
         self.configs.effective_topic_value(topic, key)
     }
 
+    /// Returns whether acknowledged records of this topic survive a process or machine crash. They do
+    /// if every batch is synced before it is acknowledged, which is the default.
+    ///
+    /// Such a replica has lost nothing below the high watermark, so it stays eligible. After a
+    /// cluster-wide power failure, more than one replica can therefore become leader.
+    pub fn acks_survive_crash(&self, topic: &TopicName) -> bool {
+        self.effective_config(topic, "flush.messages")
+            .is_none_or(|messages| messages == "1")
+    }
+
     /// Returns the value of the topic setting `key` for the replicas on `broker`: the topic's own
     /// value, or else the broker's default, or else the cluster-wide default.
     pub fn effective_config_on_broker(

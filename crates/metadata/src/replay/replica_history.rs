@@ -63,6 +63,8 @@ pub(super) fn after_change(
                 }
             }
         }
+        // A leader that syncs before it acknowledges has every committed record, so its return is no evidence.
+        ChangeReason::ElectedLastKnown if acks_survive_crash(image, change) => {}
         // The new leader may start empty, and a removed replica may have records that it lacks.
         ChangeReason::ElectedUncleanly | ChangeReason::ElectedLastKnown => {
             history = ReplicaHistory {
@@ -80,6 +82,11 @@ pub(super) fn after_change(
     }
     history.removed.shrink_to_fit();
     history
+}
+
+fn acks_survive_crash(image: &MetadataImage, change: &PartitionChange) -> bool {
+    let topic = image.topics.get(change.topic_id);
+    topic.is_some_and(|topic| image.acks_survive_crash(&topic.name))
 }
 
 /// Starts the histories at an upgrade to `metadata.version` 11, and clears them at a downgrade.

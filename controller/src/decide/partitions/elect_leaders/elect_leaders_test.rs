@@ -1,9 +1,9 @@
 //! Tests the elections for leaderless partitions, preferred replicas and unclean leaders.
 
-use trimaran_types::{LeaderEpoch, Offset, Timestamp};
+use trimaran_types::{DirectoryId, LeaderEpoch, Offset, Timestamp};
 
 use super::*;
-use crate::decide::test_cluster::{TestCluster, ids};
+use crate::decide::test_cluster::{TestCluster, id, ids};
 
 #[test]
 fn leaderless_partitions_are_elected_in_batches() {
@@ -134,6 +134,44 @@ fn elects_replica_with_latest_record_and_reports_possible_loss() {
         assert_eq!(loss.held_by, ids(&[1]));
         let repeated = elect_unclean(&cluster.image, None, &ends, false);
         assert!(repeated.records.is_empty() && repeated.response.elected.is_empty());
+    }
+}
+
+#[test]
+fn reported_log_is_elected_although_its_directory_was_lost_or_replaced() {
+    for directory in [DirectoryId::LOST, id(77)] {
+        for (reported, expected) in [
+            (&[(2, 0, 7), (3, 0, 9)][..], 3),
+            (&[(2, 0, 9), (3, 0, 9)], 2),
+            // Broker 2 has not responded, and may have more than broker 3 has copied.
+            (&[(3, 0, 9)], 2),
+        ] {
+            let mut cluster = leaderless_cluster();
+            let (partition, mut directories) = (
+                cluster.partition_id("t", 0),
+                cluster.state("t", 0).directories.clone(),
+            );
+            directories[2] = directory;
+            let change = PartitionChange {
+                directories: Some(directories),
+                ..PartitionChange::new(
+                    partition.topic_id,
+                    partition.partition,
+                    ChangeReason::ReplicaDamaged,
+                )
+            };
+            cluster.commit(Decision {
+                records: vec![change.into()],
+                response: (),
+            });
+            let decision = elect_unclean(&cluster.image, None, &ends(&cluster, reported), false);
+            cluster.commit(decision);
+            assert_eq!(
+                cluster.state("t", 0).leader,
+                Some(BrokerId(expected)),
+                "{reported:?}"
+            );
+        }
     }
 }
 

@@ -167,6 +167,12 @@ fn replaced_disk_is_elected_only_as_last_unclean_choice() {
     };
     assert_eq!(unclean(&[1]), ElectionResult::Unclean(BrokerId(2)));
     assert_eq!(unclean(&[1, 2, 3]), ElectionResult::Unclean(BrokerId(1)));
+    let with_absent_log = Case {
+        unclean_allowed,
+        fenced: vec![3],
+        ..case(&[1, 2])
+    };
+    assert_eq!(with_absent_log.run(), ElectionResult::NoLeader);
 }
 
 #[test]

@@ -295,7 +295,7 @@ async fn log_marked_lost_is_fully_verified_after_a_crash() {
     pair.crash(ONE).await;
     pair.quorum.apply_report(ONE, &report);
     let opened = pair.restart(ONE).await;
-    assert_eq!((opened.opened, opened.refetched), (1, 1));
+    assert_eq!((opened.opened, opened.refetched), (0, 1));
     pair.until_isr(id, &[TWO, ONE]).await;
     assert_eq!(records_on(&pair, ONE, id), texts);
 }
