@@ -13,6 +13,7 @@ use axum::Router;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
+use trimaran_api::forwarding::is_client_request;
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::security::LoginAttempt;
 use trimaran_broker_rest::client_router;
@@ -20,7 +21,7 @@ use trimaran_broker_rest::inter_node::{self, NodeLinks};
 use trimaran_metadata::ListenerEndpoint;
 use trimaran_transport::{
     AddressLimits, AllowedHost, BindError, BrowserPolicy, CertificateInfo, Limits, Listener,
-    RejectionObserver, Tls, bind, lookup_ips, serve,
+    RejectionObserver, Reserve, Tls, bind, lookup_ips, serve,
 };
 
 use super::Fatal;
@@ -242,6 +243,10 @@ fn limits(config: &ListenersConfig, app: &App, name: &str, tls: Option<&Tls>) ->
 
 fn inter_node_limits(config: &ListenersConfig, app: &App, links: &NodeLinks) -> Limits {
     links.brokers.protect(Limits {
+        reserve: Some(Reserve {
+            connections: Reserve::CONNECTIONS,
+            is_essential: |_, uri| !is_client_request(uri),
+        }),
         accepts_plaintext: links.controllers.tls.is_none(),
         on_login_rejected: Some(audit_rejections(app, INTER_NODE, "SCRAM-SHA-256")),
         ..limits(config, app, INTER_NODE, links.brokers.tls.as_ref())

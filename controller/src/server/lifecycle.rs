@@ -8,14 +8,16 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
+use axum::http::{Method, Uri};
 use futures_util::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use trimaran_api::paths;
 use trimaran_api::rpc::Connector;
 use trimaran_logging::AuditLog;
 use trimaran_transport::{
     AllowedHost, BindError, BrowserPolicy, Limits, Listener, NodeRole, NodeSecurity,
-    RejectionObserver,
+    RejectionObserver, Reserve,
 };
 
 use super::error::{Fatal, StartError};
@@ -284,11 +286,32 @@ fn listener_limits(config: &ControllerConfig, app: &Arc<App>) -> Limits {
         }))
     };
     app.access().nodes().protect(Limits {
+        reserve: Some(Reserve {
+            connections: Reserve::CONNECTIONS,
+            is_essential,
+        }),
         browser_policy: Arc::new(policy),
         on_rejected: audit("TLS"),
         on_login_rejected: audit("SCRAM-SHA-256"),
         ..Limits::default()
     })
+}
+
+/// Returns whether the quorum or the brokers' sessions, metadata or replication depend on a request.
+fn is_essential(method: &Method, uri: &Uri) -> bool {
+    match uri.path() {
+        paths::BROKER_HEARTBEAT
+        | paths::ALTER_PARTITIONS
+        | paths::METADATA_LOG
+        | paths::METADATA_SNAPSHOT
+        | paths::BOOTSTRAP
+        | paths::CLUSTER
+        | paths::QUORUM
+        | paths::HEALTHZ
+        | paths::READYZ => true,
+        paths::BROKERS => method == Method::POST,
+        path => path.starts_with("/raft/") || path.ends_with("/session"),
+    }
 }
 
 /// Runs the controller from bootstrap to shutdown on an open listener.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -38,6 +38,9 @@ pub(crate) async fn accept<T, F>(
 {
     let mut open = OpenConnections {
         permits: Arc::new(Semaphore::new(limits.connections_max)),
+        reserve: Arc::new(Semaphore::new(
+            limits.reserve.map_or(0, |reserve| reserve.connections),
+        )),
         per_address: limits.per_address.clone(),
         connections: TaskTracker::new(),
         close: CancellationToken::new(),
@@ -74,6 +77,7 @@ pub(crate) async fn accept<T, F>(
 /// The open connections.
 struct OpenConnections<T> {
     permits: Arc<Semaphore>,
+    reserve: Arc<Semaphore>,
     per_address: Option<Arc<AddressLimits>>,
     connections: TaskTracker,
     /// Signals connections to close after their current response.
@@ -114,15 +118,7 @@ where
             Some(None) => return (self.handlers.reject)(stream),
             permit => permit.flatten(),
         };
-        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
-            if let Some(rejected_count) = self.rejected_count.record(Instant::now()) {
-                tracing::warn!(
-                    rejected_count,
-                    open = self.connections.len(),
-                    listener = ?stream.peer().local_address(),
-                    "rejected connections: the max.connections limit is reached"
-                );
-            }
+        let Some(permit) = self.acquire(&stream) else {
             return (self.handlers.reject)(stream);
         };
         let connection = (self.handlers.on_accept)(stream, self.close.clone());
@@ -130,6 +126,28 @@ where
             connection.await;
             drop((permit, address_permit));
         });
+    }
+
+    /// Returns a permit for the connection, from the reserve if it exceeds a limit.
+    fn acquire(&mut self, stream: &Connection) -> Option<OwnedSemaphorePermit> {
+        let lacks_descriptors = stream.has_reserved_descriptor();
+        if !lacks_descriptors && let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
+            return Some(permit);
+        }
+        if let Some(rejected_count) = self.rejected_count.record(Instant::now()) {
+            let limit = match lacks_descriptors {
+                true => "limit on open files",
+                false => "max.connections limit",
+            };
+            tracing::warn!(
+                rejected_count,
+                open = self.connections.len(),
+                listener = ?stream.peer().local_address(),
+                "rejected connections: the {limit} is reached"
+            );
+        }
+        stream.mark_reserved();
+        Arc::clone(&self.reserve).try_acquire_owned().ok()
     }
 
     async fn drain(self, drain_timeout: Duration) {

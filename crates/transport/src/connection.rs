@@ -26,6 +26,7 @@ use tokio::sync::oneshot;
 use trimaran_certificates::CertificateInfo;
 
 use crate::attachments::Attachments;
+use crate::reserve::has_reserved_descriptor;
 use crate::simulated::{SimulatedSocket, SimulatedStream};
 use crate::tls::{HANDSHAKE_RECORD, TlsSession};
 
@@ -48,6 +49,8 @@ struct Shared {
     first_byte: OnceLock<u8>,
     /// Set by [`Peer::close`], so that data which has already arrived is not read.
     is_closed: AtomicBool,
+    /// Whether the connection belongs to its listener's reserve.
+    is_reserved: AtomicBool,
     attachments: Attachments,
     /// The callers of [`Peer::flushed`].
     flush_waiters: Mutex<Vec<oneshot::Sender<()>>>,
@@ -255,6 +258,7 @@ impl Connection {
             tls: OnceLock::new(),
             first_byte: OnceLock::new(),
             is_closed: AtomicBool::new(false),
+            is_reserved: AtomicBool::new(false),
             attachments: Attachments::default(),
             flush_waiters: Mutex::default(),
         });
@@ -263,6 +267,19 @@ impl Connection {
             peeked: None,
             shared,
         }
+    }
+
+    /// Returns whether the connection has taken one of the last descriptors of the process.
+    pub(crate) fn has_reserved_descriptor(&self) -> bool {
+        self.shared.stream().is_some_and(has_reserved_descriptor)
+    }
+
+    pub(crate) fn mark_reserved(&self) {
+        self.shared.is_reserved.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_reserved(&self) -> bool {
+        self.shared.is_reserved.load(Ordering::Relaxed)
     }
 
     /// Returns the next byte, after decryption, without consuming it. This method is cancel safe.

@@ -92,6 +92,15 @@ impl Connector {
         Self::from_dialer(dialer)
     }
 
+    /// Returns a connector with its own pool for the requests of clients. It leaves the last file
+    /// descriptors of the process to the other connectors.
+    #[must_use]
+    pub fn for_clients(self) -> Self {
+        let mut dialer = self.dialer;
+        dialer.spares_reserve = true;
+        Self::from_dialer(dialer)
+    }
+
     /// Returns whether the connector verifies the certificates of other nodes.
     pub const fn uses_tls(&self) -> bool {
         self.dialer.tls.is_some()

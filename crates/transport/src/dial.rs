@@ -12,11 +12,13 @@ use http::Uri;
 use http::uri::{PathAndQuery, Scheme};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
+use rustix::io::Errno;
 use tokio::net::TcpStream;
 use tower::Service;
 use trimaran_certificates::NodeName;
 
 use crate::login::Login;
+use crate::reserve::has_reserved_descriptor;
 use crate::resolver::Resolver;
 use crate::simulated;
 use crate::stream::Stream;
@@ -46,6 +48,8 @@ pub(crate) struct Dialer {
     handshake_timeout: Duration,
     pub(crate) tls: Option<NodeTls>,
     pub(crate) login: Option<Arc<Login>>,
+    /// Whether its connections may not take the last file descriptors of the process.
+    pub(crate) spares_reserve: bool,
 }
 
 impl Dialer {
@@ -65,6 +69,7 @@ impl Dialer {
             handshake_timeout: timeout.max(MIN_HANDSHAKE_TIMEOUT),
             tls: None,
             login: None,
+            spares_reserve: false,
         }
     }
 
@@ -140,6 +145,9 @@ impl Dialer {
         let uri = node_uri(address, None, PathAndQuery::from_static("/"))?;
         let connecting = self.tcp.clone().call(uri);
         match tokio::time::timeout(self.timeout, connecting).await {
+            Ok(Ok(stream)) if self.spares_reserve && has_reserved_descriptor(stream.inner()) => {
+                Err(Errno::MFILE.into())
+            }
             Ok(Ok(stream)) => Ok(stream.into_inner()),
             Ok(Err(error)) => {
                 let kind = io_error_kind(&error).unwrap_or(io::ErrorKind::Other);

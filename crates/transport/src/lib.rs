@@ -26,6 +26,7 @@ mod limits;
 mod listener;
 mod login;
 mod node_security;
+mod reserve;
 mod resolver;
 mod serve;
 mod simulated;
@@ -45,6 +46,7 @@ pub use limits::Limits;
 pub use listener::Listener;
 pub use login::{Login, LoginStep};
 pub use node_security::{Caller, NodeSecurity};
+pub use reserve::Reserve;
 pub use resolver::lookup_ips;
 pub use serve::{FrameHandler, Routes, serve, serve_with_frames};
 pub use simulated::{

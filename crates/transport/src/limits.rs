@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{AddressLimits, BrowserPolicy, Login, RejectionObserver, Tls};
+use crate::{AddressLimits, BrowserPolicy, Login, RejectionObserver, Reserve, Tls};
 
 /// The size limits, timeouts and TLS of one listener.
 #[derive(Debug, Clone)]
@@ -11,6 +11,8 @@ pub struct Limits {
     /// Maximum concurrent connections. Additional connections are closed, after a 503 response if
     /// the listener serves HTTP without TLS.
     pub connections_max: usize,
+    /// The further connections of a listener for other nodes. They also get the last file descriptors.
+    pub reserve: Option<Reserve>,
     /// Timeout for receiving a request head, measured from its first byte or from the end of the
     /// previous response.
     pub header_timeout: Duration,
@@ -58,6 +60,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             connections_max: 4_096,
+            reserve: None,
             header_timeout: Duration::from_secs(75),
             header_bytes_max: 64 * 1024,
             headers_max: 100,

@@ -20,16 +20,22 @@ use tower::Service;
 use crate::accept::{ConnectionHandlers, accept};
 use crate::browser::Admission;
 use crate::connection::Connection;
-use crate::host;
 use crate::login::LOGIN_PATH;
 use crate::tls::inbound;
 use crate::write_timeout::WriteTimeout;
-use crate::{BrowserPolicy, ClientStream, Limits, Listener, Login, Peer, RejectionObserver};
+use crate::{
+    BrowserPolicy, ClientStream, Limits, Listener, Login, Peer, RejectionObserver, Reserve,
+};
+use crate::{host, reserve};
 
 /// The complete response sent to connections that exceed the limit.
 const OVERLOADED: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\n\
 retry-after: 1\r\nconnection: close\r\ncontent-length: 91\r\n\r\n\
 {\"error_code\":503,\"message\":\"too many connections, try again in a moment\",\"retriable\":true}";
+
+/// The body of the response to a client's request on a reserved connection.
+const RESERVED: &str = "{\"error_code\":503,\"message\":\"too many connections between nodes, try again in \
+a moment\",\"retriable\":true,\"details\":{\"outcome\":\"nothing-written\"}}";
 
 /// The complete response to a plaintext request at a TLS listener.
 const TLS_REQUIRED: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\n\
@@ -42,12 +48,13 @@ const PANICKED: &str = "{\"error_code\":500,\"message\":\"the request's handler 
 is a bug in Trimaran; the request may have taken effect\",\"retriable\":false,\
 \"details\":{\"outcome\":\"unknown\"}}";
 
-fn panic_response() -> Response {
+/// Returns an error response that closes its connection.
+fn final_response(status: StatusCode, body: &'static str) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "application/json"),
         (header::CONNECTION, "close"),
     ];
-    (StatusCode::INTERNAL_SERVER_ERROR, headers, PANICKED).into_response()
+    (status, headers, body).into_response()
 }
 
 /// The service behind a listener: a router or middleware around one. Clones should share their
@@ -140,11 +147,23 @@ impl<R: Routes> RequestHandler<R> {
     async fn handle_catching_panics(
         self: Arc<Self>,
         request: Request<Incoming>,
+        reserve: Option<Reserve>,
     ) -> Result<Response, Infallible> {
+        let (method, uri) = (request.method(), request.uri());
+        if reserve
+            .is_some_and(|reserve| uri.path() != LOGIN_PATH && !(reserve.is_essential)(method, uri))
+        {
+            return Ok(final_response(StatusCode::SERVICE_UNAVAILABLE, RESERVED));
+        }
         let mut response = std::pin::pin!(self.handle(request));
         std::future::poll_fn(|context| {
             let polled = trimaran_runtime::catch_panic(|| response.as_mut().poll(context));
-            polled.unwrap_or_else(|_| Poll::Ready(Ok(panic_response())))
+            polled.unwrap_or_else(|_| {
+                Poll::Ready(Ok(final_response(
+                    StatusCode::INTERNAL_SERVER_ERROR,
+                    PANICKED,
+                )))
+            })
         })
         .await
     }
@@ -176,13 +195,17 @@ impl<R: Routes> RequestHandler<R> {
 async fn serve_connection(
     stream: Connection,
     handler: Arc<RequestHandler<impl Routes>>,
-    limits: Limits,
+    mut limits: Limits,
     stop: CancellationToken,
 ) {
+    let reserve = limits.reserve.filter(|_| stream.is_reserved());
+    if reserve.is_some() {
+        limits.header_timeout = limits.header_timeout.min(reserve::IDLE_TIMEOUT);
+    }
     let Some(mut stream) = inbound::secure(stream, &limits, TLS_REQUIRED, &stop).await else {
         return;
     };
-    if let Some(frames) = &handler.frames {
+    if let Some(frames) = handler.frames.as_ref().filter(|_| reserve.is_none()) {
         let first = tokio::time::timeout(limits.header_timeout, stream.peek_byte());
         match stop.run_until_cancelled(first).await {
             Some(Ok(Ok(0))) => return frames(ClientStream::new(stream, &limits), stop).await,
@@ -194,7 +217,7 @@ async fn serve_connection(
     let peer = stream.peer();
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
-        Arc::clone(&handler).handle_catching_panics(request)
+        Arc::clone(&handler).handle_catching_panics(request, reserve)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
