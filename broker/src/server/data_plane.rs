@@ -78,6 +78,8 @@ pub(super) async fn open(
     };
     let dirs = start_directories(member.locked_dirs)?;
     let replicas = Replicas::new(context.clone(), dirs);
+    let budget = Arc::clone(&replicas).enforce_producer_budget();
+    tasks.run_forever("producer budget", &stop, budget);
     replicas.set_min_free_percent(config.logs.min_free_percent);
     let tiering = config.remote.as_ref().zip(store).map(|(remote, store)| {
         let config = tiering_config(remote, store);

@@ -26,6 +26,8 @@ pub(super) struct MetricSources {
     pub(super) log_scrub: Arc<LogScrub>,
     pub(super) body_budget: Arc<ByteBudget>,
     pub(super) response_budget: Arc<ByteBudget>,
+    /// `producer.id.expiration.ms` in the configuration file.
+    pub(super) producer_expiration_ms: u64,
 }
 
 /// Records the duration of every sync in the log directories in `times`.
@@ -143,6 +145,7 @@ impl MetricSources {
         ];
         values.extend(self.partition_metrics(&image));
         values.extend(self.corruption_metrics());
+        values.extend(self.producer_metrics(&image));
         let cleaner = &self.log_cleaner;
         values.extend(cleaner.stats().observations(cleaner.uncleanable_count()));
         values.extend(self.log_scrub.stats().observations());
@@ -154,6 +157,34 @@ impl MetricSources {
     fn unsynced_bytes(&self) -> u64 {
         let first = self.replicas.dirs().iter().next();
         first.map_or(0, |dir| dir.dir().context().unsynced.bytes())
+    }
+
+    fn producer_metrics(&self, image: &MetadataImage) -> [Observation; 3] {
+        let budget = self.replicas.producer_budget();
+        let configured = image.broker_config(self.broker_id, "producer.id.expiration.ms");
+        let expiration_ms = configured.and_then(|text| text.parse().ok());
+        let expiration_ms = expiration_ms.unwrap_or(self.producer_expiration_ms);
+        let shortest = budget
+            .shortest_window()
+            .map(|window| window.length.as_secs());
+        [
+            (
+                "producer_state_bytes",
+                "Estimated memory of the producer ids and idempotency keys in all partitions",
+                budget.used_bytes() as u64,
+            ),
+            (
+                "producers_evicted",
+                "Producer ids and idempotency keys that were forgotten before they expired, since start-up",
+                budget.evicted_count(),
+            ),
+            (
+                "deduplication_window_seconds",
+                "How long a retry is recognised: the lowest age at which a producer id or idempotency key was \
+                 evicted in the last ten minutes, or else producer.id.expiration.ms",
+                shortest.unwrap_or(u64::MAX).min(expiration_ms / 1_000),
+            ),
+        ]
     }
 
     fn corruption_metrics(&self) -> [Observation; 4] {

@@ -223,10 +223,11 @@ async fn start(
         log_scrub: Arc::clone(&data_plane.log_scrub),
         body_budget: Arc::clone(&app.memory.bodies),
         response_budget: Arc::clone(&app.memory.responses),
+        producer_expiration_ms: config.logs.log_defaults().producer_id_expiration_ms,
     };
     observe_metrics(app, metric_sources);
     let local = Arc::clone(&data_plane.replicas);
-    let peers = data_plane.peers.clone();
+    let peers = data_plane.peers.for_clients();
     let router = PartitionRouter::new(config.broker_id, images.clone(), local, peers.clone());
     let (groups, transactions) =
         start_coordinators(config, &images, &data_plane, &router, problems, tasks);

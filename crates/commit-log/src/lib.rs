@@ -66,5 +66,6 @@ pub use segment::damage::Damage;
 pub use segment::epochs::{EpochCache, EpochStart, StaleEpoch};
 pub use segment::open_files::OpenFiles;
 pub use segment::producers::{
-    LOOKUP_EPOCH, PRODUCERS_MAX, ProducerPosition, ProducerStateError, Sequence, SnapshotProducer,
+    EvictableProducer, Evictions, LOOKUP_EPOCH, PRODUCERS_MAX, ProducerAccount, ProducerPosition,
+    ProducerStateError, Sequence, SnapshotProducer, eviction_quotas,
 };

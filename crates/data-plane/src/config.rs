@@ -19,6 +19,8 @@ pub struct ReplicationConfig {
     pub fetch_wait_max: Duration,
     /// `queued.append.max.bytes`: the memory limit for unacknowledged appends; default 64 MiB.
     pub append_bytes_max: usize,
+    /// `producer.state.max.bytes`: the memory limit for producer ids and idempotency keys; default 128 MiB.
+    pub producer_bytes_max: usize,
     /// `replica.straggler.detection.enable`: whether slow and silent replicas are bypassed before their
     /// lag time or session expires; default true.
     pub detects_stragglers: bool,

@@ -28,6 +28,7 @@ pub mod log_scrub;
 pub mod log_tiering;
 pub mod network;
 pub mod partition;
+pub mod producer_budget;
 mod rate_limit;
 pub mod replicas;
 mod scheduling;

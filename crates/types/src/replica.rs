@@ -142,6 +142,29 @@ pub struct ReadQuery {
     pub isolation: Isolation,
 }
 
+/// The part of a replica's state that a consumer's read reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadBounds {
+    /// The leader's epoch.
+    pub leader_epoch: LeaderEpoch,
+    /// The log start offset.
+    pub log_start: Offset,
+    /// The first offset that consumers of committed records may not read yet.
+    pub last_stable: Offset,
+    /// The first offset that consumers may not read yet.
+    pub high_watermark: Offset,
+}
+
+impl ReadBounds {
+    /// Returns the first offset that a consumer with this isolation level may not read yet.
+    pub const fn end_for(&self, isolation: Isolation) -> Offset {
+        match isolation {
+            Isolation::ReadCommitted => self.last_stable,
+            Isolation::ReadUncommitted => self.high_watermark,
+        }
+    }
+}
+
 /// The offsets of a leader's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionOffsets {
@@ -164,6 +187,16 @@ pub struct PartitionOffsets {
 }
 
 impl PartitionOffsets {
+    /// Returns the offsets that a read would report too.
+    pub fn bounds(&self) -> ReadBounds {
+        ReadBounds {
+            leader_epoch: self.leader_epoch,
+            log_start: self.log_start,
+            last_stable: self.end_for(Isolation::ReadCommitted),
+            high_watermark: self.high_watermark,
+        }
+    }
+
     /// Returns the first offset that a consumer with this isolation level may not read yet.
     pub fn end_for(&self, isolation: Isolation) -> Offset {
         match isolation {

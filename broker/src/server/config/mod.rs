@@ -375,6 +375,12 @@ fn replication_config(
             16 * MIB,
             64 * 1024 * MIB,
         )?,
+        producer_bytes_max: settings.limit(
+            "producer.state.max.bytes",
+            resources.budget(128 * MIB, 32 * MIB),
+            64 * 1024,
+            64 * 1024 * MIB,
+        )?,
     })
 }
 

@@ -78,6 +78,7 @@ impl TestReplicas {
                 lag_bytes_max: 16 << 20,
                 fetch_wait_max: Duration::from_millis(500),
                 append_bytes_max: 64 << 20,
+                producer_bytes_max: 1024 * 1024,
             },
             log_defaults: Arc::new(LogDefaults {
                 broker_id: LOCAL,

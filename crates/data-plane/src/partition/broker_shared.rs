@@ -20,6 +20,7 @@ use crate::codec_work::CodecWork;
 use crate::config::ReplicationConfig;
 use crate::failures::Failures;
 use crate::isr_changes::IsrChanges;
+use crate::producer_budget::ProducerBudget;
 use crate::stragglers::Stragglers;
 
 /// The state shared by all replicas of a broker. Cheap to clone.
@@ -35,6 +36,8 @@ pub struct BrokerShared {
     pub append_budget: Arc<ByteBudget>,
     /// The limit for one partition, so that it cannot exhaust the shared budget.
     pub partition_append_bytes_max: usize,
+    /// The budget for the producers of all logs.
+    pub producer_budget: Arc<ProducerBudget>,
     /// Decompresses batches for validation.
     pub codecs: CodecWork,
     /// The queue of ISR proposals.
@@ -67,6 +70,7 @@ impl BrokerShared {
             lag_bytes_max: config.lag_bytes_max,
             append_budget: ByteBudget::new(config.append_bytes_max),
             partition_append_bytes_max: config.append_bytes_max / 2,
+            producer_budget: Arc::new(ProducerBudget::new(config.producer_bytes_max)),
             codecs: CodecWork::default(),
             isr_changes: IsrChanges::new(),
             clock: Clock::start(),

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use trimaran_commit_log::{
-    CleanedSegment, DeletedSegments, Log, LogReader, ProducerPosition, ReplaceError, ReplacedFiles,
-    RetentionOutcome, SnapshotProducer,
+    CleanedSegment, DeletedSegments, EvictableProducer, Log, LogReader, ProducerAccount,
+    ProducerPosition, ReplaceError, ReplacedFiles, RetentionOutcome, SnapshotProducer,
 };
 use trimaran_metadata::settings::RemoteMode;
 use trimaran_records::RecordBatch;
@@ -19,7 +19,8 @@ use trimaran_types::replica::{
     AppendResponse, Isolation, PartitionOffsets, ReplicaSize, RequiredAcks,
 };
 use trimaran_types::{
-    BrokerId, DirectoryId, KafkaError, LeaderEpoch, Offset, TopicIdPartition, TopicPartition,
+    BrokerId, DirectoryId, KafkaError, LeaderEpoch, Offset, ProducerId, TopicIdPartition,
+    TopicPartition,
 };
 
 use super::append_request::{AppendOrder, AppendOrigin, check_keys};
@@ -38,6 +39,7 @@ use super::status::{LocalReplicaStatus, PartitionRole, StatusPublisher};
 use super::topic_settings::TopicSettings;
 use crate::byte_budget::{ByteBudget, ByteShare};
 use crate::codec_work::CodecWork;
+use crate::producer_budget::EvictionQuotas;
 
 /// The bytes charged for each queued append in addition to its size, so that the number of small
 /// appends is also bounded.
@@ -525,6 +527,31 @@ impl PartitionHandle {
             (PartitionRole::Failed, _) => Err(self.failed_replica_error()),
             _ => Err(not_serving(&self.0.name, KafkaError::NotLeaderOrFollower)),
         }
+    }
+}
+
+/// The requests of the producer budget.
+impl PartitionHandle {
+    /// Charges the memory of a Kafka producer whose batch the log has accepted to `account`.
+    pub fn charge_producer(&self, producer: ProducerId, account: ProducerAccount) {
+        self.0
+            .mailbox
+            .send(Event::ChargeProducer(producer, account));
+    }
+
+    /// Lists the producers without an open transaction, or none if the owner has stopped.
+    pub(crate) async fn evictable_producers(&self) -> Vec<EvictableProducer> {
+        let (reply, producers) = oneshot::channel();
+        self.send(Event::EvictableProducers(reply)).await;
+        producers.await.unwrap_or_default()
+    }
+
+    /// Returns once the producers are evicted, or the owner has stopped.
+    pub(crate) async fn evict_producers(&self, quotas: EvictionQuotas) {
+        let (reply, evicted) = oneshot::channel();
+        self.send(Event::EvictProducers(Box::new((quotas, reply))))
+            .await;
+        let _ = evicted.await;
     }
 }
 

@@ -14,14 +14,14 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use trimaran_commit_log::{
-    CleanedSegment, DeletedSegments, ProducerPosition, ReplaceError, ReplacedFiles,
-    RetentionOutcome, SnapshotProducer,
+    CleanedSegment, DeletedSegments, EvictableProducer, ProducerAccount, ProducerPosition,
+    ReplaceError, ReplacedFiles, RetentionOutcome, SnapshotProducer,
 };
 use trimaran_records::RecordBatch;
 use trimaran_replication::follower::FetchPosition;
 use trimaran_replication::leader::{FetchDecision, FollowerFetch, IsrResponse};
 use trimaran_types::replica::{AppendResponse, FetchPartitionResult};
-use trimaran_types::{LeaderEpoch, Offset, PartitionEpoch};
+use trimaran_types::{LeaderEpoch, Offset, PartitionEpoch, ProducerId};
 
 use super::append_request::AppendOrigin;
 use super::error::PartitionError;
@@ -30,6 +30,7 @@ use super::parked_fetches::FetchWaiter;
 use super::remote::RemoteRequest;
 use super::role::Assignment;
 use crate::byte_budget::ByteShare;
+use crate::producer_budget::EvictionQuotas;
 
 /// An epoch and its end offset, or `None` if the leader's log has no such epoch.
 pub type EpochEnd = Option<(LeaderEpoch, Offset)>;
@@ -74,6 +75,12 @@ pub(crate) enum Event {
     PurgeLimit(oneshot::Sender<Option<Offset>>),
     /// Requests the state of all producers.
     AllProducers(oneshot::Sender<Vec<SnapshotProducer>>),
+    /// Names the principal of a Kafka producer.
+    ChargeProducer(ProducerId, ProducerAccount),
+    /// The producer budget requests the producers that it may evict.
+    EvictableProducers(oneshot::Sender<Vec<EvictableProducer>>),
+    /// The producer budget evicts producers.
+    EvictProducers(Box<(EvictionQuotas, oneshot::Sender<()>)>),
     /// The leadership check needs the followers in the maximal ISR.
     MaximalIsr(oneshot::Sender<Vec<trimaran_types::BrokerId>>),
     /// The cleaner submits a compacted segment to replace the original ones.

@@ -37,7 +37,7 @@ pub use error::{PartitionError, not_serving};
 pub use handle::{PartitionHandle, PartitionStart};
 pub use high_watermarks::HighWatermarkCheckpoint;
 pub use mailbox::{CloseMode, EpochEnd, NextFetch};
-pub use read::{DiskReads, PartitionRecords, ReadBounds, last_batch};
+pub use read::{DiskReads, PartitionRecords, last_batch};
 pub use remote::{RemoteSettings, RemoteShared, RemoteStorage};
 pub use role::{AssignedRole, Assignment};
 pub use status::{LocalReplicaStatus, PartitionRole};

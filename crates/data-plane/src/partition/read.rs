@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use trimaran_commit_log::{AbortedTransaction, FileRange, LogReader, ReadError, without_blocking};
 use trimaran_records::BatchHeader;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
-use trimaran_types::replica::{AbortedRange, Isolation, ReadQuery, ReplicaEnd};
+use trimaran_types::replica::{AbortedRange, Isolation, ReadBounds, ReadQuery, ReplicaEnd};
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::error::{PartitionError, not_serving};
@@ -37,15 +37,6 @@ pub struct PartitionRecords {
     pub log_start: Offset,
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-}
-
-/// The part of a replica's state that a consumer's fetch reports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReadBounds {
-    leader_epoch: LeaderEpoch,
-    log_start: Offset,
-    last_stable: Offset,
-    high_watermark: Offset,
 }
 
 impl PartitionRecords {
@@ -80,6 +71,15 @@ impl PartitionRecords {
 }
 
 impl PartitionHandle {
+    /// Returns the bounds of the log, if this replica serves reads as the leader.
+    #[must_use]
+    pub fn leader_bounds(&self) -> Option<ReadBounds> {
+        let status = self.status();
+        let is_serving = status.role == PartitionRole::Leader && !status.is_restoring;
+        let records = PartitionRecords::of_status(&status).filter(|_| is_serving)?;
+        Some(records.bounds())
+    }
+
     /// Completes when a read at `offset` would no longer report `seen`, or would fail. The future
     /// does not keep the replica open.
     pub fn wait_for_change(

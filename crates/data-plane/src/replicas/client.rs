@@ -15,14 +15,13 @@ use futures_util::future::BoxFuture;
 use trimaran_commit_log::{EpochCache, ReadError, SnapshotProducer};
 use trimaran_records::{BatchProducer, EndMarker, RecordBatch};
 use trimaran_types::replica::{
-    AppendResponse, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadQuery, RequiredAcks,
-    TimestampQuery,
+    AppendResponse, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadBounds, ReadQuery,
+    RequiredAcks, TimestampQuery,
 };
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::Replicas;
 use super::timestamp_search::search;
-use crate::partition::ReadBounds;
 use crate::partition::{
     AppendOrder, AppendOrigin, EpochEnd, PartitionError, PartitionHandle, PartitionRecords,
     PartitionRole, not_serving,
@@ -228,6 +227,11 @@ impl Replicas {
     pub fn leads(&self, partition: TopicIdPartition) -> bool {
         let role = self.get(partition).map(|it| it.status().role);
         matches!(role, Some(PartitionRole::Leader | PartitionRole::Failed))
+    }
+
+    /// Returns the bounds of a partition, if this broker serves its reads as the leader.
+    pub fn leader_bounds(&self, partition: TopicIdPartition) -> Option<ReadBounds> {
+        self.get(partition)?.leader_bounds()
     }
 
     /// Completes when a read at `offset` would no longer report `seen`, or would fail.

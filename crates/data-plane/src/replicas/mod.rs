@@ -50,6 +50,7 @@ use crate::byte_budget::ByteBudget;
 use crate::context::BrokerContext;
 use crate::isr_changes::IsrChanges;
 use crate::partition::{AppendObserver, BrokerShared, RemoteShared};
+use crate::producer_budget::ProducerBudget;
 
 pub use admission::WaitingReplica;
 pub use client::{MarkerWriter, ReplicaState, marker_in};
@@ -165,6 +166,11 @@ impl Replicas {
     /// Returns the budget of the appends that are waiting for acknowledgement.
     pub fn append_budget(&self) -> &ByteBudget {
         &self.shared.append_budget
+    }
+
+    /// Returns the budget for the producers of all logs.
+    pub fn producer_budget(&self) -> &ProducerBudget {
+        &self.shared.producer_budget
     }
 
     pub(crate) fn remote_shared(&self) -> &RemoteShared {

@@ -143,6 +143,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "offsets.topic.num.partitions",
     "offsets.topic.replication.factor",
     "offsets.topic.segment.bytes",
+    "producer.state.max.bytes",
     "queued.append.max.bytes",
     "queued.max.request.bytes",
     "queued.max.response.bytes",

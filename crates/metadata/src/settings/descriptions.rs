@@ -137,6 +137,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("offsets.topic.replication.factor", "Replication factor of __consumer_offsets; if the topic has fewer replicas, more are \
          added as brokers join."),
     ("offsets.topic.segment.bytes", "Segment size with which __consumer_offsets is created."),
+    ("producer.state.max.bytes", "Maximum memory for the producer ids and idempotency keys of all partitions."),
     ("queued.append.max.bytes", "Maximum bytes of records awaiting acknowledgement."),
     ("queued.max.request.bytes", "Maximum bytes of requests held in memory."),
     ("queued.max.response.bytes", "Maximum bytes of records waiting to be read by clients."),

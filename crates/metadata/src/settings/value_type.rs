@@ -48,7 +48,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
     (ValueType::Long, &[
         "log.cleaner.dedupe.buffer.size", "log.initial.task.delay.ms", "log.journal.bytes",
         "log.retention.check.interval.ms", "log.scrub.interval.ms", "log.scrub.io.max.bytes.per.second",
-        "queued.append.max.bytes", "queued.max.request.bytes", "queued.max.response.bytes",
+        "producer.state.max.bytes", "queued.append.max.bytes", "queued.max.request.bytes", "queued.max.response.bytes",
         "offsets.retention.check.interval.ms", "replica.lag.bytes.max", "replica.lag.time.max.ms",
         "remote.log.backup.interval.ms", "remote.log.cache.bytes", "remote.log.manager.task.interval.ms",
         "remote.log.upload.interval.ms",

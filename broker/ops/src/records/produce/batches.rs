@@ -11,6 +11,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_broker_cluster::wall_clock;
+use trimaran_commit_log::ProducerAccount;
 use trimaran_data_plane::partition::{AppendOrder, PartitionError};
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{Attributes, Compression, ProducedBatch, RecordBatch, ValidationError};
@@ -437,6 +438,14 @@ impl Appends<'_> {
                 appended.await.map_err(local_error)?
             }
         };
+        if let Some(producer) = header
+            .producer
+            .filter(|producer| producer.base_sequence == 0)
+            && let Some(replica) = local.get(id)
+        {
+            let account = ProducerAccount::from_principal(&self.context.principal.to_string());
+            replica.charge_producer(producer.id, account);
+        }
         ops.traffic
             .produced(self.context, id, header.record_count as usize, bytes);
         // For a duplicate, Kafka returns the batch's timestamp even if the topic uses `CreateTime`.

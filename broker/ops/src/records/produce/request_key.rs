@@ -7,7 +7,8 @@
 
 use sha2::{Digest as _, Sha256};
 use trimaran_broker_cluster::wall_clock;
-use trimaran_commit_log::LOOKUP_EPOCH;
+use trimaran_commit_log::{LOOKUP_EPOCH, ProducerAccount};
+use trimaran_metadata::MetadataVersion;
 use trimaran_records::{BatchBuilder, BatchProducer, RecordBatch, TimestampType};
 use trimaran_types::{MetadataOffset, ProducerEpoch, ProducerId};
 
@@ -25,6 +26,8 @@ pub struct RequestKey {
     scoped_digest: Option<[u8; 32]>,
     /// Whether an earlier attempt may have been stored before the cluster reached that level.
     may_span_upgrade: bool,
+    /// The caller, from `metadata.version` 11 on. An earlier release would reject a retry with another one.
+    account: Option<ProducerAccount>,
 }
 
 impl RequestKey {
@@ -35,6 +38,7 @@ impl RequestKey {
             sequence: (crc32c::crc32c(body) >> 1).cast_signed(),
             scoped_digest: None,
             may_span_upgrade: false,
+            account: None,
         }
     }
 
@@ -53,7 +57,9 @@ impl RequestKey {
         let [a, b, c, d, e, f, g, h, ..] = <[u8; 32]>::from(hash.finalize());
         BatchProducer {
             id: ProducerId::from_key_digest(u64::from_be_bytes([a, b, c, d, e, f, g, h])),
-            epoch: ProducerEpoch(0),
+            epoch: self
+                .account
+                .map_or(ProducerEpoch(0), ProducerAccount::key_epoch),
             base_sequence: self.sequence,
         }
     }
@@ -98,10 +104,13 @@ impl RecordOps {
         let expiration_ms = expiration
             .and_then(|it| it.parse().ok())
             .unwrap_or(EXPIRATION_MS_DEFAULT);
+        let principal = context.principal.to_string();
         let hash = Sha256::new()
             .chain_update(key.digest)
-            .chain_update(context.principal.to_string());
+            .chain_update(&principal);
         RequestKey {
+            account: (image.metadata_version() >= MetadataVersion::V11)
+                .then(|| ProducerAccount::from_principal(&principal)),
             scoped_digest: Some(hash.finalize().into()),
             may_span_upgrade: upgrade.offset > MetadataOffset::ZERO
                 && wall_clock::now().0.saturating_sub(upgrade.at.0) < expiration_ms,

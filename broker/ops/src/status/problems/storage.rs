@@ -1,10 +1,13 @@
 //! Describes the data plane's failures as problems, each with its cause and remedy.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_commit_log::PRODUCERS_MAX;
 use trimaran_data_plane::failures::{Failure, FailureKind, FailureSubject};
 use trimaran_data_plane::partition::PartitionHandle;
+use trimaran_data_plane::producer_budget::DeduplicationWindow;
 use trimaran_data_plane::replicas::SlowDir;
 use trimaran_data_plane::replicas::{DataDirStatus, Replicas};
 use trimaran_metadata::MetadataImage;
@@ -14,6 +17,8 @@ use trimaran_types::TopicIdPartition;
 const NAMES_MAX: usize = 5;
 /// The number of partitions in a suggested command.
 const COMMAND_NAMES_MAX: usize = 200;
+/// A shorter window is reported. Kafka's producers retry for two minutes, and librdkafka's for five.
+const DEDUPLICATION_WINDOW_MIN: Duration = Duration::from_secs(5 * 60);
 
 pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     let context = replicas.context();
@@ -27,7 +32,33 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     problems.extend(of_committed_strays(replicas));
     problems.extend(of_set_aside_logs(replicas));
     problems.extend(of_missing_logs(replicas));
+    problems.extend(
+        replicas
+            .producer_budget()
+            .shortest_window()
+            .and_then(of_short_window),
+    );
     problems
+}
+
+fn of_short_window(window: DeduplicationWindow) -> Option<Problem> {
+    (window.length < DEDUPLICATION_WINDOW_MIN).then(|| Problem {
+        kind: kinds::DEDUPLICATION_WINDOW.to_owned(),
+        severity: Severity::Degraded,
+        summary: format!(
+            "{} has forgotten a producer id or idempotency key after only {} s, so a later retry is stored twice",
+            window.partition,
+            window.length.as_secs()
+        ),
+        cause: format!(
+            "clients create them faster than the broker can remember them: producer.state.max.bytes limits \
+             them in all partitions, and one partition holds {PRODUCERS_MAX}"
+        ),
+        remedy: "raise producer.state.max.bytes, reuse producers, put more records of fewer partitions into \
+                 each request, or spread the requests over more partitions"
+            .to_owned(),
+        partitions: 1,
+    })
 }
 
 fn of_directory(dir: &DataDirStatus) -> Option<Problem> {

@@ -1,6 +1,7 @@
 //! Maintains a log's producer state across segment rolls and truncations, and exposes it to readers
 //! and the cleaner.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -12,8 +13,8 @@ use crate::log::Log;
 use crate::log::open::replay::{ProducerReplay, read_producer_batch};
 use crate::log::reader::{ReadError, find_batch};
 use crate::segment::producers::{
-    AppendValidator, BatchAuthor, ProducerPosition, ProducerStateError, ProducerStates,
-    SnapshotProducer, format_snapshot, parse_snapshot,
+    AppendValidator, BatchAuthor, EvictableProducer, Evictions, ProducerAccount, ProducerPosition,
+    ProducerStateError, ProducerStates, SnapshotProducer, format_snapshot, parse_snapshot,
 };
 
 impl Log {
@@ -30,6 +31,31 @@ impl Log {
     /// Returns the state of all producers, sorted by id.
     pub fn all_producers(&self) -> Vec<SnapshotProducer> {
         self.producers.all()
+    }
+
+    /// Returns the number of tracked producers.
+    pub fn producer_count(&self) -> usize {
+        self.producers.len()
+    }
+
+    /// Charges the memory of a Kafka producer to its principal.
+    pub fn charge_producer(&mut self, producer: ProducerId, account: ProducerAccount) {
+        self.producers.charge(producer, account);
+    }
+
+    /// Lists the producers that have no open transaction.
+    pub fn evictable_producers(&self) -> Vec<EvictableProducer> {
+        self.producers.evictable().collect()
+    }
+
+    /// Evicts as many of each account's least recently active producers as `quotas` says.
+    pub fn evict_producers(&mut self, quotas: &BTreeMap<Option<ProducerAccount>, usize>) {
+        self.producers.evict(quotas);
+    }
+
+    /// Returns the evictions since the last call, including those at the log's own limit.
+    pub const fn take_producer_evictions(&mut self) -> Option<Evictions> {
+        self.producers.take_evictions()
     }
 
     /// Returns the first offset of the earliest transaction that is open or whose marker is not
@@ -59,10 +85,6 @@ impl Log {
         for group in groups {
             self.prepare_producers(group, now);
         }
-        let batches = groups.iter().flat_map(|group| group.iter());
-        let producers = batches.filter_map(|batch| batch.header().producer);
-        self.producers
-            .evict_keys_for(producers.map(|producer| producer.id));
         let mut validator = AppendValidator::new(&self.producers, BatchAuthor::Client);
         let mut next = self.log_end;
         groups

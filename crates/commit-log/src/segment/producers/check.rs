@@ -77,11 +77,8 @@ pub enum ProducerStateError {
         /// The producer.
         producer: ProducerId,
     },
-    /// The log already tracks the maximum number of producers.
-    #[error(
-        "the partition has reached its limit of {PRODUCERS_MAX} producers and rejects new ones \
-         until some expire (producer.id.expiration.ms)"
-    )]
+    /// The log tracks the maximum number of producers, and none of them can be evicted.
+    #[error("the partition has reached its limit of {PRODUCERS_MAX} open transactions")]
     TooManyProducers,
     /// A client sent a control batch, or a producer id without an epoch or sequence.
     #[error("batch is a marker, or has a producer id without epoch or sequence")]
@@ -131,6 +128,15 @@ pub(super) fn check(
             }
             let Some(entry) = entry else {
                 return Ok(AppendDecision::New);
+            };
+            // The epoch of an idempotency key only names its account, which a retry may do differently.
+            let batch = &ProducerBatch {
+                epoch: if batch.producer.is_key_derived() {
+                    entry.epoch
+                } else {
+                    batch.epoch
+                },
+                ..*batch
             };
             check_epoch(entry, batch)?;
             if origin == BatchAuthor::Client {

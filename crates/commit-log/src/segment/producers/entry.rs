@@ -6,7 +6,7 @@ use trimaran_records::EndMarker;
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::batch::{BatchKind, ProducerBatch};
-use super::{BATCHES_RETAINED, Sequence};
+use super::{BATCHES_RETAINED, ProducerAccount, Sequence};
 
 /// The metadata of a recent batch, used to detect and acknowledge a duplicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,6 +73,8 @@ pub(crate) struct ProducerEntry {
     /// Whether the log may hold older batches of this epoch that belong in `batches`. This happens
     /// after loading a snapshot, which stores only the last batch rather than [`BATCHES_RETAINED`].
     pub may_have_older_batches: bool,
+    /// The principal of a Kafka producer, if this process has received its first batch as the leader.
+    pub account: Option<ProducerAccount>,
 }
 
 impl ProducerEntry {
@@ -86,7 +88,19 @@ impl ProducerEntry {
             transaction_start: None,
             last_seen: None,
             may_have_older_batches: false,
+            account: None,
         }
+    }
+
+    /// Returns the account to which the entry of `producer` is charged, if that is known.
+    pub(super) fn account_of(&self, producer: ProducerId) -> Option<ProducerAccount> {
+        self.account
+            .or(ProducerAccount::from_batch(producer, self.epoch))
+    }
+
+    /// Returns when the producer last wrote. Before a restart, only the batch's timestamp shows that.
+    pub(super) fn last_activity(&self) -> Timestamp {
+        self.last_seen.unwrap_or(self.last_timestamp)
     }
 
     /// The last sequence number of the epoch.
@@ -114,6 +128,8 @@ impl ProducerEntry {
                     self.batches.pop_front();
                     self.may_have_older_batches = false;
                 }
+                // Most producers are idempotency keys, which have one batch.
+                self.batches.reserve_exact(1);
                 self.batches.push_back(BatchMetadata::new(batch, first));
                 self.last_timestamp = batch.timestamp;
                 if transactional && self.transaction_start.is_none() {

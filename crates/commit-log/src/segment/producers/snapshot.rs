@@ -66,8 +66,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<ProducerStates> {
     if count.checked_mul(ENTRY_BYTES)? != entries.len() {
         return None;
     }
-    // The count was checked against the file size, so this allocation is bounded by the input.
-    let mut states = ProducerStates::with_capacity(count);
+    let mut states = ProducerStates::default();
     for raw in entries.chunks_exact(ENTRY_BYTES) {
         let (id, entry) = parse_entry(raw)?;
         states.restore(id, entry);
@@ -101,6 +100,7 @@ fn parse_entry(raw: &[u8]) -> Option<(ProducerId, ProducerEntry)> {
             last_timestamp: Timestamp(i64_at(26)?),
             transaction_start: offset(i64_at(38)?),
             last_seen: None,
+            account: None,
         },
     ))
 }

@@ -1,12 +1,13 @@
 //! [`ProducerStates`]: all producers of one log.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use trimaran_records::TransactionEnd;
 use trimaran_types::{Offset, ProducerId, Timestamp};
 
 use super::batch::{BatchKind, ProducerBatch};
 use super::entry::{BatchMetadata, ProducerEntry, ProducerPosition};
+use super::eviction::{ProducerAccount, eviction_quotas};
 use super::transactions::Transactions;
 use super::{BATCHES_RETAINED, PRODUCERS_MAX, SnapshotProducer};
 use crate::segment::aborted::AbortedTransaction;
@@ -15,15 +16,35 @@ use crate::segment::aborted::AbortedTransaction;
 /// unless the expiration time is shorter.
 const EXPIRY_CHECK_MS: i64 = 10 * 60 * 1000;
 
-/// The interval between checks for expired producers while the producer limit is reached.
-const EXPIRY_CHECK_FULL_MS: i64 = 1000;
+/// A producer without an open transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EvictableProducer {
+    /// Its principal, if that is known.
+    pub account: Option<ProducerAccount>,
+    /// When it last wrote.
+    pub last_activity: Timestamp,
+}
+
+/// The producers that a log has forgotten before they expired.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Evictions {
+    /// Their number.
+    pub count: u64,
+    /// The last time at which one of them wrote. A retry of an earlier write may be stored again.
+    pub latest_activity: Timestamp,
+}
 
 /// The state of all producers of one log, derived from its batches.
 #[derive(Debug, Clone)]
 pub(crate) struct ProducerStates {
-    entries: HashMap<ProducerId, ProducerEntry>,
+    /// Unlike a hash table, a tree returns its memory when entries are evicted.
+    entries: BTreeMap<ProducerId, ProducerEntry>,
     transactions: Transactions,
+    /// The time of the first check for expiry, from which the inactivity of restored producers counts.
+    first_expiry: Option<Timestamp>,
     last_expiry: Option<Timestamp>,
+    /// The evictions that are not reported yet.
+    evictions: Option<Evictions>,
     producers_max: usize,
 }
 
@@ -37,18 +58,12 @@ impl ProducerStates {
     /// Creates an empty state limited to `producers_max` producers.
     pub(super) fn with_max(producers_max: usize) -> Self {
         Self {
-            entries: HashMap::new(),
+            entries: BTreeMap::new(),
             transactions: Transactions::default(),
+            first_expiry: None,
             last_expiry: None,
+            evictions: None,
             producers_max,
-        }
-    }
-
-    /// Creates an empty state with capacity for `producers` entries.
-    pub(super) fn with_capacity(producers: usize) -> Self {
-        Self {
-            entries: HashMap::with_capacity(producers),
-            ..Self::default()
         }
     }
 
@@ -62,32 +77,91 @@ impl ProducerStates {
         self.entries.get(&producer)
     }
 
-    pub(super) fn has_capacity_for(&self, additional: usize) -> bool {
-        self.entries.len() + additional <= self.producers_max
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
     }
 
-    /// Evicts idempotency-key producers if adding the new ids in `producers` would exceed the
-    /// limit. At least the oldest tenth is evicted, so that this scan is rare.
-    pub(crate) fn evict_keys_for(&mut self, producers: impl Iterator<Item = ProducerId>) {
-        let additional = producers
-            .filter(|id| !self.entries.contains_key(id))
-            .count();
-        if self.has_capacity_for(additional) {
+    /// Returns whether evictions can make room for `additional` producers.
+    pub(super) fn has_capacity_for(&self, additional: usize) -> bool {
+        self.transactions.open_count() + additional <= self.producers_max
+    }
+
+    /// Charges a producer to `account`, if the log tracks it.
+    pub(crate) fn charge(&mut self, producer: ProducerId, account: ProducerAccount) {
+        if let Some(entry) = self.entries.get_mut(&producer) {
+            entry.account = Some(account);
+        }
+    }
+
+    fn without_transaction(&self) -> impl Iterator<Item = (&ProducerId, &ProducerEntry)> {
+        self.entries
+            .iter()
+            .filter(|(_, entry)| entry.transaction_start.is_none())
+    }
+
+    pub(crate) fn evictable(&self) -> impl Iterator<Item = EvictableProducer> {
+        self.without_transaction()
+            .map(|(id, entry)| EvictableProducer {
+                account: entry.account_of(*id),
+                last_activity: entry.last_activity(),
+            })
+    }
+
+    /// Evicts as many of each account's least recently active producers as `quotas` says.
+    pub(crate) fn evict(&mut self, quotas: &BTreeMap<Option<ProducerAccount>, usize>) {
+        let mut candidates: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (id, entry) in self.without_transaction() {
+            let account = entry.account_of(*id);
+            if quotas.contains_key(&account) {
+                // A producer from before a restart is older than any other, whatever its timestamps say.
+                let last_offset = entry.batches.back().map(|batch| batch.last_offset);
+                let age = (entry.last_seen, last_offset, entry.last_timestamp);
+                candidates.entry(account).or_default().push((age, *id));
+            }
+        }
+        for (account, mut producers) in candidates {
+            let quota = quotas[&account];
+            if quota < producers.len() {
+                producers.select_nth_unstable(quota);
+            }
+            for (_, id) in producers.into_iter().take(quota) {
+                self.evict_one(id);
+            }
+        }
+    }
+
+    fn evict_one(&mut self, producer: ProducerId) {
+        let Some(entry) = self.entries.remove(&producer) else {
+            return;
+        };
+        debug_assert!(
+            entry.transaction_start.is_none(),
+            "an open transaction is never evicted"
+        );
+        let evictions = self.evictions.get_or_insert(Evictions {
+            count: 0,
+            latest_activity: entry.last_activity(),
+        });
+        evictions.count += 1;
+        evictions.latest_activity = evictions.latest_activity.max(entry.last_activity());
+    }
+
+    /// Returns the evictions since the last call.
+    pub(crate) const fn take_evictions(&mut self) -> Option<Evictions> {
+        self.evictions.take()
+    }
+
+    /// Makes room for a new producer at the limit. It frees a tenth, so that this scan is rare.
+    fn evict_if_full(&mut self) {
+        if self.entries.len() < self.producers_max {
             return;
         }
-        let mut keys: Vec<(Option<Offset>, ProducerId)> = self
-            .entries
-            .iter()
-            .filter(|(id, entry)| id.is_key_derived() && entry.transaction_start.is_none())
-            .map(|(id, entry)| (entry.batches.back().map(|batch| batch.last_offset), *id))
-            .collect();
-        let count = additional.max(keys.len() / 10).min(keys.len());
-        if count < keys.len() {
-            keys.select_nth_unstable(count);
+        let mut counts = BTreeMap::new();
+        for producer in self.evictable() {
+            *counts.entry(producer.account).or_default() += 1;
         }
-        for (_, id) in keys.into_iter().take(count) {
-            self.entries.remove(&id);
-        }
+        let excess = self.entries.len() - self.producers_max + self.producers_max.div_ceil(10);
+        self.evict(&eviction_quotas(&counts, excess));
     }
 
     /// Returns the state of one producer.
@@ -105,13 +179,10 @@ impl ProducerStates {
 
     /// Returns all entries, sorted by producer id.
     pub(super) fn sorted(&self) -> Vec<(ProducerId, &ProducerEntry)> {
-        let mut all: Vec<_> = self
-            .entries
+        self.entries
             .iter()
             .map(|(id, entry)| (*id, entry))
-            .collect();
-        all.sort_unstable_by_key(|(id, _)| *id);
-        all
+            .collect()
     }
 
     /// Returns the position of every producer, sorted by id.
@@ -144,10 +215,7 @@ impl ProducerStates {
             return None;
         }
         if !self.entries.contains_key(&batch.producer) {
-            self.evict_keys_for(std::iter::once(batch.producer));
-            if !self.has_capacity_for(1) {
-                self.evict_oldest();
-            }
+            self.evict_if_full();
         }
         let entry = self
             .entries
@@ -176,55 +244,28 @@ impl ProducerStates {
         }
     }
 
-    /// Evicts the producer with the oldest last batch and no open transaction. This is needed when
-    /// the log holds more producers than the limit allows.
-    fn evict_oldest(&mut self) {
-        let oldest = self
-            .entries
-            .iter()
-            .filter(|(_, entry)| entry.transaction_start.is_none())
-            .min_by_key(|(id, entry)| (entry.batches.back().map(|b| b.last_offset), **id))
-            .map(|(id, _)| *id);
-        if let Some(oldest) = oldest {
-            self.entries.remove(&oldest);
-        }
-    }
-
     /// Removes producers that have been inactive for `expiration_ms` (KIP-854). The check runs at
-    /// most every ten minutes or every `expiration_ms`, whichever is shorter, and every second at
-    /// the producer limit.
+    /// most every ten minutes or every `expiration_ms`, whichever is shorter.
     ///
     /// Inactivity is measured from when this process applied the last batch, because the batch's
     /// own timestamp may be years old when a client loads historical data. For producers restored
-    /// after a restart, it is measured from the first check. At the producer limit, old batch
-    /// timestamps also cause expiry, so that frequent restarts cannot keep producers alive for
-    /// ever.
+    /// after a restart, it is measured from the first check.
     pub(crate) fn expire(&mut self, now: Timestamp, expiration_ms: u64) {
-        let is_full = self.entries.len() >= self.producers_max;
         let since_last_check_ms = self
             .last_expiry
             .map_or(i64::MAX, |at| now.0.saturating_sub(at.0));
-        let interval_ms = if is_full {
-            EXPIRY_CHECK_FULL_MS
-        } else {
-            EXPIRY_CHECK_MS.min(i64::try_from(expiration_ms).unwrap_or(i64::MAX))
-        };
+        let interval_ms = EXPIRY_CHECK_MS.min(i64::try_from(expiration_ms).unwrap_or(i64::MAX));
         if self.entries.is_empty() || (0..interval_ms).contains(&since_last_check_ms) {
             return;
         }
         self.last_expiry = Some(now);
+        let restored_at = *self.first_expiry.get_or_insert(now);
         let is_old = |at: Timestamp| {
             u64::try_from(now.0.saturating_sub(at.0)).is_ok_and(|age_ms| age_ms >= expiration_ms)
         };
         self.entries.retain(|_, entry| {
-            let last_activity = *entry.last_seen.get_or_insert(now);
-            entry.transaction_start.is_some() || !is_old(last_activity)
+            entry.transaction_start.is_some() || !is_old(entry.last_seen.unwrap_or(restored_at))
         });
-        if self.entries.len() >= self.producers_max {
-            self.entries.retain(|_, entry| {
-                entry.transaction_start.is_some() || !is_old(entry.last_timestamp)
-            });
-        }
     }
 
     /// See [`Transactions::first_unstable`].

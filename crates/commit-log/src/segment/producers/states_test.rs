@@ -9,6 +9,7 @@ use super::batch::{BatchKind, ProducerBatch};
 use super::check::{AppendDecision, BatchAuthor, ProducerStateError};
 use super::snapshot::{format, parse};
 use super::states::ProducerStates;
+use super::{Evictions, ProducerAccount};
 use crate::segment::aborted::AbortedTransaction;
 
 const ID: ProducerId = ProducerId(7);
@@ -211,71 +212,84 @@ fn only_the_latest_coordinator_may_write_markers() {
     );
 }
 
-#[test]
-fn producer_limit_rejects_new_producers_until_some_expire() {
-    const DAY_MS: i64 = 24 * 60 * 60 * 1000;
-    let day_ms = DAY_MS.unsigned_abs();
-    let mut states = ProducerStates::with_max(2);
-    let batch_from = |producer: i64, at: i64| ProducerBatch {
-        producer: ProducerId(producer),
-        timestamp: Timestamp(DAY_MS * 100),
-        ..data(0, 0, 1, at)
-    };
-    states.apply(&batch_from(1, 0), Some(Timestamp(0)));
-    states.apply(&batch_from(2, 1), Some(Timestamp(DAY_MS)));
-    let mut draft = AppendValidator::new(&states, BatchAuthor::Client);
-    let rejection = Err(ProducerStateError::TooManyProducers);
-    assert_eq!(draft.check(&batch_from(3, 2)), rejection);
-    assert_eq!(duplicate_at(draft.check(&batch_from(2, 2))), Some((1, 1)));
-    states.expire(Timestamp(DAY_MS - 1), day_ms);
-    assert_eq!(validate(&states, batch_from(3, 2)), rejection);
-    states.expire(Timestamp(DAY_MS + 1000), day_ms);
-    assert_eq!(validate(&states, batch_from(3, 2)), Ok(AppendDecision::New));
-    // Batches already in the log are applied even at the limit, which evicts the oldest producer.
-    states.apply(&batch_from(3, 2), Some(Timestamp(DAY_MS)));
-    states.apply(&batch_from(4, 3), Some(Timestamp(DAY_MS)));
-    let remaining: Vec<_> = states
+fn tracked(states: &ProducerStates) -> Vec<ProducerId> {
+    states
         .positions()
         .iter()
-        .map(|end| end.producer.0)
-        .collect();
-    assert_eq!(remaining, [3, 4]);
+        .map(|position| position.producer)
+        .collect()
 }
 
 #[test]
-fn idempotency_keys_are_evicted_for_new_keys_and_producers() {
-    let batch_from = |producer, at| ProducerBatch {
-        producer,
-        ..data(0, 5, 1, at)
+fn new_producer_at_the_limit_evicts_the_oldest_one_without_an_open_transaction() {
+    let mut states = ProducerStates::with_max(3);
+    let batch_from = |producer: i64| ProducerBatch {
+        producer: ProducerId(producer),
+        ..data(0, 0, 1, producer)
     };
+    states.apply(&transactional(1, 0, 0), Some(Timestamp(0)));
+    for producer in [100, 101, 102] {
+        assert_eq!(
+            validate(&states, batch_from(producer)),
+            Ok(AppendDecision::New)
+        );
+        states.apply(&batch_from(producer), Some(Timestamp(producer)));
+    }
+    assert_eq!(tracked(&states), [1, 101, 102].map(ProducerId));
+    let expected = Evictions {
+        count: 1,
+        latest_activity: Timestamp(100),
+    };
+    assert_eq!(states.take_evictions(), Some(expected));
+    assert_eq!(states.take_evictions(), None);
+    for producer in [101, 102] {
+        states.apply(
+            &transactional(producer, 1, producer + 10),
+            Some(Timestamp(200)),
+        );
+    }
+    let rejection = Err(ProducerStateError::TooManyProducers);
+    assert_eq!(validate(&states, batch_from(103)), rejection);
+}
+
+#[test]
+fn flood_of_keys_evicts_only_the_producers_of_its_own_principal() {
     let key = |number: u64| ProducerId::from_key_digest(number << 2);
+    let keyed = |principal: &str, number: u64| ProducerBatch {
+        producer: key(number),
+        epoch: ProducerAccount::from_principal(principal).key_epoch(),
+        ..data(0, 5, 1, number.cast_signed())
+    };
     let mut states = ProducerStates::with_max(20);
-    states.apply(&batch_from(ID, 0), None);
-    for number in 1..20 {
-        states.apply(&batch_from(key(number), number.cast_signed()), None);
+    states.apply(&data(0, 0, 1, 0), None);
+    states.apply(&keyed("User:light", 1), None);
+    // The accounts of keys survive a restart.
+    let mut restored = parse(&format(&states)).expect("good");
+    for number in 2..60 {
+        states.apply(&keyed("User:heavy", number), None);
     }
-    let is_tracked = |states: &ProducerStates, number| states.get(key(number)).is_some();
-    states.evict_keys_for([ID, key(7)].into_iter());
-    assert!(
-        is_tracked(&states, 1),
-        "existing producers cause no eviction"
-    );
-    states.evict_keys_for([key(20), ProducerId(8)].into_iter());
+    let heavy = (42..60).map(key);
     assert_eq!(
-        [1, 2, 3].map(|it| is_tracked(&states, it)),
-        [false, false, true]
+        tracked(&states),
+        Vec::from_iter([ID, key(1)].into_iter().chain(heavy))
     );
-    assert!(
-        states.get(ID).is_some(),
-        "a regular producer is not evicted"
-    );
-    // A follower applies everything that its leader accepted.
-    for number in 20..60 {
-        states.apply(&batch_from(key(number), number.cast_signed()), None);
+    restored.evict(&[(Some(ProducerAccount::from_principal("User:light")), 1)].into());
+    assert_eq!(tracked(&restored), [ID]);
+}
+
+#[test]
+fn retry_of_a_key_is_a_duplicate_whatever_its_epoch() {
+    let keyed = |epoch, offset| ProducerBatch {
+        producer: ProducerId::from_key_digest(4),
+        ..data(epoch, 5, 1, offset)
+    };
+    for (stored, retried) in [(0, 77), (77, 0)] {
+        let states = states_after(&[keyed(stored, 3)]);
+        assert_eq!(
+            duplicate_at(validate(&states, keyed(retried, 9))),
+            Some((3, 3))
+        );
     }
-    assert!(is_tracked(&states, 59) && is_tracked(&states, 41) && !is_tracked(&states, 20));
-    assert!(states.get(ID).is_some());
-    assert!(key(59).is_key_derived() && !ID.is_key_derived());
 }
 
 #[test]

@@ -44,6 +44,10 @@ impl Transactions {
         self.open.first().into_iter().chain(ended).min().copied()
     }
 
+    pub(super) fn open_count(&self) -> usize {
+        self.open.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.open.is_empty() && self.ended.is_empty()
     }

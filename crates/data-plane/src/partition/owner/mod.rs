@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use trimaran_commit_log::{FlushToken, Log};
+use trimaran_commit_log::{EvictableProducer, FlushToken, Log};
 use trimaran_metadata::record::DeferredMarker;
 use trimaran_replication::leader::Outcome;
 use trimaran_replication::{Durability, LogPositions};
@@ -35,6 +35,7 @@ use super::role::{Replication, Role};
 use super::status::{LocalReplicaStatus, PartitionRole, StatusPublisher};
 use super::topic_settings::TopicSettings;
 use crate::partition::Clock;
+use crate::producer_budget::{EvictionQuotas, ProducerShare};
 use remote::RemoteView;
 
 /// The maximum number of events taken from the mailbox at once. Adjacent appends among them are
@@ -61,6 +62,7 @@ pub(super) struct Owner {
     following: Following,
     deletions: PendingDeletions,
     remote: RemoteView,
+    producers: ProducerShare,
     /// Declared last, so that the status channel is closed before the alarm is raised.
     context: OwnerContext,
     /// The markers that a leader must write before any other append, if the log still needs them.
@@ -95,8 +97,10 @@ impl Owner {
         remote: Arc<RemoteLink>,
     ) -> Box<Self> {
         let initial = status.current();
+        let producer_budget = Arc::clone(&start.broker.producer_budget);
         Box::new(Self {
             inbox,
+            producers: ProducerShare::new(producer_budget, start.log.producer_count()),
             log: start.log,
             replication: Replication::new(initial.high_watermark),
             settings: Arc::new(start.settings),
@@ -266,6 +270,11 @@ impl Owner {
                     self.log.expire_producers(Clock::wall());
                     let _ = reply.send(self.log.all_producers());
                 }
+                Event::ChargeProducer(producer, account) => {
+                    self.log.charge_producer(producer, account)
+                }
+                Event::EvictableProducers(reply) => self.send_evictable_producers(reply),
+                Event::EvictProducers(request) => self.evict_producers(&request.0, request.1),
                 Event::MaximalIsr(reply) => self.report_maximal_isr(reply),
                 Event::ReplaceSegments(request) => self.replace_segments(&request.0, request.1),
                 Event::SpaceAvailable => {
@@ -344,9 +353,31 @@ impl Owner {
 
     /// Publishes the current status. Watchers are woken only if it changed.
     fn publish(&mut self) {
+        self.count_producers();
         self.log
             .on_high_watermark(self.replication.high_watermark());
         self.publish_as(self.replication.role().kind());
+    }
+
+    fn send_evictable_producers(&mut self, reply: oneshot::Sender<Vec<EvictableProducer>>) {
+        self.log.expire_producers(Clock::wall());
+        self.count_producers();
+        let _ = reply.send(self.log.evictable_producers());
+    }
+
+    fn evict_producers(&mut self, quotas: &EvictionQuotas, reply: oneshot::Sender<()>) {
+        self.log.evict_producers(quotas);
+        self.count_producers();
+        let _ = reply.send(());
+    }
+
+    /// Reports the log's producers and evictions to the broker's budget.
+    fn count_producers(&mut self) {
+        self.producers.resize(self.log.producer_count());
+        if let Some(evictions) = self.log.take_producer_evictions() {
+            let budget = &self.context.broker.producer_budget;
+            budget.record_evictions(&self.context.topic, evictions);
+        }
     }
 
     fn publish_as(&self, role: PartitionRole) {

@@ -100,6 +100,7 @@ fn fixture_with_limits(
         lag_bytes_max: LAG_BYTES_MAX,
         fetch_wait_max: LONG,
         append_bytes_max: 2 * budget_bytes,
+        producer_bytes_max: 1024 * 1024,
     };
     let handle = PartitionHandle::start(PartitionStart {
         id,

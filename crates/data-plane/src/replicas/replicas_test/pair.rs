@@ -216,6 +216,7 @@ impl Pair {
                 lag_bytes_max: LAG_BYTES_MAX,
                 fetch_wait_max: Duration::from_millis(500),
                 append_bytes_max: 64 << 20,
+                producer_bytes_max: 1024 * 1024,
             },
             log_defaults: Arc::new(LogDefaults {
                 broker_id: id,

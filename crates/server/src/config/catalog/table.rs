@@ -37,7 +37,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         consumer.instance.timeout.ms fetch.zero.copy.enable http.allowed.origins
         listeners.client listeners.inter_node
         listeners.kafka max.connections max.connections.per.ip max.connections.per.ip.overrides
-        num.network.threads queued.append.max.bytes queued.max.request.bytes
+        num.network.threads producer.state.max.bytes queued.append.max.bytes queued.max.request.bytes
         queued.max.response.bytes request.timeout.ms rest.compat
         connections.max.idle.ms"),
     // Membership, replication and logs.
