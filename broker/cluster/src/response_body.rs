@@ -42,11 +42,16 @@ pub fn reserve_response(budget: &Arc<ByteBudget>, bytes: usize) -> Result<ByteSh
 /// Creates a body that holds `share` until its last chunk is sent or dropped, because every chunk keeps
 /// the whole buffer allocated.
 pub fn budgeted_body(bytes: Bytes, share: ByteShare) -> Body {
-    let bytes = Bytes::from_owner(BudgetedBytes {
+    let bytes = budgeted_bytes(bytes, share);
+    Body::new(BudgetedBody { bytes })
+}
+
+/// Returns the same bytes, which hold `share` until they are dropped.
+pub(crate) fn budgeted_bytes(bytes: Bytes, share: ByteShare) -> Bytes {
+    Bytes::from_owner(BudgetedBytes {
         bytes,
         _share: share,
-    });
-    Body::new(BudgetedBody { bytes })
+    })
 }
 
 struct BudgetedBytes {

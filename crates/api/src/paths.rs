@@ -75,6 +75,10 @@ pub const REPLICA_LEADERSHIPS: &str = "/v1/replica/leaderships";
 pub const PARTITION_APPEND: &str = "/v1/partitions/{topic_id}/{partition}/append";
 /// `GET` with an upgrade opens a broker's stream for forwarding small appends.
 pub const APPEND_STREAM: &str = "/v1/append-stream";
+/// `GET` upgrades the connection to a stream that multiplexes a broker's reads and offset queries.
+pub const READ_STREAM: &str = "/v1/read-stream";
+/// `GET` upgrades the connection to a stream that reports the bounds of partitions.
+pub const WATCH_STREAM: &str = "/v1/watch-stream";
 /// `GET` reads record batches from the partition's leader on behalf of a client.
 pub const PARTITION_READ: &str = "/v1/partitions/{topic_id}/{partition}/read";
 /// `GET` returns a partition's offsets from its leader, and optionally searches by timestamp.

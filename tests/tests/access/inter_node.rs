@@ -42,6 +42,8 @@ const ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, paths::MOVING_REPLICAS, Caller::Broker),
     (Method::GET, paths::LARGE_REPLICAS, Caller::Broker),
     (Method::GET, paths::APPEND_STREAM, Caller::Broker),
+    (Method::GET, paths::READ_STREAM, Caller::Broker),
+    (Method::GET, paths::WATCH_STREAM, Caller::Broker),
     (Method::POST, paths::PARTITION_APPEND, Caller::Broker),
     (Method::GET, paths::PARTITION_READ, Caller::Broker),
     (Method::GET, paths::PARTITION_OFFSETS, Caller::Broker),

@@ -34,6 +34,16 @@ impl PeerClient {
         }
     }
 
+    /// Returns a client with its own connections for the requests that this broker forwards. They cannot
+    /// take the file descriptors that replication needs.
+    #[must_use]
+    pub fn for_clients(&self) -> Self {
+        Self {
+            connector: self.connector.clone().for_clients(),
+            cluster_id: self.cluster_id.clone(),
+        }
+    }
+
     /// Sends one request to `broker_id` at `address`, and decodes the response.
     ///
     /// # Errors

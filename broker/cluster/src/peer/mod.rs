@@ -7,6 +7,7 @@
 
 mod client;
 mod leader_stream;
+mod message_stream;
 pub mod network;
 pub mod routing;
 pub mod server;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use trimaran_api::replica::{ReadQuery, TimestampQuery};
+use trimaran_api::replica::{ReadBounds, TimestampQuery};
+use trimaran_broker_cluster::peer::routing::BoundsWatch;
 use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_coordinators::groups::queues::{
     ObserveLog, QueueTask, QueueTaskKind, UNREAD_RECORDS_LOW,
@@ -14,13 +15,12 @@ use trimaran_coordinator::LogBounds;
 use trimaran_metadata::ShareOffsetReset;
 use trimaran_types::{Backoff, Offset, Timestamp};
 
-use super::reading::readable_end;
 use super::{QueueOps, isolation};
 use crate::OpResult;
 use crate::records::ReadStart;
 
-/// The longest interval between two reports of a partition, in milliseconds.
-const REPORT_INTERVAL_MS: u64 = 5_000;
+/// The longest interval between two reports of a partition.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// Delays after a leader or the coordinator has failed to respond.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 
@@ -59,30 +59,33 @@ impl QueueOps {
         let mut backoff = RETRY_BACKOFF;
         loop {
             let following = self.follow_log(task, starts_at_earliest, demand, &mut backoff);
-            let Err(error) = following.await;
-            let (group, partition) = (&task.group, task.partition);
-            tracing::debug!(%group, %partition, %error, "cannot follow the partition of a queue");
-            tokio::time::sleep(backoff.next_delay()).await;
+            if let Err(error) = following.await {
+                let (group, partition) = (&task.group, task.partition);
+                tracing::debug!(%group, %partition, %error, "cannot follow the partition of a queue");
+                tokio::time::sleep(backoff.next_delay()).await;
+            }
         }
     }
 
-    /// Reports the partition's offsets until an error occurs. The first report has the log end offset,
-    /// so that the coordinator notices a log that has become shorter.
+    /// Reports the partition's offsets until it has a new leader epoch. The first report has the log end
+    /// offset, so that the coordinator notices a log that has become shorter.
     async fn follow_log(
         &self,
         task: &QueueTask,
         starts_at_earliest: bool,
         demand: &Notify,
         backoff: &mut Backoff,
-    ) -> OpResult<std::convert::Infallible> {
+    ) -> OpResult<()> {
+        let (mut watch, _) = self.router.watch(std::iter::once(task.partition));
         let offsets = self.router.offsets(task.partition, None).await?;
-        let mut bounds = LogBounds {
-            log_start: offsets.log_start,
-            readable_end: offsets.end_for(isolation(&self.share_settings(&task.group))),
-            log_end: Some(offsets.log_end),
-        };
+        let (mut known, mut log_end) = (offsets.bounds(), Some(offsets.log_end));
         let mut start = None;
         loop {
+            let bounds = LogBounds {
+                log_start: known.log_start,
+                readable_end: known.end_for(isolation(&self.share_settings(&task.group))),
+                log_end: log_end.take(),
+            };
             let report = ObserveLog {
                 task: task.clone(),
                 bounds,
@@ -93,28 +96,21 @@ impl QueueOps {
                 .local_coordinator(&task.group)?
                 .send(report)
                 .await?;
-            bounds.log_end = None;
             let Some(unread) = unread else {
                 start = Some(self.start_offset(task, starts_at_earliest, bounds).await?);
                 continue;
             };
-            if unread >= UNREAD_RECORDS_LOW {
-                // Following a busy partition would read it a second time, so wait until it matters.
-                let interval = Duration::from_millis(REPORT_INTERVAL_MS);
-                let _ = tokio::time::timeout(interval, demand.notified()).await;
-            }
-            let isolation = isolation(&self.share_settings(&task.group));
-            let query = ReadQuery {
-                offset: bounds.readable_end,
-                bytes_max: 1,
-                bytes_min: 1,
-                wait_ms: REPORT_INTERVAL_MS,
-                isolation,
-            };
-            let read = self.router.read(task.partition, query).await?;
-            (bounds.log_start, bounds.readable_end) =
-                (read.log_start, readable_end(&read, isolation));
             backoff.reset();
+            if unread >= UNREAD_RECORDS_LOW {
+                // The end of a busy partition changes constantly, so wait until it matters.
+                let _ = tokio::time::timeout(REPORT_INTERVAL, demand.notified()).await;
+            }
+            let changed = tokio::time::timeout(REPORT_INTERVAL, newer_bounds(&mut watch, known));
+            match changed.await {
+                Ok(newer) if newer.leader_epoch > known.leader_epoch => return Ok(()),
+                Ok(newer) => known = newer,
+                Err(_) => {}
+            }
         }
     }
 
@@ -143,5 +139,17 @@ impl QueueOps {
                     .await
             }
         }
+    }
+}
+
+/// Waits for bounds that differ from `known`. Those that the leader reported before `known` are ignored.
+async fn newer_bounds(watch: &mut BoundsWatch, known: ReadBounds) -> ReadBounds {
+    let age = |bounds: &ReadBounds| (bounds.leader_epoch, bounds.high_watermark);
+    loop {
+        watch.take_changes();
+        match watch.bounds(0) {
+            Some(bounds) if bounds != known && age(&bounds) >= age(&known) => return bounds,
+            _ => watch.changed().await,
+        };
     }
 }

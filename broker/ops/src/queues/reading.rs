@@ -354,7 +354,7 @@ impl QueueOps {
 }
 
 /// Returns the end of the records that a reader with this isolation level may see.
-pub(super) const fn readable_end(read: &PartitionRecords, isolation: Isolation) -> Offset {
+const fn readable_end(read: &PartitionRecords, isolation: Isolation) -> Offset {
     match isolation {
         Isolation::ReadUncommitted => read.high_watermark,
         Isolation::ReadCommitted => read.last_stable,

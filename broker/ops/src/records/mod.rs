@@ -8,6 +8,7 @@ mod delete;
 pub mod errors;
 pub mod fetch;
 pub mod json;
+mod many;
 mod offsets;
 pub mod produce;
 mod read;
@@ -34,6 +35,7 @@ use crate::traffic::Traffic;
 use crate::transactions::TransactionOps;
 
 pub use delete::{DeleteBefore, DeleteRecords};
+pub(crate) use many::{CollectedRecords, PartitionCursor, ReadOptions};
 pub use offsets::{
     AuthorizedTopic, ListedOffset, OffsetQuery, OffsetReader, OffsetSpec, ReplicaAddress,
 };

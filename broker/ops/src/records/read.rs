@@ -86,7 +86,7 @@ pub struct RecordPage {
 }
 
 impl RecordOps {
-    /// Returns up to `bytes_max` of keys and values, and waits up to `wait` for the first record.
+    /// Returns up to `records_max` records and `bytes_max` of keys and values, and waits up to `wait` for the first record.
     ///
     /// # Errors
     /// Fails without Read on the topic, or if the partition is unknown or has no reachable leader,
@@ -96,11 +96,13 @@ impl RecordOps {
         context: &RequestContext,
         position: ReadPosition,
         bytes_max: usize,
+        records_max: usize,
         wait: Duration,
         encoder: JsonEncoder,
     ) -> OpResult<RecordPage> {
         let bytes_max = bytes_max.clamp(1, READ_BYTES_MAX);
         let mut read = first_read(self, context, position, bytes_max).await?;
+        read.records_max = records_max;
         let mut deadline = Instant::now() + wait.min(Duration::from_millis(LONG_POLL_MS_MAX));
         let mut backoff = Backoff::from_millis(2, 200);
         loop {

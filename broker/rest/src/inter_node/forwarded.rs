@@ -17,7 +17,8 @@ use trimaran_api::{ApiError, body, headers};
 use trimaran_broker_ops::backup::RestoreQueueOffsets;
 use trimaran_broker_ops::consumers::{
     ChangeSubscription, CommitConsumer, Consume, ConsumeOutcome, CreateConsumer, DeleteConsumer,
-    DeliveryId, DescribeConsumer, FetchConsumerOffsets, JudgeDelivery, RecordStream, SeekConsumer,
+    DeliveryId, DescribeConsumer, FetchConsumerOffsets, JudgeDelivery, RecordStream, RemoveMember,
+    SeekConsumer,
 };
 use trimaran_broker_ops::forwarding::{Forwarded, GroupOperation};
 use trimaran_broker_ops::groups::{
@@ -51,6 +52,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(route::<CopyOffsets>(|ops| &ops.groups))
         .merge(route::<CreateConsumer>(|ops| &ops.consumers))
         .merge(route::<DeleteConsumer>(|ops| &ops.consumers))
+        .merge(route::<RemoveMember>(|ops| &ops.consumers))
         .merge(route::<DescribeConsumer>(|ops| &ops.consumers))
         .merge(route::<ChangeSubscription>(|ops| &ops.consumers))
         .merge(route::<SeekConsumer>(|ops| &ops.consumers))

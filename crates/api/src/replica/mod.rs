@@ -5,6 +5,7 @@ pub mod fetch_stream;
 pub mod frame;
 mod leaderships;
 mod queries;
+pub mod read_stream;
 mod transaction;
 
 pub use leaderships::{LeadershipsQuery, LeadershipsResponse};
@@ -15,7 +16,7 @@ pub use queries::{
 pub use transaction::{MissingMarker, RunningTransactionsQuery, TransactionPartition};
 pub use trimaran_types::replica::{
     AbortedRange, AppendResponse, DivergingEpoch, FetchPartition, FetchPartitionResult,
-    IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadQuery,
-    ReplicaEnd, ReplicaFetchRequest, ReplicaFetchResponse, ReplicaSize, RequiredAcks,
+    IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadBounds,
+    ReadQuery, ReplicaEnd, ReplicaFetchRequest, ReplicaFetchResponse, ReplicaSize, RequiredAcks,
     TimestampQuery, UnknownIsolation,
 };

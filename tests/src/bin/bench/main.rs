@@ -33,6 +33,7 @@ mod start;
 mod statistics;
 mod steps;
 mod sustained;
+mod wide_topics;
 
 use std::process::ExitCode;
 
@@ -98,6 +99,9 @@ async fn run(options: &Options) -> Result<()> {
     }
     if options.is_selected(Part::Groups) {
         groups::measure(options, &mut report).await?;
+    }
+    if options.is_selected(Part::WideTopics) {
+        wide_topics::measure(options, &mut report).await?;
     }
     if options.is_selected(Part::Queues) {
         queues::measure(options, &mut report).await?;

@@ -43,6 +43,9 @@ pub(crate) enum Part {
     /// Consumer groups: time to the first record, session expiry, commits, rebalances, idle members
     /// and coordinator loading.
     Groups,
+    /// CPU time for delivering one record to an HTTP consumer of 30 and of 3,000 partitions, compared
+    /// with a Kafka consumer.
+    WideTopics,
     /// Queues: the share consumer's throughput compared with Apache Kafka, and the latency and
     /// throughput of HTTP workers.
     Queues,

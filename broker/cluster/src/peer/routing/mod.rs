@@ -12,14 +12,17 @@ mod append_stream;
 mod error;
 
 mod locate;
+mod read_stream;
 mod remote;
 mod router;
+mod watches;
 
 pub use error::RoutingError;
 
 pub use locate::{Location, locate};
 pub use router::PartitionRouter;
 pub use trimaran_data_plane::partition::PartitionRecords;
+pub use watches::BoundsWatch;
 
 #[cfg(test)]
 mod locate_test;

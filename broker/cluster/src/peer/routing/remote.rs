@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use http::header::CONTENT_TYPE;
 use trimaran_api::replica::append_stream::STREAMED_BYTES_MAX;
+use trimaran_api::replica::read_stream::{PartitionQuery, QueryResult};
 use trimaran_api::replica::{
     ABORTED, AbortedRange, AppendQuery, AppendResponse, DeleteRecordsQuery, DeleteRecordsResponse,
     HIGH_WATERMARK, LAST_STABLE, LEADER_EPOCH, LOG_START, OffsetsQuery, PartitionOffsets,
@@ -17,6 +18,7 @@ use trimaran_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicIdPartitio
 
 use super::PartitionRecords;
 use super::append_stream::AppendStreams;
+use super::read_stream::ReadStreams;
 use crate::peer::PeerClient;
 
 /// Extra time for the network on top of the leader's timeout, so that the leader's response arrives
@@ -27,7 +29,8 @@ pub(super) const NETWORK_SLACK: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone)]
 pub(super) struct Remote {
     peers: PeerClient,
-    streams: AppendStreams,
+    appends: AppendStreams,
+    reads: ReadStreams,
 }
 
 /// The target broker and partition of a forwarded request.
@@ -48,12 +51,22 @@ impl Callee {
         } = self.partition;
         paths::fill(path, &[&topic_id, &partition])
     }
+
+    fn mismatched_response(&self) -> CallError {
+        CallError::Unreadable {
+            address: self.address.clone(),
+            cause: "the response belongs to another kind of query".to_owned(),
+        }
+    }
 }
 
 impl Remote {
     pub(super) fn new(peers: PeerClient) -> Self {
-        let streams = AppendStreams::new(peers.clone());
-        Self { peers, streams }
+        Self {
+            appends: AppendStreams::new(peers.clone()),
+            reads: ReadStreams::new(peers.clone()),
+            peers,
+        }
     }
 
     pub(super) async fn append(
@@ -65,7 +78,7 @@ impl Remote {
     ) -> Result<AppendResponse, CallError> {
         let batches = concatenate(batches);
         if batches.len() <= STREAMED_BYTES_MAX {
-            return self.streams.append(callee, batches, acks, timeout).await;
+            return self.appends.append(callee, batches, acks, timeout).await;
         }
         let query = AppendQuery {
             acks,
@@ -86,10 +99,34 @@ impl Remote {
         callee: &Callee,
         query: &ReadQuery,
     ) -> Result<PartitionRecords, CallError> {
+        let limit = Duration::from_millis(query.wait_ms).saturating_add(NETWORK_SLACK * 4);
+        let response = self
+            .reads
+            .query(callee, PartitionQuery::Records(query.clone()), limit);
+        match response.await? {
+            Some((QueryResult::Records { bounds, aborted }, bytes)) => Ok(PartitionRecords {
+                bytes,
+                high_watermark: bounds.high_watermark,
+                last_stable: bounds.last_stable,
+                aborted,
+                log_start: bounds.log_start,
+                leader_epoch: bounds.leader_epoch,
+            }),
+            Some(_) => Err(callee.mismatched_response()),
+            None => Box::pin(self.read_without_stream(callee, query, limit)).await,
+        }
+    }
+
+    /// Reads from a leader of an earlier release, which takes a connection for each read.
+    async fn read_without_stream(
+        &self,
+        callee: &Callee,
+        query: &ReadQuery,
+        limit: Duration,
+    ) -> Result<PartitionRecords, CallError> {
         let timed_out = |_| CallError::TimedOut {
             address: callee.address.clone(),
         };
-        let limit = Duration::from_millis(query.wait_ms).saturating_add(NETWORK_SLACK * 4);
         let request = Request::get(callee.path(paths::PARTITION_READ));
         let response = self
             .peers
@@ -143,6 +180,15 @@ impl Remote {
         query: OffsetsQuery,
         timeout: Duration,
     ) -> Result<PartitionOffsets, CallError> {
+        let response = self
+            .reads
+            .query(callee, PartitionQuery::Offsets(query), timeout);
+        match response.await? {
+            Some((QueryResult::Offsets(offsets), _)) => return Ok(offsets),
+            Some(_) => return Err(callee.mismatched_response()),
+            // The leader runs an earlier release.
+            None => {}
+        }
         let request = Request::get(callee.path(paths::PARTITION_OFFSETS))
             .query(&query)
             .timeout(timeout.saturating_add(NETWORK_SLACK));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -18,7 +19,8 @@ use trimaran_types::{BrokerEpoch, BrokerId, Offset, TopicIdPartition};
 
 use super::locate::{Failure, retry_until_deadline};
 use super::remote::{Callee, Remote};
-use super::{Location, PartitionRecords, RoutingError};
+use super::watches::Watches;
+use super::{BoundsWatch, Location, PartitionRecords, RoutingError};
 use crate::peer::PeerClient;
 
 /// How long a read waits for a leader before it fails.
@@ -46,6 +48,7 @@ pub struct PartitionRouter {
     image: watch::Receiver<Arc<MetadataImage>>,
     local: Arc<Replicas>,
     remote: Remote,
+    watches: Watches,
 }
 
 impl PartitionRouter {
@@ -56,12 +59,32 @@ impl PartitionRouter {
         local: Arc<Replicas>,
         peers: PeerClient,
     ) -> Self {
+        let remote = Remote::new(peers.clone());
+        let watches = Watches::new(
+            local_id,
+            image.clone(),
+            Arc::clone(&local),
+            peers,
+            remote.clone(),
+        );
         Self {
             local_id,
             image,
             local,
-            remote: Remote::new(peers),
+            remote,
+            watches,
         }
+    }
+
+    /// Starts watching the bounds of `partitions` at their leaders.
+    ///
+    /// The future completes once the watch has received every change from before this call, except from
+    /// leaders that are unreachable.
+    pub fn watch(
+        &self,
+        partitions: impl Iterator<Item = TopicIdPartition>,
+    ) -> (BoundsWatch, BoxFuture<'static, ()>) {
+        self.watches.watch(partitions)
     }
 
     /// Returns this broker's own partitions.

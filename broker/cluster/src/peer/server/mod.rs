@@ -8,6 +8,8 @@ mod caller;
 mod error;
 mod fetch;
 mod partitions;
+mod read_stream;
+mod watch_stream;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -29,12 +31,13 @@ use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 use trimaran_types::{BrokerId, ClusterId, KafkaError, PartitionIndex, TopicIdPartition};
 
 pub use self::error::partition_error;
+pub(super) use self::watch_stream::serve_watches;
 use trimaran_data_plane::replicas::Replicas;
 
 use self::error::{PeerResult, nothing_written};
 
-/// Maximum number of concurrent streams from other brokers. Each broker opens one for appends and
-/// one for fetches.
+/// Maximum number of concurrent streams from other brokers. Each broker opens one each for appends,
+/// reads and watches, and a few for fetches.
 const STREAMS_MAX: usize = 4_096;
 /// Upper limit on the timeout that a caller may request.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
@@ -106,6 +109,8 @@ impl PeerServer {
             .route(paths::REPLICA_LEADERSHIPS, get(partitions::leaderships))
             .route(paths::PARTITION_APPEND, post(append::append))
             .route(paths::APPEND_STREAM, get(append::open_stream))
+            .route(paths::READ_STREAM, get(read_stream::open))
+            .route(paths::WATCH_STREAM, get(watch_stream::open))
             .route(paths::PARTITION_READ, get(partitions::read))
             .route(paths::PARTITION_OFFSETS, get(partitions::offsets))
             .route(
@@ -206,5 +211,7 @@ fn msgpack_response(value: &impl Serialize) -> PeerResult {
     Ok(([(CONTENT_TYPE, headers::MSGPACK)], bytes).into_response())
 }
 
+#[cfg(test)]
+mod read_streams_test;
 #[cfg(test)]
 mod server_test;

@@ -13,10 +13,12 @@ use axum::response::IntoResponse;
 use bytes::Bytes;
 use trimaran_api::replica::{
     ABORTED, AbortedRange, DeleteRecordsQuery, DeleteRecordsResponse, HIGH_WATERMARK, LAST_STABLE,
-    LEADER_EPOCH, LOG_START, LeadershipsQuery, LeadershipsResponse, OffsetsQuery, ReadQuery,
-    ReplicaEnd,
+    LEADER_EPOCH, LOG_START, LeadershipsQuery, LeadershipsResponse, OffsetsQuery, PartitionOffsets,
+    ReadQuery, ReplicaEnd,
 };
 use trimaran_api::{ApiError, headers, paths};
+use trimaran_data_plane::partition::{PartitionError, PartitionRecords};
+use trimaran_data_plane::replicas::Replicas;
 use trimaran_types::TopicIdPartition;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
@@ -34,15 +36,7 @@ pub(super) async fn read(
 ) -> PeerResult {
     let broker = server.broker()?;
     let Query(query) = query?;
-    let query = ReadQuery {
-        bytes_max: query.bytes_max.min(READ_BYTES_MAX),
-        wait_ms: query.wait_ms.min(LONG_POLL_MS_MAX),
-        ..query
-    };
-    let records = broker
-        .partitions
-        .read(parse_partition(path)?, &query)
-        .await?;
+    let records = read_records(&broker.partitions, parse_partition(path)?, query).await?;
     let bytes = match records.aborted.is_empty() {
         true => records.bytes,
         false => prepend_aborted(&records.aborted, &records.bytes),
@@ -82,15 +76,32 @@ pub(super) async fn offsets(
 ) -> PeerResult {
     let broker = server.broker()?;
     let Query(query) = query?;
-    let local = &broker.partitions;
-    let offsets = if query.log_start_only {
-        local.offsets_with_start(parse_partition(path)?).await
-    } else {
-        local
-            .query_offsets(parse_partition(path)?, query.timestamp)
-            .await
+    msgpack_response(&query_offsets(&broker.partitions, parse_partition(path)?, query).await?)
+}
+
+/// Reads for another broker, within this broker's limits.
+pub(super) async fn read_records(
+    local: &Replicas,
+    partition: TopicIdPartition,
+    query: ReadQuery,
+) -> Result<PartitionRecords, PartitionError> {
+    let query = ReadQuery {
+        bytes_max: query.bytes_max.min(READ_BYTES_MAX),
+        wait_ms: query.wait_ms.min(LONG_POLL_MS_MAX),
+        ..query
     };
-    msgpack_response(&offsets?)
+    local.read(partition, &query).await
+}
+
+pub(super) async fn query_offsets(
+    local: &Replicas,
+    partition: TopicIdPartition,
+    query: OffsetsQuery,
+) -> Result<PartitionOffsets, PartitionError> {
+    match query.log_start_only {
+        true => local.offsets_with_start(partition).await,
+        false => local.query_offsets(partition, query.timestamp).await,
+    }
 }
 
 /// Deletes records from the local partition and returns the new log start offset.

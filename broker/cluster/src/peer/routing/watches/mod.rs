@@ -1,0 +1,151 @@
+//! [`BoundsWatch`]: lets a reader wait for any of many partitions, wherever their leaders are.
+//!
+//! All readers of a broker share one `table` of the bounds of their partitions, and one `link` to each
+//! leader keeps it current. A reader therefore sends no request for a partition that has not changed.
+
+mod link;
+mod table;
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, FutureExt as _};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+use trimaran_api::replica::ReadBounds;
+use trimaran_data_plane::replicas::Replicas;
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{BrokerId, TopicIdPartition};
+
+use self::link::Connections;
+use self::table::{Inbox, WatchTable};
+use super::remote::Remote;
+use crate::peer::PeerClient;
+
+/// A partition is watched for one or two of these intervals after its last reader, so that it stays
+/// watched between a consumer's polls.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The watches of all readers on this broker. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(super) struct Watches {
+    table: Arc<Mutex<WatchTable>>,
+    images: watch::Receiver<Arc<MetadataImage>>,
+}
+
+impl Watches {
+    pub(super) fn new(
+        local_id: BrokerId,
+        images: watch::Receiver<Arc<MetadataImage>>,
+        local: Arc<Replicas>,
+        peers: PeerClient,
+        remote: Remote,
+    ) -> Self {
+        let table = Arc::new_cyclic(|table| {
+            let connections = Connections {
+                local_id,
+                local,
+                peers,
+                remote,
+                table: Weak::clone(table),
+            };
+            Mutex::new(WatchTable::new(connections))
+        });
+        Self { table, images }
+    }
+
+    /// See [`super::PartitionRouter::watch`].
+    pub(super) fn watch(
+        &self,
+        partitions: impl Iterator<Item = TopicIdPartition>,
+    ) -> (BoundsWatch, BoxFuture<'static, ()>) {
+        let inbox = Arc::new(Inbox::default());
+        let mut table = self.table.lock();
+        if !table.is_maintained {
+            table.is_maintained = true;
+            tokio::spawn(maintain(Arc::downgrade(&self.table), self.images.clone()));
+        }
+        let image = Arc::clone(&self.images.borrow());
+        table.follow(&image);
+        let (bounds, leaders) = table.register(partitions, &inbox, &image);
+        let refreshes: Vec<_> = leaders
+            .into_iter()
+            .filter_map(|leader| table.request_refresh(leader))
+            .collect();
+        drop(table);
+        let refreshed = async move {
+            for refresh in refreshes {
+                refresh.wait().await;
+            }
+        };
+        let watch = BoundsWatch {
+            table: Arc::clone(&self.table),
+            inbox,
+            bounds,
+        };
+        (watch, refreshed.boxed())
+    }
+}
+
+/// Moves the watches to new leaders and ends unused ones, until none is left.
+async fn maintain(table: Weak<Mutex<WatchTable>>, mut images: watch::Receiver<Arc<MetadataImage>>) {
+    let mut sweep_at = Instant::now() + SWEEP_INTERVAL;
+    loop {
+        tokio::select! {
+            Ok(()) = images.changed() => {}
+            () = sleep_until(sweep_at) => {}
+        }
+        let Some(table) = table.upgrade() else {
+            return;
+        };
+        let mut table = table.lock();
+        let image = Arc::clone(&images.borrow_and_update());
+        table.follow(&image);
+        if Instant::now() >= sweep_at {
+            sweep_at = Instant::now() + SWEEP_INTERVAL;
+            table.is_maintained = table.sweep();
+            if !table.is_maintained {
+                return;
+            }
+        }
+    }
+}
+
+/// One reader's view of the bounds of its partitions, which it identifies by their index.
+#[derive(Debug)]
+pub struct BoundsWatch {
+    table: Arc<Mutex<WatchTable>>,
+    inbox: Arc<Inbox>,
+    bounds: Vec<Option<ReadBounds>>,
+}
+
+impl BoundsWatch {
+    /// Returns a partition's bounds, or `None` if no leader has reported that it serves the partition.
+    pub fn bounds(&self, index: usize) -> Option<ReadBounds> {
+        self.bounds.get(index).copied().flatten()
+    }
+
+    /// Applies the changes that have arrived, and returns their indexes in ascending order.
+    pub fn take_changes(&mut self) -> Vec<usize> {
+        let changes = self.inbox.take_changes();
+        for (index, bounds) in &changes {
+            self.bounds[*index] = *bounds;
+        }
+        changes.into_keys().collect()
+    }
+
+    /// Waits until [`Self::take_changes`] returns something. This method is cancel safe.
+    pub async fn changed(&mut self) -> Vec<usize> {
+        loop {
+            let changed = self.take_changes();
+            if !changed.is_empty() {
+                return changed;
+            }
+            for leader in self.inbox.take_paused_leaders() {
+                self.table.lock().request_refresh(leader);
+            }
+            self.inbox.notified().await;
+        }
+    }
+}

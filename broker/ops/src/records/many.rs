@@ -1,0 +1,336 @@
+//! Reads many partitions for one response.
+//!
+//! The reader watches the bounds of its partitions, and reads only those that have records beyond their
+//! cursors. It serves them in the order of the cursors, and returns the result of each, so one partition's
+//! records never hide another's error. A partition that does not respond delays the others only briefly.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::time::{Instant, sleep_until};
+use trimaran_api::replica::Isolation;
+use trimaran_broker_cluster::peer::routing::BoundsWatch;
+use trimaran_types::limits::READ_BYTES_MAX;
+use trimaran_types::{Offset, TopicIdPartition, TopicName};
+
+use super::json::JsonEncoder;
+use super::{PartitionRead, RecordOps, RecordPage};
+use crate::security::is_denial;
+use crate::{OpError, OpResult, RequestContext};
+
+/// The number of concurrent reads, unless some stall.
+const READ_CONCURRENCY: usize = 8;
+/// Minimum size of a read from one partition, in bytes.
+const PARTITION_BYTES_MIN: usize = 256 * 1024;
+/// The delay before a read that made no progress is repeated, unless the partition changes.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// How long a leader that does not respond, for example on a hung disk, may delay the records of the others.
+const STALL_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long after its deadline a request that has no records yet still waits for such a leader.
+const DEADLINE_GRACE: Duration = Duration::from_secs(5);
+
+/// A reader's place in one partition.
+#[derive(Debug)]
+pub(crate) struct PartitionCursor {
+    pub(crate) topic: TopicName,
+    pub(crate) id: TopicIdPartition,
+    /// The next offset to read.
+    pub(crate) offset: Offset,
+    /// The offset before which to stop, even if the partition has more records.
+    pub(crate) end: Option<Offset>,
+}
+
+/// The form and the limits of a read of many partitions.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReadOptions {
+    pub(crate) encoder: JsonEncoder,
+    pub(crate) isolation: Isolation,
+    /// Soft limit on the size of the encoded records, in bytes.
+    pub(crate) bytes_max: usize,
+    pub(crate) records_max: usize,
+    /// The read waits for this many bytes, until the deadline.
+    pub(crate) bytes_min: u64,
+    pub(crate) deadline: Instant,
+}
+
+/// The results of all partitions that a read has reached.
+#[derive(Debug, Default)]
+#[must_use]
+pub(crate) struct CollectedRecords {
+    /// JSON arrays of records, in the order in which they were read.
+    pub(crate) pages: Vec<(TopicIdPartition, Vec<u8>)>,
+    /// The offsets that the read has passed, including those without a visible record.
+    pub(crate) ranges: BTreeMap<TopicIdPartition, Range<Offset>>,
+    /// The partitions that cannot be read at their cursors, each with its offset. Errors that a retry
+    /// resolves are not listed.
+    pub(crate) errors: Vec<(TopicIdPartition, Offset, OpError)>,
+    /// The total size of `pages`.
+    pub(crate) bytes: usize,
+    count: usize,
+    /// Whether the response has reached a limit, or the next page has not fitted.
+    is_full: bool,
+}
+
+impl RecordOps {
+    /// Collects the records that the partitions had when the call began. If they are not enough, it waits
+    /// for more until the deadline passes or `interrupt` completes.
+    pub(crate) async fn read_many(
+        &self,
+        context: &RequestContext,
+        cursors: Vec<PartitionCursor>,
+        options: ReadOptions,
+        interrupt: impl Future<Output = ()>,
+    ) -> CollectedRecords {
+        let (watch, refreshed) = self.router.watch(cursors.iter().map(|cursor| cursor.id));
+        let reader = PartitionsReader {
+            ops: self,
+            context,
+            options,
+            is_reading: vec![false; cursors.len()],
+            cursors,
+            watch,
+            due: VecDeque::new(),
+            running: FuturesUnordered::new(),
+            turns: VecDeque::new(),
+            early: BTreeMap::new(),
+            concurrency: READ_CONCURRENCY,
+            retries: Vec::new(),
+            retry_at: options.deadline,
+            collected: CollectedRecords::default(),
+        };
+        reader.run(refreshed, interrupt).await
+    }
+}
+
+/// The state of [`RecordOps::read_many`]. It identifies a partition by the index of its cursor.
+struct PartitionsReader<'a> {
+    ops: &'a RecordOps,
+    context: &'a RequestContext,
+    options: ReadOptions,
+    cursors: Vec<PartitionCursor>,
+    watch: BoundsWatch,
+    /// Whether each partition is due, or has a read whose result is not collected yet.
+    is_reading: Vec<bool>,
+    /// The partitions to read next.
+    due: VecDeque<usize>,
+    running: FuturesUnordered<BoxFuture<'a, (usize, OpResult<RecordPage>)>>,
+    /// The started reads in the order in which their results are collected, so that a fast leader cannot
+    /// starve the others. A read that has stalled loses its turn.
+    turns: VecDeque<usize>,
+    /// The results that wait for the read of an earlier turn.
+    early: BTreeMap<usize, OpResult<RecordPage>>,
+    concurrency: usize,
+    /// The partitions whose last read made no progress.
+    retries: Vec<usize>,
+    retry_at: Instant,
+    collected: CollectedRecords,
+}
+
+impl PartitionsReader<'_> {
+    async fn run(
+        mut self,
+        mut refreshed: BoxFuture<'static, ()>,
+        interrupt: impl Future<Output = ()>,
+    ) -> CollectedRecords {
+        let mut interrupt = pin!(interrupt);
+        let mut is_fresh = tokio::time::timeout(STALL_TIMEOUT, &mut refreshed)
+            .await
+            .is_ok();
+        self.watch.take_changes();
+        self.schedule(0..self.cursors.len());
+        loop {
+            self.collect_due().await;
+            let now = Instant::now();
+            let is_incomplete = !is_fresh || !self.running.is_empty();
+            let mut give_up_at = self.options.deadline;
+            if is_incomplete && self.collected.count == 0 {
+                give_up_at += DEADLINE_GRACE;
+            }
+            if self.is_enough() || now >= give_up_at {
+                return self.collected;
+            }
+            tokio::select! {
+                biased;
+                () = &mut interrupt => return self.collected,
+                Some((index, result)) = self.running.next() => self.collect(index, result),
+                changed = self.watch.changed() => self.schedule(changed),
+                () = &mut refreshed, if !is_fresh => is_fresh = true,
+                () = sleep_until(self.retry_at), if !self.retries.is_empty() => {
+                    let retries = std::mem::take(&mut self.retries);
+                    self.schedule(retries);
+                }
+                () = sleep_until(give_up_at) => {}
+            }
+        }
+    }
+
+    /// Makes those of the partitions due whose cursors are not at the ends of their logs.
+    fn schedule(&mut self, partitions: impl IntoIterator<Item = usize>) {
+        for index in partitions {
+            let (cursor, Some(bounds)) = (&self.cursors[index], self.watch.bounds(index)) else {
+                continue;
+            };
+            // Only a read can tell whether an offset beyond the high watermark is out of range.
+            let is_idle = (bounds.end_for(self.options.isolation)..=bounds.high_watermark)
+                .contains(&cursor.offset)
+                && cursor.offset >= bounds.log_start;
+            let has_ended = cursor.end.is_some_and(|end| cursor.offset >= end);
+            if !is_idle && !has_ended && !std::mem::replace(&mut self.is_reading[index], true) {
+                self.due.push_back(index);
+            }
+        }
+    }
+
+    /// Reads the due partitions in turn, until the response is full or only stalled reads are left.
+    async fn collect_due(&mut self) {
+        while !self.collected.is_full {
+            self.start_reads();
+            if self.turns.is_empty() {
+                return;
+            }
+            match tokio::time::timeout(STALL_TIMEOUT, self.running.next()).await {
+                Ok(Some((index, result))) if self.turns.contains(&index) => {
+                    self.early.insert(index, result);
+                    while let Some(index) = self
+                        .turns
+                        .pop_front_if(|index| self.early.contains_key(index))
+                    {
+                        self.collect_early(index);
+                    }
+                }
+                Ok(Some((index, result))) => self.collect(index, result),
+                Ok(None) | Err(_) => {
+                    while let Some(index) = self.turns.pop_front() {
+                        self.collect_early(index);
+                    }
+                    if self.is_enough() {
+                        return;
+                    }
+                    // A hung leader can have many partitions before the first one of another leader.
+                    self.concurrency = self.concurrency.saturating_mul(4);
+                }
+            }
+        }
+    }
+
+    fn start_reads(&mut self) {
+        let early = self.early.values().flatten();
+        let early_bytes: usize = early.map(|page| page.encoded.len()).sum();
+        let partition_count = (self.due.len() + self.turns.len()).clamp(1, READ_CONCURRENCY);
+        let share = self.options.bytes_max / partition_count;
+        while self.turns.len() - self.early.len() < self.concurrency
+            && early_bytes < self.options.bytes_max
+            && let Some(index) = self.due.pop_front()
+        {
+            let cursor = &self.cursors[index];
+            let read = PartitionRead {
+                topic: cursor.topic.clone(),
+                id: cursor.id,
+                offset: cursor.offset,
+                end: cursor.end,
+                isolation: self.options.isolation,
+                batch_bytes_max: share.clamp(PARTITION_BYTES_MIN, READ_BYTES_MAX),
+                payload_bytes_max: self.options.bytes_max,
+                records_max: self.options.records_max,
+                wait: Duration::ZERO,
+            };
+            let page = self.ops.read_page(self.context, read, self.options.encoder);
+            self.running
+                .push(page.map(move |page| (index, page)).boxed());
+            self.turns.push_back(index);
+        }
+    }
+
+    fn collect_early(&mut self, index: usize) {
+        if let Some(result) = self.early.remove(&index) {
+            self.collect(index, result);
+        }
+    }
+
+    /// Adds the result of a read, and decides when to read the partition again.
+    fn collect(&mut self, index: usize, result: OpResult<RecordPage>) {
+        self.is_reading[index] = false;
+        let cursor = &mut self.cursors[index];
+        let before = cursor.offset;
+        self.collected.add(cursor, result, &self.options);
+        let has_advanced = cursor.offset > before;
+        let now = Instant::now();
+        if self.is_enough() || now >= self.options.deadline {
+            return;
+        }
+        if has_advanced {
+            self.schedule([index]);
+        } else {
+            if self.retries.is_empty() {
+                self.retry_at = now + RETRY_BACKOFF;
+            }
+            self.retries.push(index);
+        }
+    }
+
+    fn is_enough(&self) -> bool {
+        let collected = &self.collected;
+        let bytes = u64::try_from(collected.bytes).unwrap_or(u64::MAX);
+        !collected.errors.is_empty() || collected.is_full || bytes >= self.options.bytes_min
+    }
+}
+
+impl CollectedRecords {
+    /// Adds the result of a read at `cursor` and advances that, unless the response is full. A caller that
+    /// continues after the last partition served gives the first turn to a page that did not fit.
+    fn add(
+        &mut self,
+        cursor: &mut PartitionCursor,
+        result: OpResult<RecordPage>,
+        options: &ReadOptions,
+    ) {
+        if self.is_full {
+            return;
+        }
+        let page = match result {
+            Ok(page) => page,
+            Err(error) => return self.add_error(cursor, error),
+        };
+        if page.count == 0 {
+            // Markers and batches emptied by compaction contain no visible records; skip them.
+            if let Some(end) = page.end.filter(|end| *end > cursor.offset) {
+                self.advance(cursor, end);
+            }
+            return;
+        }
+        let bytes = self.bytes + page.encoded.len();
+        let count = self.count + page.count;
+        self.is_full = bytes >= options.bytes_max || count >= options.records_max;
+        if self.count > 0 && (bytes > options.bytes_max || count > options.records_max) {
+            return;
+        }
+        self.bytes = bytes;
+        self.count = count;
+        self.advance(cursor, page.next);
+        self.pages.push((cursor.id, page.encoded));
+    }
+
+    fn add_error(&mut self, cursor: &PartitionCursor, error: OpError) {
+        if error.is_retriable {
+            tracing::debug!(partition = %cursor.id, %error, "a partition is temporarily unreadable");
+        } else if self.ranges.contains_key(&cursor.id) && !is_denial(&error) {
+            // The partition's earlier offsets are delivered first, and the next read gets the error.
+            self.is_full = true;
+        } else {
+            self.errors.push((cursor.id, cursor.offset, error));
+        }
+    }
+
+    fn advance(&mut self, cursor: &mut PartitionCursor, end: Offset) {
+        self.ranges
+            .entry(cursor.id)
+            .or_insert(cursor.offset..end)
+            .end = end;
+        cursor.offset = end;
+    }
+}
