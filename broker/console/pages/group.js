@@ -61,8 +61,23 @@ function offsetTable({ lags }) {
   });
 }
 
-/** @param {{data: Member[]}} members */
-function memberTable({ data }) {
+/** @param {{group: string, member: string}} props */
+function RemoveMemberButton({ group, member }) {
+  const remove = async () => {
+    await request("DELETE", v3`/consumer-groups/${group}/consumers/${member}`);
+    return `Removed ${member}.`;
+  };
+  const confirmation = html`<${FormDialog} title="Remove the member" action="Remove member" danger onSubmit=${remove}>
+    <p>The other members get the partitions of ${member}, and receive its uncommitted records again.</p>
+  <//>`;
+  return html`<${DialogButton} label="Remove" ariaLabel="Remove ${member}" kind="quiet danger" dialog=${confirmation} />`;
+}
+
+/**
+ * @param {string} group
+ * @param {{data: Member[]}} members
+ */
+function memberTable(group, { data }) {
   const assignment = (/** @type {Member} */ { partitions }) =>
     Object.entries(partitions ?? {}).map(
       ([topic, indexes]) => html`<div><a href=${href("topics", topic)}>${topic}</a> ${indexes.join(", ")}</div>`,
@@ -84,6 +99,7 @@ function memberTable({ data }) {
       { label: "Host", sort: (member) => member.host, cell: (member) => member.host },
       { label: "Protocol", cell: (member) => member.protocol },
       { label: "Assignment", kind: "wrap", cell: assignment },
+      { label: "", cell: (member) => html`<${RemoveMemberButton} group=${group} member=${member.consumer_id} />` },
     ],
   });
 }
@@ -110,7 +126,7 @@ function GroupDetails({ name, group, lag }) {
       <${Card} title="Lag in time"><${Chart} series=${[{ label: "Oldest unread record", samples: seconds }]} base=${60} format=${duration} /><//>
     </div>
     <${Card} title="Offsets">${loaded(lag, offsetTable)}<//>
-    <${Card} title="Members">${loaded(members, memberTable)}<//>`;
+    <${Card} title="Members">${loaded(members, (members) => memberTable(name, members))}<//>`;
 }
 
 /** @param {{name: string}} props */

@@ -193,7 +193,10 @@ fn coordinated_v3_routes() -> DocumentedRoutes {
     DocumentedRoutes::new()
         .route(&subpath(""), get(groups::group).delete(groups::delete))
         .route(&subpath("/consumers"), get(groups::members))
-        .route(&subpath("/consumers/{consumer}"), get(groups::member))
+        .route(
+            &subpath("/consumers/{consumer}"),
+            get(groups::member).delete(groups::remove_member),
+        )
         .route(
             &subpath("/consumers/{consumer}/assignments"),
             get(groups::assignments),

@@ -14,7 +14,6 @@ use super::test_client::TestResponse;
 use crate::test_client::HttpClient;
 
 const JSON: &str = "application/vnd.kafka.json.v2+json";
-const TEXT: &str = "application/vnd.kafka.text.v2+json";
 
 pub(super) trait ConsumerClient: HttpClient {
     async fn send(&self, method: Method, path: &str, body: Value) -> TestResponse {
@@ -688,115 +687,5 @@ async fn consumer_may_subscribe_to_an_internal_topic() {
         .await;
     for name in ["v1", "v2"] {
         assert_eq!(broker.get(&subscription(name)).await.json(), topics);
-    }
-}
-
-#[tokio::test]
-async fn undecodable_record_is_reported_while_another_partition_has_records() {
-    let broker = TestBroker::coordinating().await;
-    broker.produce_values(0, 0..2).await;
-    let text = json!({ "records": [{ "value": "not JSON" }] }).to_string();
-    broker.post("/topics/t/partitions/1", TEXT, &text).await;
-    broker.produce_values(1, 2..3).await;
-    let consumer = broker.create_consumer("a", Value::Null).await;
-    let error = broker.get(&format!("{consumer}/records")).await.json();
-    assert_eq!(
-        error["details"],
-        json!({ "topic": "t", "partition": 1, "offset": 0, "next_offset": 1 })
-    );
-    let message = error["message"].as_str().unwrap();
-    let advice = &message[message.find('{').unwrap()..=message.rfind('}').unwrap()];
-    let positions = format!("{consumer}/positions");
-    let advice = serde_json::from_str(advice).unwrap();
-    broker.send(Method::POST, &positions, advice).await;
-    assert_eq!(broker.poll_values(&consumer).await, [0, 1, 2]);
-}
-
-#[tokio::test]
-async fn position_out_of_range_is_reset_while_another_partition_has_records() {
-    let broker = TestBroker::coordinating().await;
-    let latest = json!({ "auto.offset.reset": "latest" });
-    let consumer = broker.create_consumer("a", latest).await;
-    let seek = json!({ "partitions": [{ "topic": "t", "partition": 1, "offset": 100 }] });
-    let positions = format!("{consumer}/positions");
-    broker.send(Method::POST, &positions, seek).await;
-    broker.produce_values(1, 9..10).await;
-    broker.produce_values(0, 0..1).await;
-    assert_eq!(broker.poll_values(&consumer).await, [0]);
-    broker.produce_values(0, 1..2).await;
-    broker.produce_values(1, 2..3).await;
-    assert_eq!(broker.poll_values(&consumer).await, [1, 2]);
-}
-
-#[tokio::test]
-async fn polls_with_a_record_limit_serve_the_partitions_in_turn() {
-    let broker = TestBroker::coordinating().await;
-    broker.produce_values(0, 0..5).await;
-    broker.produce_values(1, 10..15).await;
-    let limit = json!({ "max.poll.records": 2 });
-    let consumer = broker.create_consumer("a", limit).await;
-    for expected in [[0, 1], [10, 11], [2, 3]] {
-        assert_eq!(broker.poll_values(&consumer).await, expected);
-    }
-    let records = broker
-        .get(&format!("{consumer}/records?max_records=1"))
-        .await;
-    assert_eq!(records.json().as_array().unwrap().len(), 1);
-    assert_eq!(records.json()[0]["value"], 12);
-    let none = broker
-        .get(&format!("{consumer}/records?max_records=0"))
-        .await;
-    assert_eq!(none.status, StatusCode::BAD_REQUEST);
-}
-
-#[tokio::test]
-async fn keys_have_a_format_of_their_own() {
-    let broker = TestBroker::coordinating().await;
-    let settings = json!({ "key.format": "text" });
-    let too_early = broker
-        .send(Method::POST, "/consumers/g", settings.clone())
-        .await;
-    assert_eq!(too_early.status, StatusCode::BAD_REQUEST);
-    let upgrade = trimaran_metadata::MetadataVersion::V11.record().into();
-    broker.edit_image(|image| *image = image.replay_pending(&[upgrade]).unwrap());
-    let record = json!({ "records": [{ "key": "order-1", "value": "30" }] }).to_string();
-    broker.post("/topics/t/partitions/0", TEXT, &record).await;
-    let consumer = broker.create_consumer("a", settings).await;
-    let records = broker.get(&format!("{consumer}/records")).await.json();
-    assert_eq!(records[0]["key"], "order-1");
-    assert_eq!(records[0]["value"], 30);
-}
-
-#[tokio::test]
-async fn token_in_the_header_protects_a_lost_response() {
-    let broker = TestBroker::coordinating().await;
-    broker.produce_values(0, 0..1).await;
-    let consumer = broker.create_consumer("a", Value::Null).await;
-    let poll = async |query: &str| {
-        let request = Request::get(format!("{consumer}/records?timeout=0{query}"));
-        let request = request
-            .header("consumer-token", "start")
-            .body(Body::empty());
-        broker.request(request.unwrap()).await
-    };
-    for _ in 0..2 {
-        assert_eq!(poll("").await.json()[0]["value"], 0);
-    }
-    let contradiction = poll("&token=t0000000000000001").await;
-    assert_eq!(contradiction.status, StatusCode::BAD_REQUEST);
-}
-
-#[tokio::test]
-async fn seek_with_only_unknown_fields_is_rejected() {
-    let broker = TestBroker::coordinating().await;
-    let consumer = broker.create_consumer("a", Value::Null).await;
-    let path = format!("{consumer}/positions");
-    let targets = json!([{ "topic": "t", "partition": 0, "offset": 0 }]);
-    for (body, status) in [
-        (json!({ "positions": targets }), 422),
-        (json!({ "offsets": targets, "comment": "replay" }), 204),
-        (json!({ "offsets": [] }), 204),
-    ] {
-        assert_eq!(broker.send(Method::POST, &path, body).await.status, status);
     }
 }

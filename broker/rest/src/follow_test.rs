@@ -29,7 +29,13 @@ struct Stream {
 
 impl Stream {
     async fn open(broker: &TestBroker, consumer: &str, accept: &str) -> Self {
-        let request = Request::get(format!("{consumer}/records")).header("accept", accept);
+        Self::resume(broker, consumer, accept, "").await
+    }
+
+    async fn resume(broker: &TestBroker, consumer: &str, accept: &str, last_event: &str) -> Self {
+        let request = Request::get(format!("{consumer}/records"))
+            .header("accept", accept)
+            .header("last-event-id", last_event);
         let request = request.body(Body::empty()).unwrap();
         let response = broker.client_routes().oneshot(request).await.unwrap();
         assert_eq!(response.status(), StatusCode::OK);
@@ -61,6 +67,16 @@ impl Stream {
     async fn json(&mut self) -> Value {
         let item = self.next().await.expect("the stream ended early");
         serde_json::from_str(&item).unwrap()
+    }
+
+    /// Returns the id and the value of the next event with a record.
+    async fn event(&mut self) -> (String, i64) {
+        while self.next().await.unwrap() != "event: record" {}
+        let data = self.next().await.unwrap();
+        let id = self.next().await.unwrap();
+        let id = id.strip_prefix("id: ").unwrap().to_owned();
+        let record: Value = serde_json::from_str(data.strip_prefix("data: ").unwrap()).unwrap();
+        (id, record["value"].as_i64().unwrap())
     }
 
     async fn values(&mut self, count: usize) -> Vec<i64> {
@@ -102,6 +118,32 @@ async fn streamed_records_arrive_live_and_are_committed_only_on_request() {
     assert_eq!(committed_offset(&broker, &a).await, 5);
     drop(second_stream);
     assert!(broker.poll_values(&a).await.is_empty());
+}
+
+#[tokio::test]
+async fn event_stream_resumes_after_whichever_event_arrived_last() {
+    let broker = TestBroker::coordinating().await;
+    broker.produce_values(0, 0..4).await;
+    broker.produce_values(1, 4..8).await;
+    let consumer = broker.create_consumer("a", Value::Null).await;
+    let (mut last_event, mut values) = (String::new(), Vec::new());
+    // Each connection breaks after its first event, although the broker has sent more.
+    for _ in 0..8 {
+        let (id, value) = Stream::resume(&broker, &consumer, EVENTS, &last_event)
+            .await
+            .event()
+            .await;
+        last_event = id;
+        values.push(value);
+    }
+    assert_eq!(values, Vec::from_iter(0..8));
+    broker.produce_values(0, 8..9).await;
+    let mut stream = Stream::resume(&broker, &consumer, EVENTS, &last_event).await;
+    assert_eq!(stream.event().await.1, 8);
+    let invalid =
+        Request::get(format!("{consumer}/records?lastEventId=7")).header("accept", EVENTS);
+    let response = broker.request(invalid.body(Body::empty()).unwrap()).await;
+    assert_eq!(response.status, StatusCode::BAD_REQUEST);
 }
 
 #[tokio::test]

@@ -77,11 +77,15 @@ mod conventions_test;
 #[cfg(test)]
 mod follow_test;
 #[cfg(test)]
+mod hand_over_test;
+#[cfg(test)]
 mod isolation_test;
 #[cfg(test)]
 mod links_test;
 #[cfg(test)]
 mod memory_test;
+#[cfg(test)]
+mod poll_test;
 #[cfg(test)]
 mod produce_test;
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! Parses and validates the parameters of a request: those in its path and its query string, and
 //! the `Idempotency-Key` header, which makes a produce request safe to retry.
 
+use std::num::NonZeroUsize;
+
 use axum::extract::{FromRequestParts, Query, RawPathParams};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue};
@@ -124,7 +126,8 @@ impl<S: Send + Sync> FromRequestParts<S> for PathParams {
 /// The decoded query parameters, looked up by name.
 ///
 /// An invalid number is rejected with status 400 and error code 40002, as in other REST proxies.
-/// Unknown parameters are ignored.
+/// Unknown parameters are ignored. A name also matches in another case and with other separators, so that
+/// `maxBytes`, `max-bytes` and `max.bytes` are all `max_bytes`.
 #[derive(Debug, Default)]
 pub(super) struct QueryArgs(Vec<(String, String)>);
 
@@ -142,18 +145,48 @@ impl<S: Send + Sync> FromRequestParts<S> for QueryArgs {
 impl QueryArgs {
     /// Returns the parameter's value, if it is present and not empty.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
-        let (_, value) = self.0.iter().find(|(key, _)| key == name)?;
+        let exact = self.0.iter().find(|(key, _)| key == name);
+        let (_, value) = exact.or_else(|| self.0.iter().find(|(key, _)| is_spelling(key, name)))?;
         (!value.is_empty()).then_some(value.as_str())
     }
 
     /// Returns all values of a repeated parameter in their order, including empty ones.
     pub(super) fn all(&self, name: &str) -> Vec<String> {
-        let matching = self.0.iter().filter(|(key, _)| key == name);
+        let matching = self.0.iter().filter(|(key, _)| is_spelling(key, name));
         matching.map(|(_, value)| value.clone()).collect()
     }
 
-    /// Parses the first of several spellings of a parameter that is present, like [`Self::number`].
-    pub(super) fn number_among(&self, names: &[&str]) -> Result<Option<u64>, ApiError> {
+    /// Parses a parameter that is true if it has no value, and false if it is absent.
+    pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
+        let value = self.all(name).first().map(|text| text.to_ascii_lowercase());
+        match value.as_deref() {
+            None | Some("false" | "0") => Ok(false),
+            Some("" | "true" | "1") => Ok(true),
+            Some(_) => Err(bad_request(format!(
+                "invalid value for '{name}': expected true or false"
+            ))),
+        }
+    }
+
+    /// Parses how long a read may wait for records, in milliseconds.
+    pub(super) fn wait_ms(&self) -> Result<Option<u64>, ApiError> {
+        self.number_among(&["timeout", "timeout_ms", "wait_ms"])
+    }
+
+    /// Parses the maximum number of records of a read.
+    pub(super) fn records_max(&self) -> Result<Option<NonZeroUsize>, ApiError> {
+        let parse = |count: u64| {
+            let limit = NonZeroUsize::new(usize::try_from(count).unwrap_or(usize::MAX));
+            let message =
+                "invalid value '0' for the number of records: expected a positive integer";
+            limit.ok_or_else(|| bad_request(message.to_owned()))
+        };
+        let names = ["count", "max_records", "max_poll_records", "limit"];
+        self.number_among(&names)?.map(parse).transpose()
+    }
+
+    /// Parses the first of several names of a parameter that is present, like [`Self::number`].
+    fn number_among(&self, names: &[&str]) -> Result<Option<u64>, ApiError> {
         let present = names.iter().find(|name| self.text(name).is_some());
         present.map_or(Ok(None), |name| self.number(name))
     }
@@ -172,11 +205,25 @@ impl QueryArgs {
     }
 }
 
+/// Returns whether two names differ at most in their case and separators.
+fn is_spelling(given: &str, name: &str) -> bool {
+    fn letters(text: &str) -> impl Iterator<Item = u8> {
+        let bytes = text
+            .bytes()
+            .filter(|byte| !matches!(byte, b'_' | b'-' | b'.'));
+        bytes.map(|byte| byte.to_ascii_lowercase())
+    }
+    // A name such as `_offset` belongs to a framework or a proxy.
+    !given.starts_with('_') && letters(given).eq(letters(name))
+}
+
 /// Creates an error with status 400 and error code 40002.
 pub(super) fn bad_request(message: String) -> ApiError {
     ApiError::new(40002, message)
 }
 
+/// The spelling of `Idempotency-Key` that many other APIs use.
+const PREFIXED_IDEMPOTENCY_KEY: &str = "x-idempotency-key";
 /// Maximum length of a key, in bytes.
 const KEY_BYTES_MAX: usize = 255;
 
@@ -185,7 +232,11 @@ const KEY_BYTES_MAX: usize = 255;
 /// # Errors
 /// Returns 400 if the key is empty or too long, or if the header is repeated.
 pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, ApiError> {
-    let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
+    let name = match headers.contains_key(IDEMPOTENCY_KEY) {
+        true => IDEMPOTENCY_KEY,
+        false => PREFIXED_IDEMPOTENCY_KEY,
+    };
+    let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else {
         return Ok(None);
     };

@@ -19,7 +19,7 @@ use trimaran_types::limits::LONG_POLL_MS_MAX;
 
 use super::cluster_changes::json_response;
 use super::openapi::DocumentedRoutes;
-use super::params::{PathParams, bad_request};
+use super::params::{PathParams, QueryArgs, bad_request, partition_index, topic_name};
 use super::v2::consumers::group_id;
 use super::v3::strict_body::{OptionalStrictBody, StrictBody};
 use super::{Caller, HttpResult, group_settings};
@@ -66,8 +66,13 @@ async fn delete(Caller { ops, context, .. }: Caller, path: PathParams) -> HttpRe
 async fn receive(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
-    StrictBody(body): StrictBody<ReceiveBody>,
+    query: QueryArgs,
+    StrictBody(mut body): StrictBody<ReceiveBody>,
 ) -> HttpResult {
+    fill(&mut body.max_records, query.records_max()?.map(usize::from));
+    fill(&mut body.max_bytes, query.number("max_bytes")?);
+    fill(&mut body.wait_ms, query.wait_ms()?);
+    fill(&mut body.lease_ms, query.number("lease_ms")?);
     let request = to_receive_request(group_id(&path.group)?, body)?;
     let (json, share) = ops.queues.receive_json(&context, request).await?;
     let body = budgeted_body(json.into(), share);
@@ -101,8 +106,13 @@ async fn acknowledge(
 async fn extend(
     caller: Caller,
     path: PathParams,
-    StrictBody(ExtendBody { receipts, lease_ms }): StrictBody<ExtendBody>,
+    query: QueryArgs,
+    StrictBody(ExtendBody {
+        receipts,
+        mut lease_ms,
+    }): StrictBody<ExtendBody>,
 ) -> HttpResult {
+    fill(&mut lease_ms, query.number("lease_ms")?);
     check_range("lease_ms", lease_ms, LEASE_MS_MIN, LEASE_MS_MAX)?;
     apply(&caller, &path, &receipts, Disposition::Renew { lease_ms }).await
 }
@@ -110,8 +120,13 @@ async fn extend(
 async fn release(
     caller: Caller,
     path: PathParams,
-    StrictBody(ReleaseBody { receipts, delay_ms }): StrictBody<ReleaseBody>,
+    query: QueryArgs,
+    StrictBody(ReleaseBody {
+        receipts,
+        mut delay_ms,
+    }): StrictBody<ReleaseBody>,
 ) -> HttpResult {
+    fill(&mut delay_ms, query.number("delay_ms")?);
     check_range("delay_ms", delay_ms, 0, DELAY_MS_MAX)?;
     apply(&caller, &path, &receipts, Disposition::Release { delay_ms }).await
 }
@@ -140,8 +155,10 @@ async fn apply(
 async fn redrive(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
-    OptionalStrictBody(body): OptionalStrictBody<RedriveBody>,
+    query: QueryArgs,
+    OptionalStrictBody(mut body): OptionalStrictBody<RedriveBody>,
 ) -> HttpResult {
+    fill(&mut body.max_records, query.records_max()?.map(usize::from));
     let group = group_id(&path.group)?;
     check_range("max_records", body.max_records, 1, QUEUE_RECORDS_MAX)?;
 
@@ -151,8 +168,16 @@ async fn redrive(
 async fn seek(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
-    StrictBody(body): StrictBody<QueueSeekBody>,
+    query: QueryArgs,
+    StrictBody(mut body): StrictBody<QueueSeekBody>,
 ) -> HttpResult {
+    body.dry_run |= query.flag("dry_run")?;
+    if body.topic.is_none() {
+        body.topic = query.text("topic").map(topic_name).transpose()?;
+    }
+    if body.partition.is_none() {
+        body.partition = query.text("partition").map(partition_index).transpose()?;
+    }
     json_response(
         &ops.queues
             .seek_queue(&context, &group_id(&path.group)?, body)
@@ -163,6 +188,7 @@ async fn seek(
 async fn purge(
     caller: Caller,
     path: PathParams,
+    query: QueryArgs,
     OptionalStrictBody(QueuePurgeBody { topic }): OptionalStrictBody<QueuePurgeBody>,
 ) -> HttpResult {
     let body = QueueSeekBody {
@@ -171,7 +197,12 @@ async fn purge(
         partition: None,
         dry_run: false,
     };
-    seek(caller, path, StrictBody(body)).await
+    seek(caller, path, query, StrictBody(body)).await
+}
+
+/// Gives a field that the body omits the value of the query parameter of the same meaning.
+fn fill(field: &mut Option<u32>, parameter: Option<impl TryInto<u32>>) {
+    *field = field.or(parameter.map(|number| number.try_into().unwrap_or(u32::MAX)));
 }
 
 /// Rejects the value of an optional field if it is outside `min..=max`.

@@ -105,3 +105,30 @@ async fn redrive_needs_no_body_and_accepts_only_json() {
         assert_eq!(response.status, status, "{}", response.text);
     }
 }
+
+#[tokio::test]
+async fn query_parameters_stand_in_for_omitted_fields() {
+    let broker = TestBroker::coordinating()
+        .await
+        .with_queue_topic("jobs")
+        .await;
+    tokio::spawn(QueueOps::clone(&broker.app.ops().unwrap().queues).run_queue_tasks());
+    let records = r#"{"records":[{"value":"a"},{"value":"b"},{"value":"c"}]}"#;
+    broker
+        .post(
+            "/topics/jobs/partitions/0",
+            "application/vnd.kafka.json.v2+json",
+            records,
+        )
+        .await;
+    let received = post(&broker, "receive?maxRecords=2", &json!({ "topic": "jobs" }))
+        .await
+        .json();
+    assert_eq!(
+        received["records"].as_array().map(Vec::len),
+        Some(2),
+        "{received}"
+    );
+    assert_eq!(post(&broker, "purge?dry-run", &json!({})).await.status, 200);
+    assert_eq!(receive_one(&broker).await["value"], "c");
+}

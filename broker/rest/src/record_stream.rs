@@ -6,9 +6,13 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
+use serde::Deserialize;
 use serde_json::value::RawValue;
 use trimaran_api::{ApiError, accepted_media_types};
-use trimaran_broker_ops::consumers::{RecordStream, StreamItem};
+use trimaran_broker_ops::consumers::{DeliveryId, RecordStream, StreamEvent, StreamItem};
+use trimaran_types::{Offset, PartitionIndex, TopicName, TopicPartition};
+
+use crate::params::QueryArgs;
 
 /// The response header that tells nginx to pass on each chunk as it arrives.
 pub(super) const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
@@ -20,6 +24,47 @@ pub(super) enum StreamFormat {
     Lines,
     /// Server-sent events, named `record`, `ping` and `error`.
     Events,
+}
+
+/// The fields of an encoded record that go into its event id.
+#[derive(Debug, Deserialize)]
+struct RecordPlace<'a> {
+    topic: &'a str,
+    partition: u32,
+    offset: i64,
+}
+
+/// Parses the id of the last event that the client has received. Browsers send it as a header when they
+/// reconnect, and can only pass it as a parameter when they first connect.
+pub(super) fn last_event(
+    query: &QueryArgs,
+    headers: &HeaderMap,
+) -> Result<Option<StreamEvent>, ApiError> {
+    let in_header = headers
+        .get("last-event-id")
+        .map(|value| value.to_str().unwrap_or("?"));
+    let text = in_header
+        .filter(|text| !text.is_empty())
+        .or(query.text("last_event_id"));
+    let parse = |text: &str| {
+        let [delivery, topic, partition, offset] =
+            text.splitn(4, ':').collect::<Vec<_>>().try_into().ok()?;
+        Some(StreamEvent {
+            delivery: delivery.parse().ok()?,
+            partition: TopicPartition {
+                topic: TopicName::new(topic).ok()?,
+                partition: PartitionIndex(partition.parse().ok()?),
+            },
+            offset: Offset(offset.parse().ok()?),
+        })
+    };
+    let invalid = || {
+        ApiError::new(
+            400,
+            "invalid Last-Event-ID: expected the id of an event of this consumer's stream",
+        )
+    };
+    text.map(|text| parse(text).ok_or_else(invalid)).transpose()
 }
 
 impl StreamFormat {
@@ -49,37 +94,60 @@ impl StreamFormat {
         }
     }
 
-    /// Encodes a consumer's stream as the chunks of a response, which ends after the first error.
+    /// Encodes a consumer's stream as the chunks of a response, which ends after the first error. Events
+    /// have ids if `delivery`, the id of the first item with records, is known.
     pub(super) fn encode_stream(
         self,
         records: RecordStream,
+        delivery: Option<DeliveryId>,
     ) -> impl Stream<Item = io::Result<Bytes>> + Send {
-        stream::unfold(Some(records.into_items()), move |items| async move {
-            let mut items = items?;
-            let encoded = match items.next().await? {
-                Ok(StreamItem::Records(array)) => self.encode_records(&array).map(Bytes::from),
-                Ok(StreamItem::KeepAlive) => Ok(Bytes::from_static(self.ping())),
-                Ok(StreamItem::Error(error)) => Err(error.into()),
-                Err(broken) => return Some((Err(broken), None)),
-            };
-            Some(match encoded {
-                Ok(chunk) => (Ok(chunk), Some(items)),
-                Err(error) => (Ok(self.encode_error(&error).into()), None),
-            })
-        })
+        stream::unfold(
+            Some((records.into_items(), delivery)),
+            move |state| async move {
+                let (mut items, mut delivery) = state?;
+                let encoded = match items.next().await? {
+                    Ok(StreamItem::Records(array)) => {
+                        let encoded = self.encode_records(&array, delivery);
+                        delivery = delivery.map(DeliveryId::next);
+                        encoded.map(Bytes::from)
+                    }
+                    Ok(StreamItem::KeepAlive) => Ok(Bytes::from_static(self.ping())),
+                    Ok(StreamItem::Error(error)) => Err(error.into()),
+                    Err(broken) => return Some((Err(broken), None)),
+                };
+                Some(match encoded {
+                    Ok(chunk) => (Ok(chunk), Some((items, delivery))),
+                    Err(error) => (Ok(self.encode_error(&error).into()), None),
+                })
+            },
+        )
     }
 
     /// Encodes each element of a JSON array as a separate stream item.
-    fn encode_records(self, array: &[u8]) -> Result<Vec<u8>, ApiError> {
-        let records: Vec<&RawValue> = serde_json::from_slice(array).map_err(|error| {
+    fn encode_records(
+        self,
+        array: &[u8],
+        delivery: Option<DeliveryId>,
+    ) -> Result<Vec<u8>, ApiError> {
+        let invalid = |error| {
             ApiError::new(
                 500,
                 format!("the encoded records are not valid JSON: {error}"),
             )
-        })?;
+        };
+        let records: Vec<&RawValue> = serde_json::from_slice(array).map_err(invalid)?;
         let mut out = Vec::with_capacity(array.len() + records.len() * 24);
         for record in records {
-            self.push(&mut out, "record", record.get());
+            let mut id = None;
+            if let Some(delivery) = delivery.filter(|_| self == Self::Events) {
+                let RecordPlace {
+                    topic,
+                    partition,
+                    offset,
+                } = serde_json::from_str(record.get()).map_err(invalid)?;
+                id = Some(format!("{delivery}:{topic}:{partition}:{offset}"));
+            }
+            self.push(&mut out, "record", record.get(), id.as_deref());
         }
         Ok(out)
     }
@@ -96,13 +164,14 @@ impl StreamFormat {
     fn encode_error(self, error: &ApiError) -> Vec<u8> {
         let text = serde_json::to_string(&error.body).unwrap_or_default();
         let mut out = Vec::new();
-        self.push(&mut out, "error", &text);
+        self.push(&mut out, "error", &text, None);
         out
     }
 
     /// Appends an item on a single line. Replacing line breaks with spaces is safe, because JSON
-    /// allows them only between tokens.
-    fn push(self, out: &mut Vec<u8>, event: &str, json: &str) {
+    /// allows them only between tokens. An event's id comes last, because simple clients expect an event to
+    /// start with its name and data.
+    fn push(self, out: &mut Vec<u8>, event: &str, json: &str, id: Option<&str>) {
         if self == Self::Events {
             out.extend_from_slice(b"event: ");
             out.extend_from_slice(event.as_bytes());
@@ -113,6 +182,10 @@ impl StreamFormat {
             byte => byte,
         });
         out.extend(on_one_line);
+        if let Some(id) = id {
+            out.extend_from_slice(b"\nid: ");
+            out.extend_from_slice(id.as_bytes());
+        }
         out.extend_from_slice(match self {
             Self::Lines => b"\n",
             Self::Events => b"\n\n",
@@ -169,10 +242,10 @@ mod tests {
     #[test]
     fn each_item_is_encoded_on_one_line() {
         let array = b"[{\"value\":{\"a\":\r\n1}}, {\"value\":\"x\\ny\"}]";
-        let lines = StreamFormat::Lines.encode_records(array).unwrap();
+        let lines = StreamFormat::Lines.encode_records(array, None).unwrap();
         let expected = "{\"value\":{\"a\":  1}}\n{\"value\":\"x\\ny\"}\n";
         assert_eq!(std::str::from_utf8(&lines), Ok(expected));
-        let events = StreamFormat::Events.encode_records(b"[1]").unwrap();
+        let events = StreamFormat::Events.encode_records(b"[1]", None).unwrap();
         assert_eq!(events, b"event: record\ndata: 1\n\n");
         let end = StreamFormat::Events.encode_error(&ApiError::new(40403, "gone"));
         let end = String::from_utf8(end).unwrap();

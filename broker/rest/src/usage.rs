@@ -16,8 +16,8 @@ use futures_util::{StreamExt as _, stream};
 use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use trimaran_api::ApiError;
 use trimaran_api::rest::WriteOutcome;
-use trimaran_api::{ApiError, headers};
 use trimaran_broker_ops::security::{Allowance, ListedConnection};
 use trimaran_broker_ops::{Ops, RequestContext};
 use trimaran_security::quota::QuotaKind;
@@ -25,6 +25,7 @@ use trimaran_transport::Peer;
 
 use super::authentication::Identity;
 use super::caller::request_context;
+use super::params::idempotency_key;
 use super::record_stream::StreamFormat;
 use super::request_body;
 
@@ -97,8 +98,8 @@ pub(super) async fn serve_within_quotas<F: Future<Output = Response>>(
     };
     if let Some(meter) = produced {
         // The other routes read a whole body within a time limit, which a pause could exceed.
-        let is_stream = is_records_path(head.uri.path())
-            && !head.headers.contains_key(headers::IDEMPOTENCY_KEY);
+        let is_stream =
+            is_records_path(head.uri.path()) && matches!(idempotency_key(&head.headers), Ok(None));
         // The declared length is not counted, because the client may never send that much.
         body = meter.count_chunks(body, is_stream);
     }

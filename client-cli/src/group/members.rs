@@ -1,11 +1,12 @@
-//! `trimaran group members`: lists a group's members and their assignments.
+//! `trimaran group members` and `remove-member`: lists a group's members, and removes one.
 
+use reqwest::Method;
 use trimaran_api::rest::{GroupMemberData, ResourceList};
 use trimaran_types::{PartitionIndex, TopicName};
 
 use super::group_path;
 use super::list::format_enum;
-use crate::connection::Connection;
+use crate::connection::{Connection, escape_segment};
 use crate::failure::Result;
 use crate::output::table;
 
@@ -17,6 +18,15 @@ pub(super) async fn fetch_members(
     let path = format!("{}/consumers", group_path(connection, group).await?);
     let members: ResourceList<GroupMemberData> = connection.get(&path, &[]).await?;
     Ok(members.data)
+}
+
+/// Removes a member from its group.
+pub(super) async fn remove_member(connection: &Connection, group: &str, member: &str) -> Result {
+    let group_path = group_path(connection, group).await?;
+    let path = format!("{group_path}/consumers/{}", escape_segment(member));
+    connection
+        .send_mutation::<(), ()>(Method::DELETE, &path, None)
+        .await
 }
 
 /// Formats the members as a table.

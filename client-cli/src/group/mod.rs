@@ -34,6 +34,13 @@ pub(crate) enum GroupCommand {
         /// The group.
         group: String,
     },
+    /// Remove a dead member, so that the others get its partitions and uncommitted records at once.
+    RemoveMember {
+        /// The group.
+        group: String,
+        /// The member, as `trimaran group members` lists it.
+        member: String,
+    },
     /// Set the committed offsets of a group that has no members.
     #[command(visible_alias = "seek")]
     ResetOffsets(ResetArguments),
@@ -60,6 +67,13 @@ impl GroupCommand {
                 .result(&members::fetch_members(connection, &group).await?, |all| {
                     members::format_members(all)
                 }),
+            Self::RemoveMember { group, member } => {
+                members::remove_member(connection, &group, &member).await?;
+                printer.result(
+                    &serde_json::json!({ "group": group, "removed": member }),
+                    |_| format!("member '{member}' was removed from group '{group}'"),
+                )
+            }
             Self::ResetOffsets(arguments) => {
                 printer.result(&arguments.reset(connection).await?, reset::format_result)
             }

@@ -49,6 +49,18 @@ test("lag is shown in records and in time, with its trend", async ({ page }) => 
   }
 });
 
+test("a dead member is removed, and another gets its partitions @short", async ({ page }) => {
+  await createTopic("shipments");
+  for (const name of ["alive", "dead"]) {
+    await cluster.call("POST", "/consumers/shipping", { name });
+    await cluster.call("POST", `/consumers/shipping/instances/${name}/subscription`, { topics: ["shipments"] });
+  }
+  await page.goto(`${cluster.url}/console/groups/shipping`);
+  await button(page, "Remove dead").click();
+  await button(page.getByRole("dialog"), "Remove member").click();
+  await expect(column(page, "Members", 4)).toHaveText(["shipments 0, 1"]);
+});
+
 test("offsets are reset as the preview shows, in a group whose name is markup @short", async ({
   page,
   expectedFailures,

@@ -109,7 +109,13 @@ async fn check_members(cluster: &Cluster, rest: &Rest) -> Result<()> {
         "{output}"
     );
     let arguments = ["group", "seek", "billing", "-t", TOPIC, "--to", "latest"];
-    assert_fails(cluster, &arguments, "trimaran group members").await
+    assert_fails(cluster, &arguments, "trimaran group members").await?;
+    let remove = ["group", "remove-member", "billing", "a"];
+    cluster.trimaran(&remove).await?;
+    let output = run_json(cluster, &["group", "members", "billing"]).await?;
+    let partitions = &output[0]["partitions"][TOPIC];
+    ensure!(*partitions == json!([0, 1, 2]), "{output}");
+    assert_fails(cluster, &remove, "has no member 'a'").await
 }
 
 async fn assert_fails(cluster: &Cluster, arguments: &[&str], fragment: &str) -> Result<()> {

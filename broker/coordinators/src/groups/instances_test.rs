@@ -27,6 +27,7 @@ fn create(shard: &mut Shard, group: &str, instance: &str) -> Result<(), Coordina
         format: EmbeddedFormat::Json,
         key_format: None,
         poll_records_max: None,
+        hand_over_timeout_ms: None,
         reset: OffsetReset::Latest,
         auto_commit: true,
         fetch_min_bytes: None,

@@ -35,7 +35,7 @@ pub use classic::{ClassicHeartbeat, RemoveMembers};
 pub use config::GroupsConfig;
 pub use http_consumers::{
     CommittedPosition, ConsumerName, ConsumerPosition, ConsumerSettings, ConsumerSubscription,
-    HTTP_HOST, OffsetReset, PositionToCommit, ReadPlan,
+    HTTP_HOST, OffsetReset, PositionToCommit, ReadPlan, StreamEvent,
 };
 pub use inspection::{
     DeleteGroup, DescribeGroup, GroupSnapshot, ListGroups, ListTopicReaders, SnapshotGroup,

@@ -172,6 +172,7 @@ async fn http_consumer_releases_partitions_immediately() {
         format: EmbeddedFormat::Json,
         key_format: None,
         poll_records_max: None,
+        hand_over_timeout_ms: None,
         reset: OffsetReset::Earliest,
         auto_commit: true,
         fetch_min_bytes: None,

@@ -77,6 +77,7 @@ impl Fixture {
                 format: EmbeddedFormat::Json,
                 key_format: None,
                 poll_records_max: None,
+                hand_over_timeout_ms: None,
                 reset: OffsetReset::Earliest,
                 auto_commit: true,
                 fetch_min_bytes: None,
@@ -113,6 +114,7 @@ impl Fixture {
         mode: ConsumeMode,
     ) -> OpResult<ConsumeOutcome> {
         let request = Consume {
+            last_event: None,
             attempt: None,
             name: name(),
             single_topic: None,

@@ -12,7 +12,7 @@ use trimaran_api::headers;
 use trimaran_api::rest::EmbeddedFormat;
 use trimaran_api::rpc::{CallError, Response};
 use trimaran_broker_cluster::response_body::budgeted_body;
-use trimaran_broker_coordinators::groups::http_consumers::requests::PlanRead;
+use trimaran_broker_coordinators::groups::http_consumers::requests::{PlanRead, Update};
 use trimaran_broker_coordinators::groups::{CoordinationError, CoordinatorHandle};
 use trimaran_coordinator::{DeliveryId, ReadAttempt, ReadKind};
 use trimaran_metadata::MetadataVersion;
@@ -24,8 +24,9 @@ use super::access::require_read;
 use super::poll::{ConsumerPoll, consumer_encoder};
 use super::stream::RecordStream;
 use super::verdicts::VerdictGuard;
-use super::{ConsumerName, ConsumerOps, LocalConsumer};
+use super::{ConsumerName, ConsumerOps, LocalConsumer, StreamEvent};
 use crate::forwarding::{RESPONSE_TIMEOUT, RemoteCoordinator, STREAM_TIMEOUT, may_forward};
+use crate::records::ReadOptions;
 use crate::records::json::JsonEncoder;
 use crate::security::Access;
 use crate::{OpError, OpResult, RequestContext};
@@ -38,6 +39,9 @@ pub struct Consume {
     /// to it first, and the records of a poll omit their topic, timestamp and headers.
     pub single_topic: Option<TopicName>,
     pub mode: ConsumeMode,
+    /// The last record that the client has of its previous stream. It acknowledges the records up to there.
+    #[serde(default)]
+    pub last_event: Option<StreamEvent>,
     /// Set by a broker that forwards the request and reports the verdict. Earlier releases do neither.
     #[serde(default)]
     pub attempt: Option<ReadAttempt>,
@@ -312,6 +316,11 @@ async fn start_read(
             ConsumeRejection::OtherSubscription,
         ));
     }
+    if let Some(event) = &request.last_event {
+        consumer
+            .send(Update::AcknowledgeEvent(event.clone()))
+            .await?;
+    }
     let plan = loop {
         match consumer.send(PlanRead::Start(attempt)).await {
             Err(CoordinationError::VerdictPending) => consumer.await_verdict().await?,
@@ -338,15 +347,17 @@ async fn start_read(
         consumer,
         attempt,
         delivery: attempt.id,
-        encoder: JsonEncoder {
-            is_v1: request.single_topic.is_some(),
-            ..consumer_encoder(&plan.settings)
+        options: ReadOptions {
+            encoder: JsonEncoder {
+                is_v1: request.single_topic.is_some(),
+                ..consumer_encoder(&plan.settings)
+            },
+            isolation: plan.settings.isolation,
+            bytes_max: bytes_max.map_or(READ_BYTES_MAX, |bytes| bytes.clamp(1, READ_BYTES_MAX)),
+            records_max: records_max.map_or(usize::MAX, NonZeroUsize::get),
+            bytes_min: plan.settings.fetch_min_bytes.unwrap_or(1).max(1),
+            deadline: Instant::now() + Duration::from_millis(wait_ms.min(LONG_POLL_MS_MAX)),
         },
-        isolation: plan.settings.isolation,
-        bytes_max: bytes_max.map_or(READ_BYTES_MAX, |bytes| bytes.clamp(1, READ_BYTES_MAX)),
-        records_max: records_max.map_or(usize::MAX, NonZeroUsize::get),
-        bytes_min: plan.settings.fetch_min_bytes.unwrap_or(1).max(1),
-        deadline: Instant::now() + Duration::from_millis(wait_ms.min(LONG_POLL_MS_MAX)),
     };
     let (length, json, token) = match poll.next_records(plan).await {
         Ok(it) => (
@@ -360,7 +371,7 @@ async fn start_read(
             if attempt.kind == ReadKind::Plain
                 && error == CoordinationError::ReaderReplaced.into() =>
         {
-            tokio::time::sleep_until(poll.deadline).await;
+            tokio::time::sleep_until(poll.options.deadline).await;
             (2, Body::from("[]"), DeliveryId::START)
         }
         Err(error) => return Err(error),

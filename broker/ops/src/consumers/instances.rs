@@ -7,10 +7,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
 use trimaran_broker_coordinators::groups::http_consumers::requests::{
-    GetSubscription, JoinConsumer, Update,
+    Exists, GetSubscription, JoinConsumer, Update,
 };
-use trimaran_broker_coordinators::groups::{ConsumerSubscription, CoordinatorHandle};
-use trimaran_coordinator::{Subscription, TopicPattern};
+use trimaran_broker_coordinators::groups::{
+    ConsumerSubscription, CoordinatorHandle, RemoveMembers,
+};
+use trimaran_coordinator::{ClassicLeave, MemberId, Subscription, TopicPattern};
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_types::{KafkaError, TopicName, TopicPartition};
 
@@ -19,9 +21,9 @@ use super::{ConsumerName, ConsumerOps, ConsumerSettings, GroupId, LocalConsumer}
 use crate::forwarding::GroupOperation;
 use crate::groups::caller_identity;
 use crate::security::{Access, is_topic_visible};
-use crate::{OpError, OpResult, RequestContext};
+use crate::{OpError, OpResult, Reason, RequestContext};
 
-/// How long a subscription waits for non-HTTP members to revoke partitions before it responds
+/// How long a subscription waits for other members to release partitions before it responds
 /// without those partitions.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -107,6 +109,35 @@ impl ConsumerOps {
         self.forwarder
             .run_at_coordinator(self, context, &operation)
             .await
+    }
+
+    /// Removes a member of any protocol from its group, so that the others get its partitions without
+    /// waiting for its timeout. The records that it has not acknowledged or committed are delivered again.
+    ///
+    /// It needs Read on the group, as Kafka's `LeaveGroup` does. Only its owner or a super user may remove
+    /// an HTTP consumer.
+    ///
+    /// # Errors
+    /// Fails if the group has no such member.
+    pub async fn remove_member(
+        &self,
+        context: &RequestContext,
+        name: ConsumerName,
+    ) -> OpResult<()> {
+        let (group, details) = (name.group.clone(), json!({ "member": name.instance }));
+        let operation = RemoveMember { name };
+        let result = self
+            .forwarder
+            .run_at_coordinator(self, context, &operation)
+            .await;
+        self.authorizer.audit_group_change(
+            context,
+            "remove_member",
+            group.as_str(),
+            details,
+            &result,
+        );
+        result
     }
 
     /// Changes what a consumer reads, and returns once it has its partitions and start offsets.
@@ -241,6 +272,66 @@ impl GroupOperation for DeleteConsumer {
         }
         consumer.await_verdict().await?;
         Ok(consumer.send(Update::Delete).await?)
+    }
+}
+
+/// The forwarded form of [`ConsumerOps::remove_member`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RemoveMember {
+    name: ConsumerName,
+}
+
+impl GroupOperation for RemoveMember {
+    const NAME: &'static str = "remove-member";
+    const UNKNOWN_OUTCOME: Option<&'static str> = Some("the member may have been removed");
+    type Subject = ConsumerOps;
+    type Output = ();
+
+    fn group(&self) -> &GroupId {
+        &self.name.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        require_read(access, &self.name.group, [])
+    }
+
+    async fn run(
+        &self,
+        ops: &ConsumerOps,
+        context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<()> {
+        let consumer = LocalConsumer::new(ops, context, coordinator, &self.name);
+        if consumer.send(Exists).await? {
+            if !ops
+                .authorizer
+                .security
+                .policy
+                .is_super_user(&context.principal)
+            {
+                consumer.require_owner().await?;
+            }
+            return Ok(consumer.send(Update::Evict).await?);
+        }
+        let ConsumerName { group, instance } = &self.name;
+        let unknown = || {
+            let message = format!("group '{group}' has no member '{instance}'");
+            OpError::new(KafkaError::UnknownMemberId, message).with_reason(Reason::UnknownConsumer)
+        };
+        let leave = ClassicLeave {
+            member: MemberId::new(instance).map_err(|_| unknown())?,
+            instance: None,
+        };
+        let removal = RemoveMembers {
+            group: group.clone(),
+            members: vec![leave],
+        };
+        let results = coordinator.send(removal).await?;
+        results
+            .iter()
+            .all(Result::is_ok)
+            .then_some(())
+            .ok_or_else(unknown)
     }
 }
 

@@ -40,15 +40,15 @@ use crate::topics::TopicOps;
 
 pub use consume::{Consume, ConsumeMode, ConsumeOutcome, ConsumeRejection, PollOptions};
 pub use instances::{
-    ChangeSubscription, CreateConsumer, DeleteConsumer, DescribeConsumer, SubscriptionChange,
-    generate_instance_name,
+    ChangeSubscription, CreateConsumer, DeleteConsumer, DescribeConsumer, RemoveMember,
+    SubscriptionChange, generate_instance_name,
 };
 pub use positions::{
     CommitConsumer, FetchConsumerOffsets, OffsetsToCommit, SeekConsumer, SeekTarget,
 };
 pub use stream::{RecordStream, StreamItem};
 pub use trimaran_broker_coordinators::groups::{
-    CommittedPosition, ConsumerName, ConsumerSettings, OffsetReset, PositionToCommit,
+    CommittedPosition, ConsumerName, ConsumerSettings, OffsetReset, PositionToCommit, StreamEvent,
 };
 pub use trimaran_coordinator::{DeliveryId, GroupId, MemberId};
 pub use verdicts::JudgeDelivery;

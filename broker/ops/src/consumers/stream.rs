@@ -26,6 +26,7 @@ use trimaran_transport::{Peer, TransportError};
 use super::poll::{ConsumerPoll, consumer_encoder};
 use super::{ConsumerName, ConsumerOps, LocalConsumer};
 use crate::forwarding::STREAM_IDLE_TIMEOUT;
+use crate::records::ReadOptions;
 use crate::records::json::JsonEncoder;
 use crate::{ByteBudget, ByteShare, OpError, OpResult, RequestContext};
 
@@ -164,12 +165,14 @@ impl StreamReader {
             consumer: LocalConsumer::new(&self.ops, &self.context, &self.coordinator, &self.name),
             attempt: self.attempt,
             delivery: self.delivery,
-            encoder: self.encoder,
-            isolation: self.isolation,
-            bytes_max: CHUNK_BYTES,
-            records_max: usize::MAX,
-            bytes_min: 1,
-            deadline: Instant::now() + self.ping_interval,
+            options: ReadOptions {
+                encoder: self.encoder,
+                isolation: self.isolation,
+                bytes_max: CHUNK_BYTES,
+                records_max: usize::MAX,
+                bytes_min: 1,
+                deadline: Instant::now() + self.ping_interval,
+            },
         };
         let plan = match self.plan.take() {
             Some(plan) => plan,

@@ -6,12 +6,11 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::HeaderMap;
-use trimaran_api::ApiError;
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::records::json::JsonEncoder;
 
 use super::records::{budgeted_response, parse_read};
-use crate::params::{PathParams, QueryArgs, bad_request};
+use crate::params::{PathParams, QueryArgs};
 use crate::{Caller, HttpResult};
 
 /// Returns up to `count` records (default 1) starting at `offset`, without waiting for more.
@@ -22,7 +21,7 @@ pub(crate) async fn messages(
     query: QueryArgs,
     headers: HeaderMap,
 ) -> HttpResult {
-    let count = parse_count(&query)?;
+    let count = query.records_max()?.map_or(1, usize::from);
     let (position, format) = parse_read(&path, &query, &headers)?;
     let encoder = JsonEncoder {
         format: format.into(),
@@ -35,14 +34,4 @@ pub(crate) async fn messages(
         .read_available_records(context, position, count, encoder)
         .await?;
     Ok(budgeted_response(&app, json, format.content_type_v1())?)
-}
-
-fn parse_count(query: &QueryArgs) -> Result<usize, ApiError> {
-    let count = query.number("count")?.unwrap_or(1);
-    if count == 0 {
-        return Err(bad_request(
-            "invalid value '0' for 'count': expected a positive integer".to_owned(),
-        ));
-    }
-    Ok(usize::try_from(count).unwrap_or(usize::MAX))
 }

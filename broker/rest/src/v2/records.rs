@@ -35,7 +35,7 @@ pub(crate) async fn records(
     query: QueryArgs,
     headers: HeaderMap,
 ) -> HttpResult {
-    let wait = Duration::from_millis(query.number("timeout")?.unwrap_or(TIMEOUT_MS_DEFAULT));
+    let wait = Duration::from_millis(query.wait_ms()?.unwrap_or(TIMEOUT_MS_DEFAULT));
     let bytes_max = query.number("max_bytes")?.unwrap_or(BYTES_DEFAULT);
     let (position, format) = parse_read(&path, &query, &headers)?;
     let encoder = JsonEncoder {
@@ -50,6 +50,7 @@ pub(crate) async fn records(
             context,
             position,
             usize::try_from(bytes_max).unwrap_or(usize::MAX),
+            query.records_max()?.map_or(usize::MAX, usize::from),
             wait,
             encoder,
         )
@@ -121,7 +122,7 @@ fn parse_start(query: &QueryArgs) -> Result<ReadStart, ApiError> {
 
 /// Parses the `isolation_level` parameter, which corresponds to Kafka's `isolation.level`.
 pub(super) fn parse_isolation(query: &QueryArgs) -> Result<Isolation, ApiError> {
-    let Some(text) = query.text("isolation_level") else {
+    let Some(text) = query.text("isolation_level").or(query.text("isolation")) else {
         return Ok(Isolation::default());
     };
     text.parse().map_err(|cause: UnknownIsolation| {

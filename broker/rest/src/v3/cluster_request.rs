@@ -12,7 +12,7 @@ use trimaran_broker_ops::App;
 use trimaran_types::TopicName;
 
 use super::strict_body;
-use crate::params::{PathParams, check_cluster, topic_name};
+use crate::params::{PathParams, QueryArgs, bad_request, check_cluster, topic_name};
 use crate::{Caller, HttpError, request_body};
 
 /// A request under `/v3/clusters/{cluster}` whose cluster id matches this cluster.
@@ -29,8 +29,20 @@ impl FromRequestParts<Arc<App>> for ClusterPath {
         let caller = Caller::from_request_parts(parts, app).await?;
         let path = PathParams::from_request_parts(parts, app).await?;
         check_cluster(&caller.ops, &path.cluster)?;
+        if !parts.method.is_safe() {
+            reject_dry_run_parameter(&QueryArgs::from_request_parts(parts, app).await?)?;
+        }
         Ok(Self { caller, path })
     }
+}
+
+/// Rejects a change whose query requests a trial, because the change would take effect.
+fn reject_dry_run_parameter(query: &QueryArgs) -> Result<(), ApiError> {
+    if query.flag("validate_only")? || query.flag("dry_run")? {
+        let message = r#"nothing was changed: a trial is requested with "validate_only": true in the body, on the routes that support one"#;
+        return Err(bad_request(message.to_owned()));
+    }
+    Ok(())
 }
 
 /// A `ClusterPath` together with the request's headers and its unread body.

@@ -38,6 +38,15 @@ pub struct CreateConsumerBody {
         skip_serializing_if = "Option::is_none"
     )]
     pub poll_records_max: Option<i64>,
+    /// How long a partition that moves to another member waits for this consumer's next poll or commit, in
+    /// milliseconds. The default is 30,000.
+    #[serde(
+        rename = "max.poll.interval.ms",
+        alias = "max_poll_interval_ms",
+        deserialize_with = "lenient::optional_integer",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub hand_over_timeout_ms: Option<i64>,
     /// Where to start if there is no committed offset: `latest` (the default) or `earliest`.
     #[serde(rename = "auto.offset.reset", skip_serializing_if = "Option::is_none")]
     pub offset_reset: Option<String>,

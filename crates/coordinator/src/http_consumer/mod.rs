@@ -17,6 +17,7 @@
 //! [`ConsumerProgress::checkpoint_due`] says so, and decides how long to wait for a verdict.
 
 mod checkpoint;
+mod events;
 #[cfg(test)]
 mod interleavings_test;
 mod numbers;

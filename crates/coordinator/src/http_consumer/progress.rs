@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use trimaran_types::{Offset, Timestamp, TopicIdPartition};
 
+use super::events::StreamHistory;
 use super::numbers::{Continuation, PollNumbers};
 use super::{
     Checkpoint, CheckpointDue, DeliveryId, DeliveryRanges, DeliveryVerdict, OffsetsByPartition,
@@ -70,6 +71,7 @@ pub struct ConsumerProgress {
     /// The latest read; `None` between a load and the first read after it.
     pub(super) reader: Option<ReadAttempt>,
     pub(super) numbers: PollNumbers,
+    pub(super) history: StreamHistory,
     /// The ends of records that the client may have, but that no position covers any more. The next
     /// commit without offsets fails unless the group has committed them.
     pub(super) uncovered: OffsetsByPartition,
@@ -100,6 +102,24 @@ impl ConsumerProgress {
     /// Returns whether a partition is assigned.
     pub fn holds(&self, id: TopicIdPartition) -> bool {
         self.positions.contains_key(&id)
+    }
+
+    /// Returns whether the client may have records of a partition that a new owner would receive again: it
+    /// has not committed them or, with automatic commits, not acknowledged them.
+    pub fn is_processing(&self, id: TopicIdPartition) -> bool {
+        let Some(position) = self.positions.get(&id) else {
+            return false;
+        };
+        let unconfirmed = self
+            .deliveries
+            .iter()
+            .filter_map(|delivery| delivery.ranges.get(&id));
+        let received = position.end().filter(|_| position.has_uncommitted_records);
+        let finished = match self.commits_manually {
+            true => position.restart_at,
+            false => position.processed,
+        };
+        unconfirmed.map(|range| range.end).max().max(received) > finished
     }
 
     /// Returns whether the latest read is a stream.
@@ -150,6 +170,7 @@ impl ConsumerProgress {
             Continuation::Rewind => self.rewind(),
         }
         let stored_deliveries = self.stores_deliveries();
+        self.history = StreamHistory::default();
         self.reader = Some(attempt);
         if stored_deliveries != self.stores_deliveries() {
             self.due = CheckpointDue::Now;
@@ -247,6 +268,9 @@ impl ConsumerProgress {
         if self.deliveries.len() == DELIVERIES_MAX {
             let oldest = self.deliveries[0].id;
             self.abandon_deliveries(|it| it.id == oldest);
+        }
+        if attempt.kind == ReadKind::Stream {
+            self.history.record(id, &ranges);
         }
         self.deliveries.push(Delivery {
             id,
@@ -404,6 +428,7 @@ impl ConsumerProgress {
 
     /// Moves the position in an assigned partition. Earlier deliveries no longer affect it.
     pub fn seek(&mut self, id: TopicIdPartition, offset: Offset) {
+        self.history.forget(|sent| *sent == id);
         if let Some(position) = self.positions.get_mut(&id) {
             (position.received, position.processed) = (Some(offset), Some(offset));
             position.restart_at = Some(offset);
@@ -442,11 +467,13 @@ impl ConsumerProgress {
             && let Some(position) = self.positions.get_mut(&id)
         {
             position.received = None;
+            self.history.forget(|sent| *sent == id);
         }
     }
 
     /// Takes away a partition without the client's knowledge.
     pub fn revoke(&mut self, id: TopicIdPartition) {
+        self.history.forget(|sent| *sent == id);
         if let Some(end) = self
             .positions
             .remove(&id)
@@ -462,6 +489,7 @@ impl ConsumerProgress {
     pub fn retain(&mut self, is_kept: impl Fn(&TopicIdPartition) -> bool) {
         self.positions.retain(|id, _| is_kept(id));
         self.uncovered.retain(|id, _| is_kept(id));
+        self.history.forget(|id| !is_kept(id));
         for delivery in &mut self.deliveries {
             delivery.ranges.retain(|id, _| is_kept(id));
         }

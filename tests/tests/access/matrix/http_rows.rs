@@ -251,6 +251,7 @@ fn groups() -> Vec<Row> {
         member("GET /consumers/{consumer}"),
         member("GET /consumers/{consumer}/assignments").shows("{topic}", "Describe T"),
         member("GET /consumers/{consumer}/assignments/{topic}/partitions/{partition}").needs_or("Describe T", NotFound),
+        group("DELETE /consumers/{consumer}").needs("Read G").given(&[Consumer, Subscription]).audits("remove_member"),
         group("DELETE").needs("Delete G").audits("delete_group"),
         group("PUT /offsets").body(OFFSETS).needs("Read G, Read T").audits("set_offsets"),
         group("DELETE /offsets?topic_name={topic}&partition_id=0").needs("Delete G, Read T").audits("delete_offsets"),

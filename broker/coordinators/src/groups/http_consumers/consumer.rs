@@ -8,6 +8,7 @@ use trimaran_coordinator::{
 };
 use trimaran_types::{MonotonicTime, TopicIdPartition};
 
+use super::hand_over::HandOver;
 use super::settings::ConsumerSettings;
 use crate::groups::ClientIdentity;
 
@@ -43,6 +44,7 @@ pub(super) struct HttpConsumer {
     /// Whether the consumer has reached its target assignment.
     pub(super) is_settled: bool,
     pub(super) progress: ConsumerProgress,
+    pub(super) hand_over: Option<HandOver>,
     /// The last partition of the latest delivery. The next read begins after it.
     pub(super) last_served: Option<TopicIdPartition>,
     /// The last delivery whose verdict a request has waited for, and when the first one began to wait.
@@ -68,6 +70,7 @@ impl HttpConsumer {
         Self {
             owner,
             progress: ConsumerProgress::new(!settings.auto_commit),
+            hand_over: None,
             last_served: None,
             awaited: None,
             checkpoint_at: None,
@@ -84,6 +87,20 @@ impl HttpConsumer {
 
     pub(super) const fn expires_at(&self) -> MonotonicTime {
         self.used_at.plus_ms(self.settings.instance_timeout_ms)
+    }
+
+    /// Returns when the consumer expires or its hand-over times out, whichever is earlier.
+    pub(super) fn next_timeout(&self) -> MonotonicTime {
+        let deadline = self.hand_over.as_ref().map(|hand_over| hand_over.deadline);
+        deadline.map_or(self.expires_at(), |deadline| {
+            deadline.min(self.expires_at())
+        })
+    }
+
+    /// Returns whether the consumer keeps a partition only to finish the records that it already has.
+    pub(super) fn is_handing_over(&self, id: TopicIdPartition) -> bool {
+        let hand_over = self.hand_over.as_ref();
+        hand_over.is_some_and(|hand_over| hand_over.partitions.binary_search(&id).is_ok())
     }
 
     /// Returns the group session timeout, which is twice the instance timeout. The shard tracks the

@@ -75,6 +75,11 @@ impl Shard {
         Ok(())
     }
 
+    /// Returns whether a consumer of this name exists.
+    pub(in crate::groups) fn has_consumer(&self, name: &ConsumerName) -> bool {
+        self.consumers.get(name).is_some()
+    }
+
     /// Subscribes a consumer to topics. An empty subscription unsubscribes it.
     ///
     /// # Errors
@@ -294,6 +299,7 @@ impl Shard {
                 self.auto_commit(&name, &|_| true);
                 self.remove_consumer(&name);
             }
+            self.finish_hand_over_if_due(&name);
         }
         self.consumers.recompute_next_expiry();
     }

@@ -31,7 +31,11 @@ impl Shard {
                 instance: member.to_string(),
             });
             let http_members: Vec<_> = names
-                .filter(|name| self.consumers.get(name).is_some())
+                .filter(|name| {
+                    self.consumers
+                        .get(name)
+                        .is_some_and(|consumer| consumer.hand_over.is_none())
+                })
                 .collect();
             if http_members.is_empty() {
                 return;
@@ -70,6 +74,7 @@ impl Shard {
                 ) if request.epoch != MemberEpoch::JOIN => {
                     if let Some(consumer) = self.consumers.get_mut(name) {
                         consumer.epoch = None;
+                        consumer.hand_over = None;
                         let revoked: Vec<_> = consumer.progress.partitions().collect();
                         self.revoke(name, &revoked);
                     }
@@ -126,11 +131,12 @@ impl Shard {
         consumer.is_settled = reply.settled;
         consumer.last_heartbeat_at = now;
         let assigned: BTreeSet<TopicIdPartition> = reply.assignment.iter().copied().collect();
-        let revoked: Vec<_> = consumer
+        let mut revoked: Vec<_> = consumer
             .progress
             .partitions()
             .filter(|id| !assigned.contains(id))
             .collect();
+        self.defer_hand_over(name, &mut revoked);
         if !revoked.is_empty() {
             self.auto_commit(name, &|id| !assigned.contains(id));
             self.revoke(name, &revoked);
@@ -182,6 +188,7 @@ impl Shard {
             return;
         };
         consumer.progress.retain(|_| false);
+        consumer.hand_over = None;
         consumer.notify_changed();
         if !matches!(consumer.subscription, ConsumerSubscription::Topics(_)) {
             return;

@@ -2,8 +2,8 @@
 //! intermittently.
 //!
 //! The coordinator holds each consumer's settings, subscription and positions. It generates their
-//! heartbeats without delay, so a rebalance among HTTP consumers completes before any response is
-//! sent. This state is persisted in the groups' log, so a consumer keeps its id when its group
+//! heartbeats without delay, so a rebalance waits only for consumers that are processing records
+//! (`hand_over`). This state is persisted in the groups' log, so a consumer keeps its id when its group
 //! moves to another coordinator.
 //!
 //! Two kinds of state are persisted, and must not be confused. A *commit* stores an offset for the
@@ -14,6 +14,7 @@
 //! connects them to the group, the clock and the log.
 
 mod consumer;
+mod hand_over;
 mod lifecycle;
 mod membership;
 #[cfg(test)]
@@ -40,7 +41,7 @@ pub use lifecycle::AssignmentStatus;
 pub use membership::HTTP_HOST;
 pub use offsets::{CommittedPosition, PositionToCommit};
 pub use owner::ConsumerScope;
-pub use reading::{ConsumerPosition, ReadPlan};
+pub use reading::{ConsumerPosition, ReadPlan, StreamEvent};
 pub use settings::{ConsumerSettings, OffsetReset};
 
 /// Maximum number of consumers per partition of `__consumer_offsets`.
@@ -57,7 +58,7 @@ pub(super) struct HttpConsumers {
     names_bytes: usize,
     /// The consumers that were used since responses were last sent.
     recently_used: Vec<ConsumerName>,
-    /// A lower bound of the next expiry time.
+    /// A lower bound of the next time at which a consumer or a hand-over times out.
     next_expiry: Option<MonotonicTime>,
     /// The consumers whose checkpoint was put off, each with its deadline, earliest first.
     deferred: VecDeque<(MonotonicTime, ConsumerName)>,
@@ -178,7 +179,7 @@ impl HttpConsumers {
     /// Recomputes the earliest expiry time. Later requests can only postpone it.
     fn recompute_next_expiry(&mut self) {
         let consumers = self.by_group.values().flat_map(BTreeMap::values);
-        self.next_expiry = consumers.map(HttpConsumer::expires_at).min();
+        self.next_expiry = consumers.map(HttpConsumer::next_timeout).min();
     }
 }
 

@@ -296,6 +296,7 @@ impl World {
             format: EmbeddedFormat::Json,
             key_format: None,
             poll_records_max: None,
+            hand_over_timeout_ms: None,
             reset: OffsetReset::Earliest,
             auto_commit,
             fetch_min_bytes: None,
@@ -361,6 +362,8 @@ impl World {
     /// Checks that a new poll or stream starts directly after the acknowledged records.
     fn check_start(&mut self, consumer: usize, plan: &ReadPlan) {
         self.check_committed_offsets();
+        // The read has completed the consumer's hand-over.
+        self.follow_assignments();
         let now_ms = self.now_ms;
         let client = self.client(consumer);
         assert_eq!(plan.positions.len(), client.partitions.len());

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use trimaran_coordinator::{CheckpointDue, DeliveryId, DeliveryVerdict, ReadAttempt, ReadError};
-use trimaran_types::{Offset, TopicIdPartition, TopicName};
+use trimaran_types::{Offset, TopicIdPartition, TopicName, TopicPartition};
 
 use super::ConsumerName;
 use super::consumer::ConsumerSubscription;
@@ -23,6 +24,8 @@ pub struct ReadPlan {
     pub settings: ConsumerSettings,
     /// The position in each assigned partition, in the order of their turns.
     pub positions: Vec<ConsumerPosition>,
+    /// The manually assigned partitions that the coordinator's metadata lacks.
+    pub unknown_partitions: Vec<TopicIdPartition>,
     /// The topics on which the reader needs Read. Empty unless the broker enforces ACLs.
     pub topics: BTreeSet<TopicName>,
     /// Notified when this plan is out of date.
@@ -44,6 +47,17 @@ pub struct ConsumerPosition {
     pub end: Option<Offset>,
 }
 
+/// One record of a stream.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StreamEvent {
+    /// The delivery that contained it.
+    pub delivery: DeliveryId,
+    /// Its partition.
+    pub partition: TopicPartition,
+    /// Its offset.
+    pub offset: Offset,
+}
+
 impl Shard {
     /// Starts a poll or a stream, which supersedes the previous one.
     ///
@@ -57,6 +71,7 @@ impl Shard {
         let consumer = self.touch_consumer(name)?;
         consumer.progress.start(attempt)?;
         consumer.notify_changed();
+        self.finish_hand_over(name);
         self.plan_read(name, attempt)
     }
 
@@ -89,6 +104,7 @@ impl Shard {
         let positions = consumer
             .progress
             .read_bounds()
+            .filter(|(id, ..)| !consumer.is_handing_over(*id))
             .filter_map(|(id, next_offset, end)| {
                 let topic = self.resolve_partition(id)?.topic;
                 Some(ConsumerPosition {
@@ -102,9 +118,15 @@ impl Shard {
         let served =
             positions.partition_point(|position| Some(position.id) <= consumer.last_served);
         positions.rotate_left(served);
+        let mut unknown_partitions = Vec::new();
+        if let ConsumerSubscription::Partitions(assigned) = &consumer.subscription {
+            let is_unknown = |id: &&TopicIdPartition| self.image.topics.get(id.topic_id).is_none();
+            unknown_partitions.extend(assigned.iter().filter(is_unknown));
+        }
         Ok(ReadPlan {
             settings: consumer.settings.clone(),
             positions,
+            unknown_partitions,
             topics: match self.enforces_acls() {
                 true => self.consumer_scope(name)?.topics,
                 false => BTreeSet::new(),
@@ -112,6 +134,20 @@ impl Shard {
             changes: consumer.changes.subscribe(),
             is_blocked: consumer.progress.is_blocked(),
         })
+    }
+
+    /// Acknowledges the records of the consumer's stream up to `event`.
+    pub(crate) fn acknowledge_event(
+        &mut self,
+        name: &ConsumerName,
+        event: &StreamEvent,
+    ) -> Result<(), CoordinationError> {
+        let id = self.image.resolve_partition_id(&event.partition);
+        let progress = &mut self.touch_consumer(name)?.progress;
+        if let Some(id) = id {
+            progress.acknowledge_event(event.delivery, id, event.offset);
+        }
+        Ok(())
     }
 
     /// Applies the verdict on a delivery, and wakes the requests that wait for it.

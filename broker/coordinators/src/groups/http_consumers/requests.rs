@@ -13,7 +13,7 @@ use trimaran_types::{Offset, TopicIdPartition, TopicPartition};
 
 use super::{
     AssignmentStatus, CommittedPosition, ConsumerName, ConsumerScope, ConsumerSettings,
-    ConsumerSubscription, PositionToCommit, ReadPlan,
+    ConsumerSubscription, PositionToCommit, ReadPlan, StreamEvent,
 };
 use crate::groups::ClientIdentity;
 use crate::groups::shard::Shard;
@@ -56,6 +56,7 @@ impl<A: ConsumerAction> Request<Shard> for ConsumerRequest<A> {
             return Err(CoordinationError::NotOwner);
         }
         let result = self.action.apply(shard, &self.name);
+        shard.finish_hand_over_if_due(&self.name);
         shard.checkpoint_if_due(&self.name);
         result
     }
@@ -86,6 +87,8 @@ pub enum Update {
     CommitPositions(Vec<PositionToCommit>),
     /// [`trimaran_coordinator::ConsumerProgress::skip`].
     Skip(DeliveryRanges),
+    /// `Shard::acknowledge_event`.
+    AcknowledgeEvent(StreamEvent),
     /// `Shard::judge_delivery`.
     Judge(DeliveryId, DeliveryVerdict),
 }
@@ -114,6 +117,7 @@ impl ConsumerAction for Update {
             Self::Skip(ranges) => shard
                 .touch_consumer(name)
                 .map(|it| it.progress.skip(&ranges)),
+            Self::AcknowledgeEvent(event) => shard.acknowledge_event(name, &event),
             Self::Judge(id, verdict) => {
                 shard.judge_delivery(name, id, verdict);
                 Ok(())
@@ -218,6 +222,22 @@ impl ConsumerAction for GetScope {
 
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<ConsumerScope> {
         shard.consumer_scope(name)
+    }
+}
+
+/// `Shard::has_consumer`.
+#[derive(Debug)]
+pub struct Exists;
+
+impl ConsumerAction for Exists {
+    type Response = bool;
+
+    fn requires_owner(&self) -> bool {
+        false
+    }
+
+    fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<bool> {
+        Ok(shard.has_consumer(name))
     }
 }
 

@@ -17,6 +17,9 @@ pub struct ConsumerSettings {
     /// The maximum number of records of a poll that has no limit of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub poll_records_max: Option<NonZeroUsize>,
+    /// How long a partition that must move waits for the consumer's next poll or commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hand_over_timeout_ms: Option<u64>,
     /// Where to start in a partition that has no committed offset.
     pub reset: OffsetReset,
     /// Whether processed offsets are committed automatically.

@@ -322,6 +322,12 @@ fn records() -> Operation {
              lost, delayed or repeated request or response skips no record.",
         )
         .header(CONSUMER_TOKEN, token_schema(), "An alternative to `token`.")
+        .header(
+            "Last-Event-ID",
+            json!({ "type": "string", "pattern": "^t[0-9a-f]{16}:[a-zA-Z0-9._-]{1,249}:[0-9]{1,9}:[0-9]{1,18}$" }),
+            "The `id` of the last event of the previous stream. It acknowledges the records up to that \
+             event, and the new stream continues after it.",
+        )
         .query(
             "max_records",
             json!({ "type": "integer", "minimum": 1, "maximum": i32::MAX }),

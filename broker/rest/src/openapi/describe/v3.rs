@@ -73,6 +73,13 @@ fn group_operations() -> Vec<Operation> {
             .response::<ResourceList<GroupMemberData>>(200),
         get("/{group}/consumers/{consumer}", "A member of a group")
             .response::<GroupMemberData>(200),
+        operation(Method::DELETE, "/{group}/consumers/{consumer}", "Remove a member from its group")
+            .text(
+                "Its partitions move to the other members at once, which receive its uncommitted records. An \
+                 HTTP consumer is deleted, and a Kafka consumer that is still running joins again.",
+            )
+            .empty_response(204)
+            .errors(&[404]),
         get(
             "/{group}/consumers/{consumer}/assignments",
             "The partitions assigned to a member",

@@ -178,17 +178,7 @@ fn parse_settings(
         }
     };
     let fetch_min_bytes = parse_fetch_min_bytes(body)?;
-    let request_timeout_ms = match body.request_timeout_ms {
-        Some(ms) if ms < 0 => {
-            let name = "consumer.request.timeout.ms";
-            return Err(invalid_setting(
-                name,
-                &ms.to_string(),
-                "a non-negative number",
-            ));
-        }
-        ms => ms.map(i64::unsigned_abs),
-    };
+    let request_timeout_ms = non_negative("consumer.request.timeout.ms", body.request_timeout_ms)?;
     let isolation = match &body.isolation_level {
         None => Isolation::default(),
         Some(level) => level.parse().map_err(|_| {
@@ -210,6 +200,7 @@ fn parse_settings(
         format,
         key_format: key_format.transpose()?,
         poll_records_max: parse_poll_records_max(body)?,
+        hand_over_timeout_ms: non_negative("max.poll.interval.ms", body.hand_over_timeout_ms)?,
         reset,
         auto_commit,
         fetch_min_bytes,
@@ -217,6 +208,14 @@ fn parse_settings(
         instance_timeout_ms: instance_timeout_ms.unsigned_abs(),
         isolation,
     })
+}
+
+fn non_negative(setting: &str, value: Option<i64>) -> Result<Option<u64>, ApiError> {
+    let parse = |number: i64| {
+        let invalid = |_| invalid_setting(setting, &number.to_string(), "a non-negative number");
+        u64::try_from(number).map_err(invalid)
+    };
+    value.map(parse).transpose()
 }
 
 fn parse_poll_records_max(body: &CreateConsumerBody) -> Result<Option<NonZeroUsize>, ApiError> {

@@ -1,7 +1,5 @@
 //! `GET …/records`: returns a consumer's next records, or streams them as they arrive.
 
-use std::num::NonZeroUsize;
-
 use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
@@ -18,8 +16,8 @@ use trimaran_types::TopicName;
 use super::request::{ConsumerPath, token};
 use crate::content_type::is_accepted;
 use crate::error::HttpResult;
-use crate::params::{PathParams, QueryArgs, bad_request, topic_name};
-use crate::record_stream::{StreamFormat, UNBUFFERED};
+use crate::params::{PathParams, QueryArgs, topic_name};
+use crate::record_stream::{StreamFormat, UNBUFFERED, last_event};
 use crate::{Caller, RestCompat};
 
 /// Returns the consumer's next records, waiting for the first one if necessary.
@@ -58,6 +56,10 @@ async fn consume(
         name,
         single_topic,
         mode: framing.map_or(ConsumeMode::Poll(options), |_| ConsumeMode::Stream),
+        last_event: match framing {
+            Some(_) => last_event(query, headers)?,
+            None => None,
+        },
         attempt: None,
     };
     let outcome = ops.consumers.consume(context, request).await;
@@ -82,13 +84,13 @@ async fn consume(
             )
                 .into_response())
         }
-        ConsumeOutcome::Stream { records, .. } => {
+        ConsumeOutcome::Stream { records, token } => {
             let framing = framing.unwrap_or(StreamFormat::Lines);
             let response_headers = [
                 (CONTENT_TYPE, framing.content_type()),
                 (CACHE_CONTROL, "no-cache"),
             ];
-            let body = Body::from_stream(framing.encode_stream(records));
+            let body = Body::from_stream(framing.encode_stream(records, token));
             Ok((response_headers, [UNBUFFERED], body).into_response())
         }
         ConsumeOutcome::Rejected(rejection) => Err(rejection_error(rejection).into()),
@@ -99,35 +101,17 @@ fn poll_options(query: &QueryArgs, headers: &HeaderMap) -> Result<PollOptions, A
     let behaviour = RestCompat::from_headers(headers)?.behaviour();
     let is_accepted = |format: &EmbeddedFormat| is_accepted(*format, headers);
     Ok(PollOptions {
-        timeout_ms: query.number_among(&["timeout", "timeout_ms", "wait_ms"])?,
+        timeout_ms: query.wait_ms()?,
         number: query.number("read")?,
         token: token(query, headers)?,
         default_timeout_ms: behaviour.read_timeout_ms,
-        bytes_max: query.number_among(&["max_bytes", "maxBytes"])?,
-        records_max: records_max(query)?,
+        bytes_max: query.number("max_bytes")?,
+        records_max: query.records_max()?,
         accepted_formats: EmbeddedFormat::ALL
             .into_iter()
             .filter(is_accepted)
             .collect(),
     })
-}
-
-fn records_max(query: &QueryArgs) -> Result<Option<NonZeroUsize>, ApiError> {
-    let names = [
-        "max_records",
-        "maxRecords",
-        "max.poll.records",
-        "max_poll_records",
-    ];
-    let parse = |count: u64| {
-        let limit = NonZeroUsize::new(usize::try_from(count).unwrap_or(usize::MAX));
-        limit.ok_or_else(|| {
-            bad_request(
-                "invalid value '0' for 'max_records': expected a positive integer".to_owned(),
-            )
-        })
-    };
-    query.number_among(&names)?.map(parse).transpose()
 }
 
 /// Gives an unknown topic the error code of the v1 API, whose route is the only one that names a topic.

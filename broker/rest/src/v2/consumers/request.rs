@@ -24,13 +24,8 @@ use crate::error::json_bytes;
 use crate::params::{PathParams, QueryArgs};
 use crate::{HttpError, request_body};
 
-/// The spellings of the query parameter with the token.
-const TOKEN_PARAMETERS: [&str; 4] = [
-    "token",
-    "consumer_token",
-    "consumer-token",
-    "Consumer-Token",
-];
+/// The names of the query parameter with the token.
+const TOKEN_PARAMETERS: [&str; 2] = ["token", "consumer_token"];
 
 /// Parses a group id from a path.
 pub(crate) fn group_id(text: &str) -> Result<GroupId, ApiError> {

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
+use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
 use trimaran_api::rest::{GroupMemberData, MemberAssignmentData, MemberProtocolV3};
+use trimaran_broker_ops::consumers::ConsumerName;
 use trimaran_broker_ops::groups::{DescribedGroup, DescribedMember};
 use trimaran_types::TopicPartition;
 
@@ -39,6 +41,26 @@ pub(crate) async fn member(request: GroupPath) -> HttpResult {
     let member = find_member(&group, &request.path.consumer)?;
     let data = to_member_data(caller, &group, member);
     Ok(json(StatusCode::OK, &data)?)
+}
+
+/// Removes a member, whose partitions then move to the others.
+pub(crate) async fn remove_member(
+    GroupPath {
+        caller,
+        path,
+        group,
+    }: GroupPath,
+) -> HttpResult {
+    let name = ConsumerName {
+        group,
+        instance: path.consumer,
+    };
+    caller
+        .ops
+        .consumers
+        .remove_member(&caller.context, name)
+        .await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// Lists the partitions assigned to a member.

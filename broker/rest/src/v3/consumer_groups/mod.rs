@@ -19,7 +19,7 @@ use crate::{Caller, HttpError};
 
 pub(crate) use groups::{delete, group, groups};
 pub(crate) use lags::{lag, lag_summary, lags, to_lag_data};
-pub(crate) use members::{assignment, assignments, member, members};
+pub(crate) use members::{assignment, assignments, member, members, remove_member};
 pub(crate) use offsets::{delete_offsets, offsets, set_offsets};
 
 /// Extracts a request under the path of a single group.
