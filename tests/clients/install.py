@@ -243,6 +243,7 @@ REGISTRY_CLIENTS = {
     ),
     "franz-go sr 1.9, registry": Go("sr"),
 }
+GROUP_COMPARISON = {"confluent-kafka 2.16, groups": Python("confluent-kafka", "2.16.2", "groups/same_history.py")}
 
 
 def program(name, package, is_new_enough):
