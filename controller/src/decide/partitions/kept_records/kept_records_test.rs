@@ -127,3 +127,19 @@ fn downgrade_clears_the_history_and_upgrade_distrusts_only_incomplete_isrs() {
     assert_eq!(state.history.unclean_epoch, Some(state.leader_epoch));
     assert!(cluster.state("complete", 0).history.is_empty());
 }
+
+#[test]
+fn return_of_the_last_leader_justifies_truncations_only_if_it_did_not_sync() {
+    for (flush_messages, is_evidence) in [("1", false), ("1000", true)] {
+        let mut cluster = TestCluster::with_brokers(3);
+        cluster.create_topic("t", &[&[1, 2, 3]], &[("flush.messages", flush_messages)]);
+        let id = cluster.partition_id("t", 0);
+        let reason = ChangeReason::ElectedLastKnown;
+        let mut election = PartitionChange::new(id.topic_id, id.partition, reason);
+        election.leader = Some(Some(BrokerId(2)));
+        election.isr = Some(ids(&[2]));
+        commit(&mut cluster, election);
+        let history = &cluster.state("t", 0).history;
+        assert_eq!(history.unclean_epoch.is_some(), is_evidence);
+    }
+}
