@@ -145,6 +145,23 @@ fn node_levels(
     controllers.chain(brokers)
 }
 
+/// Rejects a downgrade that would make a replica discard committed records that its leader lacks.
+fn check_replicas_are_compared(
+    view: &MetadataImage,
+    to: MetadataVersion,
+) -> Result<(), DecisionError> {
+    for partition in view.partitions() {
+        if let Some(broker) = partition.state.history.uncompared.first() {
+            return Err(update_failed(format!(
+                "broker {broker} may have committed records of {}-{} that the leader lacks, and would \
+                 discard them at metadata.version {to}; wait until it is in sync, and see `trimaran health`",
+                partition.topic.name, partition.partition
+            )));
+        }
+    }
+    Ok(())
+}
+
 fn unreported_level_error(node: &str) -> DecisionError {
     update_failed(format!(
         "{node} has not reported which metadata.version it supports; start it first, or wait \
@@ -160,6 +177,9 @@ fn downgrade_records(
 ) -> Result<Vec<MetadataRecord>, DecisionError> {
     if to < MetadataVersion::V1 {
         return Err(update_failed(format!("there is no metadata.version {to}")));
+    }
+    if to < MetadataVersion::V11 {
+        check_replicas_are_compared(view, to)?;
     }
     if let Some(mirror) = view.mirrors.iter().find(|_| to < MetadataVersion::V10) {
         return Err(update_failed(format!(

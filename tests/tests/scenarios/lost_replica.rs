@@ -7,11 +7,13 @@ use anyhow::{Context as _, Result, ensure};
 use trimaran_api::controller::BrokerState;
 use trimaran_tests::client::write_one;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, Storage, scenario};
+use trimaran_tests::until;
 use trimaran_tests::workload::{Workload, WorkloadPlan};
 use trimaran_types::BrokerId;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "lost";
+const FIRST_SEGMENT: &str = "00000000000000000000.log";
 
 #[test]
 fn replica_with_missing_directory_never_leads_and_is_rebuilt() {
@@ -87,9 +89,7 @@ async fn replace_disk_of_last_leader(cluster: &mut Cluster, replicas: u32) -> Re
         cluster.node_mut(other)?.terminate(TIMEOUT).await?;
     }
     cluster.kill(last)?;
-    let segment = cluster
-        .replica_dir(last, TOPIC, 0)?
-        .join("00000000000000000000.log");
+    let segment = cluster.replica_dir(last, TOPIC, 0)?.join(FIRST_SEGMENT);
     let mut bytes = std::fs::read(&segment)?;
     bytes[100..150].fill(0xff);
     std::fs::write(&segment, bytes)?;
@@ -132,6 +132,69 @@ fn operator_can_give_up_the_only_replica_after_replacing_its_disk() {
         replace_disk_of_last_leader(cluster, 1).await?;
         let offset = elect_and_write(cluster).await?;
         ensure!(offset == 0, "the new log starts at {offset}");
+        Ok(())
+    });
+}
+
+#[test]
+fn operator_can_continue_with_the_intact_beginning_of_the_only_replica() {
+    scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
+        let ((rest, admin), broker) = (cluster.clients()?, NodeName::Broker(1));
+        admin.create_topic(TOPIC, 1, 1, &[]).await?;
+        let dir = cluster.replica_dir(broker, TOPIC, 0)?;
+        let segment = dir.join(FIRST_SEGMENT);
+        let mut backup = Vec::new();
+        for _ in 0..2 {
+            backup = std::fs::read(&segment).unwrap_or_default();
+            write_one(&rest, TOPIC, 0).await?;
+            cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+            cluster.restart(broker).await?;
+        }
+        cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+        std::fs::write(&segment, backup)?;
+        cluster.restart(broker).await?;
+        cluster
+            .wait_for_health(1, "CRITICAL", &["accept-data-loss"])
+            .await?;
+
+        cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+        std::fs::write(dir.join("accept-data-loss"), "")?;
+        cluster.restart(broker).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        let offset = write_one(&rest, TOPIC, 0).await?.0;
+        ensure!(offset == 1, "the log continues at {offset}");
+        Ok(())
+    });
+}
+
+#[test]
+fn replica_without_its_oldest_segment_is_copied_again() {
+    scenario(&ClusterSpec::new(1, 2).short_sessions(), async |cluster| {
+        let ((rest, admin), broker) = (cluster.clients()?, NodeName::Broker(1));
+        let settings = [("min.insync.replicas", "1"), ("segment.ms", "1")];
+        admin.create_topic(TOPIC, 1, 2, &settings).await?;
+        let dir = cluster.replica_dir(broker, TOPIC, 0)?;
+        let is_later_segment = |name: &str| name.ends_with(".log") && name != FIRST_SEGMENT;
+        until("a second segment", TIMEOUT, async || {
+            write_one(&rest, TOPIC, 0).await?;
+            let mut names = std::fs::read_dir(&dir)?
+                .flatten()
+                .map(|entry| entry.file_name());
+            Ok(names
+                .any(|name| is_later_segment(&name.to_string_lossy()))
+                .then_some(()))
+        })
+        .await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+        std::fs::remove_file(dir.join(FIRST_SEGMENT))?;
+        cluster.restart(broker).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        ensure!(
+            dir.join(FIRST_SEGMENT).exists(),
+            "the oldest records were not restored"
+        );
+        cluster.compare_partition(TOPIC, 0, &[broker, NodeName::Broker(2)])?;
         Ok(())
     });
 }

@@ -347,3 +347,24 @@ fn downgrade_from_level_6_is_rejected_while_a_group_has_settings() {
     commit_record(&mut cluster, limit(None));
     cluster.commit(update_features(&cluster.image, &downgrade_to(V5), &supported).unwrap());
 }
+
+#[test]
+fn downgrade_waits_for_a_replica_that_may_have_records_that_its_leader_lacks() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    cluster.fence(2);
+    cluster.fence(1);
+    cluster.unfence(1);
+    cluster.unfence(2);
+    let (request, supported) = (
+        downgrade_to(MetadataVersion::V10),
+        all_support_latest(&cluster),
+    );
+    let message = error_message(&cluster, &request, &supported);
+    assert!(
+        message.starts_with("broker 2 may have committed records of t-0"),
+        "{message}"
+    );
+    cluster.set_isr("t", 0, &[1, 2]);
+    update_features(&cluster.image, &request, &supported).unwrap();
+}

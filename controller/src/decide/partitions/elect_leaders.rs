@@ -16,7 +16,7 @@ use trimaran_api::controller::{PossibleLoss, UncleanElection};
 use trimaran_api::replica::ReplicaEnd;
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord, PartitionRef};
-use trimaran_types::{BrokerId, TopicIdPartition};
+use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::broker_changes::collect_within_budget;
 use super::change_builder::ChangeBuilder;
@@ -221,7 +221,7 @@ fn election_report(
             .filter(|holder| *holder != leader)
             .collect();
         PossibleLoss {
-            from_offset: end.map(|end| end.log_end),
+            from_offset: end.map(|end| first_possibly_lost(end, state.leader_epoch)),
             since: end.and_then(|end| end.last_timestamp),
             held_by: holders.into_iter().collect(),
         }
@@ -231,6 +231,16 @@ fn election_report(
         leader,
         possible_loss,
     }
+}
+
+/// Returns the offset from which a log may lack acknowledged records, in a partition that has no leader in
+/// `leader_epoch`. Above its high watermark, a later leader may have written other records.
+fn first_possibly_lost(end: &ReplicaEnd, leader_epoch: LeaderEpoch) -> Offset {
+    let has_last_leaders_epoch = end
+        .last_epoch
+        .is_some_and(|epoch| epoch.0 + 1 >= leader_epoch.0);
+    let high_watermark = end.high_watermark.filter(|_| !has_last_leaders_epoch);
+    high_watermark.map_or(end.log_end, |offset| offset.min(end.log_end))
 }
 
 #[cfg(test)]

@@ -92,16 +92,17 @@ impl Election<'_> {
         if !self.unclean_allowed {
             return ElectionResult::NoLeader;
         }
-        let is_adding = |replica: &BrokerId| self.state.adding_replicas.contains(replica);
-        // A new replica may still wait for space, without a log. Its election would complete the
-        // move, so only an operator may choose it.
-        let may_lead = |replica: &BrokerId| self.is_requested || !is_adding(replica);
+        let is_new = |replica: &BrokerId| {
+            self.state.adding_replicas.contains(replica)
+                || self.state.history.never_in_sync.contains(replica)
+        };
+        // A new replica may still wait for space or a leader, without a log. Its election would erase the
+        // partition, so only an operator may choose it.
+        let may_lead = |replica: &BrokerId| self.is_requested || !is_new(replica);
         let replicas = || self.state.replicas.iter().copied().filter(may_lead);
         self.most_up_to_date
             .filter(|replica| self.brokers.is_active(*replica))
-            .or_else(|| {
-                replicas().find(|replica| !is_adding(replica) && self.is_acceptable(*replica))
-            })
+            .or_else(|| replicas().find(|replica| !is_new(replica) && self.is_acceptable(*replica)))
             .or_else(|| replicas().find(|replica| self.is_acceptable(*replica)))
             .or_else(|| {
                 let may_start_empty = |replica: &BrokerId| {
@@ -109,8 +110,7 @@ impl Election<'_> {
                 };
                 // An empty leader erases every log. Only an operator may give up one that can still return.
                 let may_have_log = |replica: &BrokerId| {
-                    !is_adding(replica)
-                        && has_assigned_directory(self.brokers, self.state, *replica)
+                    !is_new(replica) && has_assigned_directory(self.brokers, self.state, *replica)
                 };
                 let may_erase = self.is_requested || !self.state.replicas.iter().any(may_have_log);
                 replicas().find(may_start_empty).filter(|_| may_erase)

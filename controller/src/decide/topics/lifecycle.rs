@@ -1,8 +1,8 @@
 //! Creates a topic, with its partitions and settings, in a single metadata log entry.
 
 use trimaran_api::controller::{CreateTopicRequest, CreateTopicResponse};
-use trimaran_metadata::record::{Config, ConfigResourceType, Partition, Topic};
-use trimaran_metadata::{MetadataImage, MetadataRecord};
+use trimaran_metadata::record::{Config, ConfigResourceType, Partition, ReplicaHistory, Topic};
+use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::{BrokerId, DirectoryId, KafkaError, PartitionIndex, TopicId, TopicName};
 
 use super::assignment::{self, DirectoryLoad};
@@ -120,8 +120,15 @@ pub(super) fn new_partition(
             format!("no broker in service for partition {partition}"),
         ));
     };
+    let mut history = ReplicaHistory::default();
+    if load.view().metadata_version() >= MetadataVersion::V11 {
+        history
+            .never_in_sync
+            .extend(replicas.iter().filter(|replica| !isr.contains(replica)));
+    }
     Ok(Partition {
         isr,
+        history,
         leader: Some(leader),
         ..Partition::created(topic_id, partition, replicas, directories)
     })

@@ -62,8 +62,8 @@ pub struct UncleanElection {
 /// Only the replicas that have those records know their number, and those replicas are offline.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PossibleLoss {
-    /// Any records from this offset on are lost. It is absent if the new leader did not report its
-    /// log end.
+    /// Acknowledged records from this offset on may be lost. It is absent if the new leader did not report
+    /// its log end.
     pub from_offset: Option<Offset>,
     /// The timestamp of the new leader's last record, in milliseconds since 1970. It is absent if
     /// its log is empty.

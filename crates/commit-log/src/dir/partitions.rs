@@ -13,6 +13,9 @@ use crate::segment::partition_metadata;
 /// Longest file name of the usual file systems, in bytes.
 const FILE_NAME_BYTES_MAX: usize = 255;
 
+/// The file with which an operator accepts that a damaged log lacks records that were synced.
+const ACCEPT_DATA_LOSS: &str = "accept-data-loss";
+
 /// A log found in the directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiscoveredLog {
@@ -139,6 +142,34 @@ impl LogDir {
             .remove_flushed_end(topic_id, partition)
             .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
         Ok(moved.into_iter().next())
+    }
+
+    /// If the log's directory has the file `accept-data-loss`, forgets how far the log was synced and removes
+    /// that file. A recovery from offset 0 then keeps the intact beginning. Returns whether the file existed.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn accept_loss_if_marked(
+        &self,
+        topic_id: TopicId,
+        partition: &TopicPartition,
+    ) -> Result<bool, LogDirError> {
+        let (disk, dir) = (&self.context.disk, self.partition_dir(partition));
+        // Opening the log reports a directory that cannot be read.
+        let entries = disk.list(&dir).unwrap_or_default();
+        if !entries.iter().any(|entry| entry.name == ACCEPT_DATA_LOSS) {
+            return Ok(false);
+        }
+        tracing::warn!(%partition, "an operator has accepted the loss of this log's damaged or missing records");
+        let points = &self.context.recovery_points;
+        points
+            .remove(std::slice::from_ref(partition))
+            .and_then(|()| points.remove_flushed_end(topic_id, partition))
+            .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
+        let marker = dir.join(ACCEPT_DATA_LOSS);
+        disk.remove_file(&marker).map_err(io_error_at(&marker))?;
+        self.sync_log(partition)?;
+        Ok(true)
     }
 
     /// Durably renames logs out of use and returns their new directories. None of them may be open.

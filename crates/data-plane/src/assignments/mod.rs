@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
-use trimaran_metadata::{ImageDelta, MetadataImage};
+use trimaran_metadata::{ImageDelta, MetadataImage, MetadataVersion, PartitionState};
 use trimaran_types::{BrokerId, TopicId, TopicIdPartition, TopicPartition};
 
 use crate::context::BrokerContext;
@@ -185,7 +185,17 @@ impl Assignments {
         // A move copies the leader's log, which lacks the records that this replica keeps.
         let handle = self.replicas.table().get(id);
         let keeps_records = handle.is_some_and(|handle| handle.status().kept_from.is_some());
-        if (keeps_records && state.is_some()) || self.applied.may_be_recovered_since(previous) {
+        // A broker that was cut off has not compared its log with that of a leader elected meanwhile.
+        let has_history = previous
+            .metadata_version()
+            .min(self.applied.metadata_version())
+            >= MetadataVersion::V11;
+        let may_have_other_records = |state: &PartitionState| {
+            keeps_records || (has_history && !state.history.removed.contains(&local_id))
+        };
+        if state.is_some_and(may_have_other_records)
+            || self.applied.may_be_recovered_since(previous)
+        {
             return Removal::SetAside;
         }
         Removal::Delete

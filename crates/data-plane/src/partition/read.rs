@@ -217,6 +217,14 @@ impl PartitionHandle {
         }
     }
 
+    /// Returns the offset and the leader epoch of the last committed record. Blocks.
+    pub(crate) fn last_committed_record(&self) -> Option<(Offset, LeaderEpoch)> {
+        let end = self.status().high_watermark;
+        let last = end.plus(-1);
+        let batch = self.reader().read(last, end, 1).ok()?;
+        Some((last, BatchHeader::parse(&batch).ok()?.leader_epoch?))
+    }
+
     fn check_readable(
         &self,
         role: PartitionRole,

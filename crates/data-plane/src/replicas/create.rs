@@ -308,7 +308,7 @@ impl Replicas {
         !is_relied_on(state, local_id) || !(is_electable || self.has_recorded_directory(state))
     }
 
-    fn has_recorded_directory(&self, state: &PartitionState) -> bool {
+    pub(super) fn has_recorded_directory(&self, state: &PartitionState) -> bool {
         let recorded = state.directory_of(self.context.broker_id);
         self.dirs.working().any(|dir| Some(dir.id()) == recorded)
     }

@@ -80,7 +80,10 @@ impl Damage {
             state.isr.contains(&local_id) || state.eligible_leader_replicas.contains(&local_id);
         let is_recorded = is_marked_lost(state, local_id) && !may_be_elected;
         match self.stage {
-            DamageStage::AtOpening => is_relied_on(state, local_id) && !is_recorded,
+            // An unclean election could choose any replica.
+            DamageStage::AtOpening => {
+                (is_relied_on(state, local_id) || state.leader.is_none()) && !is_recorded
+            }
             // Without a leader no position needs discarding, because the next leader starts afresh.
             _ => !is_recorded || (!self.is_position_fenced(state) && state.leader.is_some()),
         }
@@ -119,7 +122,8 @@ impl Damage {
             Some(_) => {
                 "no other replica is known to have all of its records, so it is kept as it is; \
                  start the other brokers of this partition, or restore its directory from a \
-                 backup and restart this broker"
+                 backup and restart this broker; to continue with an incomplete log, create the \
+                 file accept-data-loss in that directory before the restart"
             }
             None => "its partition is not in the metadata",
         };

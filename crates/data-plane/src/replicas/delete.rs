@@ -22,13 +22,11 @@ impl Replicas {
 
     /// Stops replicas and renames their logs to stray logs, which only an operator deletes.
     pub(crate) async fn keep_as_strays(self: &Arc<Self>, partitions: &[TopicIdPartition]) {
-        let keeps_records = |id: &TopicIdPartition| {
-            let handle = self.table.get(*id);
-            handle.is_some_and(|handle| handle.status().kept_from.is_some())
-        };
-        let (committed, others): (Vec<_>, Vec<_>) =
-            partitions.iter().copied().partition(keeps_records);
-        self.retire(&committed, RetireReason::CommittedStray).await;
+        let committed = self.select_with_missing_records(partitions).await;
+        let mut others = partitions.to_vec();
+        others.retain(|id| !committed.contains(id));
+        self.retire(&Vec::from_iter(committed), RetireReason::CommittedStray)
+            .await;
         self.retire(&others, RetireReason::Stray).await;
     }
 

@@ -1,13 +1,13 @@
-//! Compares with their leaders the logs that were moved away while this broker was down, if the metadata
+//! Compares with their leaders the logs that were moved away while this broker was down or cut off, if the metadata
 //! does not prove that the other replicas have their records (ADR 0060).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use trimaran_metadata::{MetadataImage, PartitionRef};
-use trimaran_types::{DirectoryId, LeaderEpoch, Offset, TopicPartition};
+use trimaran_metadata::{MetadataImage, MetadataVersion, PartitionRef};
+use trimaran_types::{DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
 
 use super::Replicas;
 use super::create::{LogOrigin, open_log};
@@ -56,8 +56,39 @@ impl Replicas {
         committed
     }
 
-    /// Returns `None` if the log was not moved away, has no committed record, or cannot be compared.
-    /// Two logs that have a record of the same epoch at an offset are equal up to there.
+    /// Returns those of the open replicas that have committed records which their leaders lack.
+    pub(super) async fn select_with_missing_records(
+        &self,
+        partitions: &[TopicIdPartition],
+    ) -> BTreeSet<TopicIdPartition> {
+        let image = &self.context.current_image();
+        let deadline = tokio::time::Instant::now() + COMPARISON_TIME_MAX;
+        let compare = |id: TopicIdPartition| async move {
+            let handle = self.table.get(id)?;
+            if handle.status().kept_from.is_some() {
+                return Some(id);
+            }
+            if tokio::time::Instant::now() >= deadline {
+                return None;
+            }
+            let read = trimaran_runtime::spawn_blocking(move || handle.last_committed_record());
+            let last = read.await.ok()??;
+            let is_missing = self
+                .leader_may_lack(image, image.partition_ref(id)?, last)
+                .await;
+            is_missing.then_some(id)
+        };
+        let comparisons: Vec<_> = partitions.iter().copied().map(compare).collect();
+        let results = stream::iter(comparisons).buffered(CONCURRENT_COMPARISONS_MAX);
+        results
+            .collect::<Vec<_>>()
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// Returns `None` if the log was not moved away, has no committed record, or cannot be read.
     async fn leader_lacks_records(
         self: &Arc<Self>,
         image: &MetadataImage,
@@ -65,15 +96,40 @@ impl Replicas {
         name: &TopicPartition,
     ) -> Option<bool> {
         let partition = image.partition_ref(image.resolve_partition_id(name)?)?;
-        let is_moved = !partition.state.replicas.contains(&self.context.broker_id);
-        let leader = partition.state.leader.filter(|_| is_moved)?;
-        let address = &image.brokers.get(leader)?.inter_node_address;
-        let (offset, epoch) = self
+        if partition.state.replicas.contains(&self.context.broker_id) {
+            return None;
+        }
+        let last = self
             .last_committed(image, partition, directory, name)
             .await?;
-        let network = &self.context.network;
-        let record = network.leader_record(leader, address, partition.id(), offset, QUERY_TIMEOUT);
-        Some(record.await? != LeaderRecord::InEpoch(epoch))
+        Some(self.leader_may_lack(image, partition, last).await)
+    }
+
+    /// Queries the leader for a record. Two logs that have one of the same epoch at an offset are equal up to
+    /// there. Without a response, only the history can show that the record was copied.
+    async fn leader_may_lack(
+        &self,
+        image: &MetadataImage,
+        partition: PartitionRef<'_>,
+        (offset, epoch): (Offset, LeaderEpoch),
+    ) -> bool {
+        let query = async {
+            let leader = partition.state.leader?;
+            let address = &image.brokers.get(leader)?.inter_node_address;
+            let network = &self.context.network;
+            network
+                .leader_record(leader, address, partition.id(), offset, QUERY_TIMEOUT)
+                .await
+        };
+        let is_unexplained = image.metadata_version() >= MetadataVersion::V11
+            && !partition
+                .state
+                .history
+                .removed
+                .contains(&self.context.broker_id);
+        query.await.map_or(is_unexplained, |record| {
+            record != LeaderRecord::InEpoch(epoch)
+        })
     }
 
     /// Opens a log briefly, and returns the offset and the leader epoch of its last committed record.

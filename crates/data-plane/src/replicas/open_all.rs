@@ -358,6 +358,7 @@ impl Replicas {
             id,
             settings,
             is_spare,
+            has_substitute,
             origin,
         } = to_open;
         let opened = open_log(&log_dir.dir, &topic, id, &settings, origin);
@@ -369,6 +370,19 @@ impl Replicas {
         };
         let Some((damage_cause, cause)) = damage else {
             let (log, report) = opened?;
+            if let Some(missing) = &report.missing_start {
+                tracing::error!(
+                    partition = %topic, first = %missing.start, end = %missing.end, has_substitute,
+                    "the oldest segments of a log are missing, although retention has not deleted them"
+                );
+                // As a leader, this replica would make the others delete those records too.
+                if has_substitute {
+                    return Ok(RecoveryOutcome {
+                        refetched: is_spare,
+                        ..RecoveryOutcome::out_of_service(DamageCause::Corrupt)
+                    });
+                }
+            }
             return Ok(RecoveryOutcome {
                 log: Ok((log, settings)),
                 report,

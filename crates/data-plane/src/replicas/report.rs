@@ -7,8 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
-use trimaran_metadata::MetadataImage;
-use trimaran_types::heartbeat::{DamagedReplica, PeerReachability};
+use trimaran_metadata::{MetadataImage, PartitionState};
+use trimaran_types::heartbeat::{DamageCause, DamagedReplica, PeerReachability};
 use trimaran_types::heartbeat::{DirectoryReport, StragglingLeaders};
 use trimaran_types::limits::REPLICAS_REPORTED_MAX;
 use trimaran_types::{DirectoryId, PartitionIndex, TopicId, TopicIdPartition};
@@ -94,7 +94,26 @@ impl Replicas {
                 });
             }
         }
+        // An automatic unclean election must not choose a replica that still waits for its new log.
+        for (partition, failure) in self.table.open_failures() {
+            let seems_intact = |state: &PartitionState| {
+                self.has_recorded_directory(state)
+                    && !state.adding_replicas.contains(&local_id)
+                    && !state.history.never_in_sync.contains(&local_id)
+            };
+            if failure.obstacle.is_some()
+                && image.unclean_leader_election_enabled(&failure.name.topic)
+                && image.partition(partition).is_some_and(seems_intact)
+            {
+                damaged.push(DamagedReplica {
+                    partition,
+                    cause: DamageCause::Missing,
+                    served_up_to: None,
+                });
+            }
+        }
         damaged.sort_by_key(|replica| replica.partition);
+        damaged.dedup_by_key(|replica| replica.partition);
         let mut restored = self.table.existing_at_startup();
         restored.retain(|partition| {
             image.partition(*partition).is_some_and(|state| {

@@ -20,6 +20,8 @@ pub(super) struct LogToOpen {
     pub(super) settings: TopicSettings,
     /// Whether other replicas have all its records, so that it may be recreated.
     pub(super) is_spare: bool,
+    /// Whether another replica has all committed records, even if this one is in sync too.
+    pub(super) has_substitute: bool,
     pub(super) origin: LogOrigin,
 }
 
@@ -102,9 +104,15 @@ impl Replicas {
                     scan.add(kind, log_dir.id(), topic);
                     continue;
                 };
-                if self.is_superseded(log_dir.id(), id, &topic, state)
-                    || (seen.contains_key(&id) && !is_relied_on(state, local_id))
-                {
+                let best_leftover = self.best_leftover(image, id, &topic, state);
+                let is_surplus = match best_leftover {
+                    Some(best) => best != log_dir.id(),
+                    None => {
+                        self.is_superseded(log_dir.id(), id, &topic, state)
+                            || (seen.contains_key(&id) && !is_relied_on(state, local_id))
+                    }
+                };
+                if is_surplus {
                     scan.add(Unassigned::Stray, log_dir.id(), topic);
                     continue;
                 }
@@ -120,7 +128,9 @@ impl Replicas {
                 // If the partition may rely on it, serve it where it is.
                 let is_lost_in_metadata = is_marked_lost(state, local_id);
                 if self.assigned_directory(image, id, state) != Some(log_dir.id()) {
-                    let is_needed = is_relied_on(state, local_id) || self.has_parked_entry(id);
+                    let is_needed = is_relied_on(state, local_id)
+                        || self.has_parked_entry(id)
+                        || best_leftover.is_some();
                     if !is_needed && !is_lost_in_metadata {
                         scan.add(Unassigned::Stray, log_dir.id(), topic);
                         continue;
@@ -128,7 +138,14 @@ impl Replicas {
                     tracing::warn!(partition = %topic, path = %dir.display(), "a log is not in the log directory recorded in the metadata; serving it from its current location");
                 }
                 self.load_high_watermark(log_dir, &topic, id);
-                let log = self.log_to_open(image, id, topic, state);
+                let mut log = self.log_to_open(image, id, topic, state);
+                if is_lost_in_metadata {
+                    match log_dir.dir.accept_loss_if_marked(id.topic_id, &log.topic) {
+                        Ok(false) => {}
+                        Ok(true) => log.origin = LogOrigin::MarkedLost,
+                        Err(error) => self.fail_directory(log_dir, error)?,
+                    }
+                }
                 scan.to_open.entry(log_dir.id()).or_default().push(log);
             }
         }
@@ -152,10 +169,37 @@ impl Replicas {
         LogToOpen {
             settings: TopicSettings::from_image(image, &topic.topic, state, defaults),
             is_spare,
+            has_substitute: state
+                .isr
+                .iter()
+                .chain(&state.eligible_leader_replicas)
+                .any(|replica| *replica != local_id),
             origin,
             topic,
             id,
         }
+    }
+
+    /// Returns the directory of a log that has more committed records than the one in the assigned directory,
+    /// if no leader could send them again. A repaired disk has such a log while its replacement is incomplete.
+    fn best_leftover(
+        &self,
+        image: &MetadataImage,
+        id: TopicIdPartition,
+        name: &TopicPartition,
+        state: &PartitionState,
+    ) -> Option<DirectoryId> {
+        if state.leader.is_some() || is_relied_on(state, self.context.broker_id) {
+            return None;
+        }
+        let assigned = self.assigned_directory(image, id, state);
+        let holders = self
+            .dirs
+            .working()
+            .filter(|dir| dir.dir.holds(id, name).unwrap_or(false));
+        let best =
+            holders.max_by_key(|dir| (dir.dir.high_watermark(name), Some(dir.id()) == assigned))?;
+        Some(best.id()).filter(|best| Some(*best) != assigned)
     }
 
     /// Returns whether the log in `holder` is left from a failure of that directory, because the

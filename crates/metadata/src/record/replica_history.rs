@@ -16,6 +16,10 @@ pub struct ReplicaHistory {
     /// certainly created its log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joined: Vec<BrokerId>,
+    /// The replicas that were out of service when the partition was created, and have not joined the ISR
+    /// since. They may have no log at all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub never_in_sync: Vec<BrokerId>,
     /// Whether an operator has elected a replica to recover its records, and not every other
     /// replica has rejoined since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -36,7 +36,9 @@ pub(super) fn after_change(
         if old.leader.is_none() || !was_in_sync {
             history.uncompared.clone_from(&old.replicas);
         }
-        history.is_recovering |= !was_in_sync && !old.eligible_leader_replicas.contains(&leader);
+        history.is_recovering |= !was_in_sync
+            && !old.eligible_leader_replicas.contains(&leader)
+            && change.reason != ChangeReason::ElectedLastKnown;
     }
 
     let is_compared = |broker: &&BrokerId| !history.uncompared.contains(broker);
@@ -52,15 +54,25 @@ pub(super) fn after_change(
         .retain(|broker| replicas.contains(broker) && !isr.contains(broker));
     history.is_recovering &= !history.uncompared.is_empty();
     history.joined.retain(|broker| replicas.contains(broker));
+    history
+        .never_in_sync
+        .retain(|broker| replicas.contains(broker) && !isr.contains(broker));
     match change.reason {
         _ if is_admission => {
             for member in isr.iter().filter(|member| !old.isr.contains(member)) {
                 if !history.joined.contains(member) {
                     history.joined.push(*member);
                 }
-                if isr.len() == replicas.len() {
-                    history.unclean_epoch = None;
-                }
+            }
+            // The last replica that was behind has joined, or was removed.
+            if isr.len() == replicas.len()
+                && old
+                    .replicas
+                    .iter()
+                    .chain(isr)
+                    .any(|broker| !old.isr.contains(broker))
+            {
+                history.unclean_epoch = None;
             }
         }
         // A leader that syncs before it acknowledges has every committed record, so its return is no evidence.
@@ -70,6 +82,7 @@ pub(super) fn after_change(
             history = ReplicaHistory {
                 unclean_epoch: Some(leader_epoch),
                 uncompared: history.uncompared,
+                never_in_sync: history.never_in_sync,
                 ..ReplicaHistory::default()
             };
         }

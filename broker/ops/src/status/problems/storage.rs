@@ -161,8 +161,8 @@ fn of_kept_records(replicas: &Replicas) -> impl Iterator<Item = Problem> {
     };
     let handles = replicas.keeping_committed_records();
     let (recovered, others) = handles.into_iter().partition(is_recovering);
-    let discard = "these records were written before a recovery restored the earlier ones; \
-                   save them with `trimaran log dump` on this broker, then: trimaran elect --discard";
+    let discard = "a recovery has already elected another log; if this one is the better, recover \
+                   again; otherwise save its records with `trimaran log dump` on this broker, then: trimaran elect --discard";
     let recoverable = describe_kept_records(others, "trimaran elect --recover");
     recoverable
         .into_iter()
@@ -175,8 +175,8 @@ fn of_committed_strays(replicas: &Replicas) -> Option<Problem> {
         kind: kinds::COMMITTED_RECORDS.to_owned(),
         severity: Severity::Critical,
         summary: format!("logs with committed records were set aside as logs/*_committed-stray: {count}"),
-        cause: "their partitions were moved away from this broker while the leader lacked these records".to_owned(),
-        remedy: "read the records with `trimaran log dump`, produce them again, and delete the directories".to_owned(),
+        cause: "their partitions were moved away from this broker and the leader lacked these records or did not respond".to_owned(),
+        remedy: "read the records with `trimaran log dump`, produce the missing ones again, and delete the directories".to_owned(),
         partitions: usize::try_from(count).unwrap_or(usize::MAX),
     })
 }

@@ -252,3 +252,34 @@ fn only_an_operator_elects_a_replica_that_a_move_is_adding() {
     let requested = elect_unclean(&cluster.image, None, &ReplicaEnds::new(), true);
     assert_eq!(requested.response.elected[0].leader, Some(BrokerId(2)));
 }
+
+#[test]
+fn uncommitted_tail_of_an_earlier_leader_counts_as_possibly_lost() {
+    let mut end = *ends(&leaderless_cluster(), &[(2, 3, 110)])
+        .values()
+        .next()
+        .unwrap();
+    end.high_watermark = Some(Offset(10));
+    assert_eq!(first_possibly_lost(&end, LeaderEpoch(4)), Offset(110));
+    assert_eq!(first_possibly_lost(&end, LeaderEpoch(5)), Offset(10));
+}
+
+#[test]
+fn automatic_unclean_election_passes_over_a_replica_that_was_never_in_sync() {
+    for (has_joined, expected) in [(false, None), (true, Some(BrokerId(2)))] {
+        let mut cluster = TestCluster::with_brokers(2);
+        cluster.fence(2);
+        let settings = [
+            ("unclean.leader.election.enable", "true"),
+            ("min.insync.replicas", "1"),
+        ];
+        cluster.create_topic("t", &[&[1, 2]], &settings);
+        cluster.unfence(2);
+        if has_joined {
+            cluster.set_isr("t", 0, &[1, 2]);
+            cluster.set_isr("t", 0, &[1]);
+        }
+        cluster.fence(1);
+        assert_eq!(cluster.state("t", 0).leader, expected);
+    }
+}

@@ -132,14 +132,38 @@ fn downgrade_clears_the_history_and_upgrade_distrusts_only_incomplete_isrs() {
 fn return_of_the_last_leader_justifies_truncations_only_if_it_did_not_sync() {
     for (flush_messages, is_evidence) in [("1", false), ("1000", true)] {
         let mut cluster = TestCluster::with_brokers(3);
-        cluster.create_topic("t", &[&[1, 2, 3]], &[("flush.messages", flush_messages)]);
+        cluster.create_topic(
+            "t",
+            &[&[1, 2, 3]],
+            &[
+                ("flush.messages", flush_messages),
+                ("min.insync.replicas", "1"),
+            ],
+        );
+        cluster.set_isr("t", 0, &[1]);
         let id = cluster.partition_id("t", 0);
         let reason = ChangeReason::ElectedLastKnown;
         let mut election = PartitionChange::new(id.topic_id, id.partition, reason);
         election.leader = Some(Some(BrokerId(2)));
         election.isr = Some(ids(&[2]));
+        election.eligible_leader_replicas = Some(Vec::new());
         commit(&mut cluster, election);
         let history = &cluster.state("t", 0).history;
         assert_eq!(history.unclean_epoch.is_some(), is_evidence);
+        assert!(!history.is_recovering);
     }
+}
+
+#[test]
+fn unclean_election_justifies_nothing_once_the_absent_replica_is_removed() {
+    let mut cluster = cluster();
+    let logs = reports(&cluster, [(5, None), (8, Some(5)), (5, None)]);
+    cluster.commit(discard_kept_records(&cluster.image, &logs).unwrap());
+    cluster.set_isr("t", 0, &[1, 2]);
+    let id = cluster.partition_id("t", 0);
+    let mut removal = PartitionChange::new(id.topic_id, id.partition, ChangeReason::Reassigned);
+    removal.replicas = Some(ids(&[1, 2]));
+    removal.directories = Some(cluster.state("t", 0).directories[..2].to_vec());
+    commit(&mut cluster, removal);
+    assert_eq!(cluster.state("t", 0).history.unclean_epoch, None);
 }

@@ -9,6 +9,7 @@ pub(crate) mod restore_producers;
 mod synced_end;
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -97,6 +98,7 @@ impl Log {
             mark_gaps(context, dir).map_err(write_error_at(context, dir))?;
         }
 
+        let first_segment = listing.segments.keys().next().copied();
         let (epochs, recovered) = if listing.segments.is_empty() {
             (
                 EpochCache::default(),
@@ -113,6 +115,7 @@ impl Log {
         let restored =
             producer_files.restore(context, dir, &params, config.compacted, &recovered)?;
         let flushed_end_slot = claim_flushed_end_slot(context, dir, &params, recovered.log_end)?;
+        let missing_start = first_segment.and_then(|first| missing_start(&params, &epochs, first));
         let parts = LogParts {
             epochs_on_disk: epochs,
             recovered,
@@ -120,28 +123,45 @@ impl Log {
             flushed_end_slot,
             journal,
         };
-        let (log, report) = assemble(context, dir, config, &params, parts);
+        let (log, mut report) = assemble(context, dir, config, &params, parts);
+        report.missing_start = missing_start;
         log.load_purged_end().map_err(io_error_at(dir))?;
-        log.clamp_checkpoints()
+        log.clamp_checkpoints(report.missing_start.is_none())
             .map_err(write_error_at(context, dir))?;
         Ok((log, report))
     }
 
     /// Lowers stale checkpoints. A log start offset that is too high would delete records after the
     /// next restart, and a cleaner offset beyond the log end would mark future records as cleaned.
-    fn clamp_checkpoints(&self) -> Result<(), ChangeError> {
+    /// An unexplained start is not recorded, so that the next start finds the missing segments again.
+    fn clamp_checkpoints(&self, is_start_explained: bool) -> Result<(), ChangeError> {
         if let Some(partition) = &self.topic_partition {
             self.context()
                 .cleaner_offsets
                 .lower(partition, self.log_end)?;
             let log_starts = &self.context().log_starts;
             log_starts.lower(partition, self.log_start)?;
-            if self.log_start > Offset::ZERO {
+            if self.log_start > Offset::ZERO && is_start_explained {
                 self.record_log_start();
             }
         }
         Ok(())
     }
+}
+
+/// Returns the offsets that are missing before the segment at `first`. A deletion records the new start before
+/// it removes a file, and a log that begins anew at a later offset first clears its epochs.
+fn missing_start(
+    params: &LogOpenParams,
+    epochs: &EpochCache,
+    first: Offset,
+) -> Option<Range<Offset>> {
+    let start = epochs
+        .entries()
+        .first()?
+        .start
+        .max(params.log_start.unwrap_or(Offset::ZERO));
+    (start < first).then_some(start..first)
 }
 
 /// Returns the directory's journal, if any, with the log's name. Purges the log's existing entries,

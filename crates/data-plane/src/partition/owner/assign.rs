@@ -137,7 +137,7 @@ impl Owner {
         tracing::warn!(
             partition = %self.context.name, from_offset = %self.log.log_end(),
             "this replica was elected leader but may lack acknowledged records: any records from \
-             this offset on are lost"
+             this offset on are lost, and earlier ones if it has an uncommitted tail"
         );
     }
 

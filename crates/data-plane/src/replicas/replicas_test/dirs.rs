@@ -6,6 +6,8 @@ use std::io;
 use std::time::Duration;
 
 use tokio::sync::watch;
+use trimaran_metadata::ChangeReason;
+use trimaran_metadata::record::PartitionChange;
 use trimaran_types::{KafkaError, Offset};
 
 use super::pair::{ONE, Pair, TWO, directory, read_all};
@@ -150,4 +152,23 @@ async fn log_in_the_wrong_directory_is_set_aside_as_a_stray() {
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.strays), (0, 1));
     assert_eq!(pair.stray_directories(ONE), 1);
+}
+
+#[tokio::test]
+async fn only_log_of_a_leaderless_partition_is_served_from_any_directory() {
+    let mut pair = Pair::start_with_dirs(1).await;
+    let id = pair.create_in("second", 1).await;
+    pair.append(ONE, id, "a").await.unwrap();
+    assert!(pair.stop(ONE).await);
+    let leaderless = PartitionChange {
+        leader: Some(None),
+        isr: Some(Vec::new()),
+        eligible_leader_replicas: Some(vec![TWO]),
+        ..PartitionChange::new(id.topic_id, id.partition, ChangeReason::Elected)
+    };
+    pair.quorum.change(&[leaderless.into()]);
+    let [to, from] = [0, 1].map(|number| pair.dir_path(ONE, number).join("logs/second-0"));
+    std::fs::rename(from, to).unwrap();
+    let report = pair.restart(ONE).await;
+    assert_eq!((report.opened, report.strays), (1, 0));
 }

@@ -118,6 +118,23 @@ async fn move_sets_aside_the_log_with_kept_records() {
 }
 
 #[tokio::test]
+async fn broker_that_learns_of_an_election_and_a_move_at_once_keeps_its_log() {
+    let (mut pair, id) = replicated_record().await;
+    assert!(pair.stop(TWO).await);
+    pair.shrink_isr(id, &[ONE]);
+    pair.append(ONE, id, "b").await.unwrap();
+    let election = only_broker_two(id, ChangeReason::Elected);
+    let moved = PartitionChange {
+        replicas: Some(vec![TWO]),
+        directories: Some(vec![directory(TWO)]),
+        ..PartitionChange::new(id.topic_id, id.partition, ChangeReason::Reassigned)
+    };
+    pair.quorum.change(&[election.into(), moved.into()]);
+    let dirs = pair.broker(ONE).replicas.dirs();
+    until(|| dirs.committed_strays_kept() == 1).await;
+}
+
+#[tokio::test]
 async fn returning_broker_keeps_a_moved_log_that_the_leader_may_lack() {
     let (mut pair, id) = leader_without_a_committed_record().await;
     assert!(pair.stop(ONE).await);
