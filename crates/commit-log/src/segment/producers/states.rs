@@ -264,6 +264,10 @@ impl ProducerStates {
             u64::try_from(now.0.saturating_sub(at.0)).is_ok_and(|age_ms| age_ms >= expiration_ms)
         };
         self.entries.retain(|_, entry| {
+            // Such a timestamp cannot be the time of the write, so it must not decide an eviction.
+            if is_old(entry.last_timestamp) || entry.last_timestamp > now {
+                entry.last_seen.get_or_insert(restored_at);
+            }
             entry.transaction_start.is_some() || !is_old(entry.last_seen.unwrap_or(restored_at))
         });
     }

@@ -341,3 +341,16 @@ fn corrupt_snapshots_are_rejected() {
         assert!(parse(&damaged).is_none(), "byte {at}");
     }
 }
+
+#[test]
+fn restored_producer_with_historical_timestamps_counts_as_active_at_the_restart() {
+    let mut states = ProducerStates::default();
+    states.apply(&data(0, 0, 1, 0), None);
+    let last_activity = |expiration_ms| {
+        let mut restored = parse(&format(&states)).expect("good");
+        restored.expire(Timestamp(5_000), expiration_ms);
+        restored.evictable().next().unwrap().last_activity
+    };
+    assert_eq!(last_activity(60_000), Timestamp(1_000));
+    assert_eq!(last_activity(100), Timestamp(5_000));
+}
