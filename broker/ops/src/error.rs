@@ -110,6 +110,14 @@ impl OpError {
         }
     }
 
+    /// Returns whether a leader could not read or write its log.
+    pub(crate) const fn is_storage_failure(&self) -> bool {
+        matches!(
+            self.code,
+            KafkaError::KafkaStorageError | KafkaError::CorruptMessage
+        )
+    }
+
     /// Sets the specific cause.
     #[must_use]
     pub(crate) const fn with_reason(mut self, reason: Reason) -> Self {

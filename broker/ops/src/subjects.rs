@@ -243,6 +243,7 @@ impl Ops {
             file_settings: Arc::clone(&file_settings),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             sticky: Arc::default(),
+            slow_reads: Arc::default(),
         });
         let consumers = Arc::new(ConsumerOps {
             metadata: Arc::clone(&metadata),

@@ -196,3 +196,16 @@ async fn consumer_that_stops_reading_its_stream_loses_its_partitions() {
     assert_eq!(broker.poll_values(&other).await, [0, 1, 2]);
     assert_eq!(stream.json().await["error_code"], 40403);
 }
+
+#[tokio::test]
+async fn restarted_worker_receives_the_events_that_it_has_acknowledged_but_not_committed() {
+    let broker = TestBroker::coordinating().await;
+    broker.produce_values(0, 0..2).await;
+    let settings = json!({ "auto.commit.enable": false });
+    let consumer = broker.create_consumer("a", settings).await;
+    let (id, _) = Stream::open(&broker, &consumer, EVENTS).await.event().await;
+    let mut resumed = Stream::resume(&broker, &consumer, EVENTS, &id).await;
+    assert_eq!(resumed.event().await.1, 1);
+    let mut restarted = Stream::open(&broker, &consumer, EVENTS).await;
+    assert_eq!(restarted.event().await.1, 0);
+}

@@ -32,12 +32,13 @@ use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 use super::authentication::anonymous_routes;
 use super::client_router::coordinated_routes;
 use super::error::HttpResult;
-use super::params::validate_path;
+use super::params::{PREFIXED_CONSUMER_TOKEN, validate_path};
 use super::record_stream::{StreamFormat, UNBUFFERED};
 use super::{Caller, HttpError, memory, request_body};
 
 /// The request headers that are forwarded to the coordinator. Credentials must never be among them.
-const FORWARDED_HEADERS: [HeaderName; 4] = [
+const FORWARDED_HEADERS: [HeaderName; 5] = [
+    HeaderName::from_static(PREFIXED_CONSUMER_TOKEN),
     HeaderName::from_static(headers::CONSUMER_TOKEN),
     header::ACCEPT,
     header::CONTENT_TYPE,

@@ -222,6 +222,8 @@ pub(super) fn bad_request(message: String) -> ApiError {
     ApiError::new(40002, message)
 }
 
+/// Another spelling of the header `Consumer-Token`.
+pub(super) const PREFIXED_CONSUMER_TOKEN: &str = "x-consumer-token";
 /// The spelling of `Idempotency-Key` that many other APIs use.
 const PREFIXED_IDEMPOTENCY_KEY: &str = "x-idempotency-key";
 /// Maximum length of a key, in bytes.

@@ -3,8 +3,9 @@
 use axum::body::Body;
 use axum::http::{Method, Request, StatusCode};
 use serde_json::{Value, json};
+use trimaran_broker_coordinators::groups::OFFSETS_TOPIC;
 use trimaran_test_broker::TestBroker;
-use trimaran_test_replicas::with_topic;
+use trimaran_test_replicas::{image, with_topic};
 
 use crate::consumers_test::ConsumerClient;
 use crate::test_client::HttpClient;
@@ -181,4 +182,64 @@ async fn poll_reports_that_its_assigned_topic_is_gone() {
     assert_eq!(response.status, StatusCode::CONFLICT, "{response:?}");
     let message = response.json()["message"].to_string();
     assert!(message.contains("have been deleted"), "{message}");
+}
+
+#[tokio::test]
+async fn request_that_would_ignore_its_arguments_is_rejected() {
+    let broker = TestBroker::coordinating().await;
+    let consumer = broker.create_consumer("a", Value::Null).await;
+    for (method, path, body, status) in [
+        (
+            Method::POST,
+            "positions?topic=t&partition=0&offset=0",
+            Value::Null,
+            422,
+        ),
+        (Method::POST, "positions/beginning", Value::Null, 422),
+        (
+            Method::POST,
+            "positions/end",
+            json!({ "partitions": [] }),
+            422,
+        ),
+        (
+            Method::POST,
+            "offsets?topic=t&partition=0&offset=1",
+            Value::Null,
+            422,
+        ),
+        (
+            Method::GET,
+            "records?timeout=0&isolation_level=read_committed",
+            Value::Null,
+            400,
+        ),
+        (
+            Method::GET,
+            "records?timeout=0&isolation_level=read_uncommitted",
+            Value::Null,
+            200,
+        ),
+    ] {
+        let response = broker
+            .send(method, &format!("{consumer}/{path}"), body)
+            .await;
+        assert_eq!(response.status, status, "{path}: {response:?}");
+    }
+}
+
+#[tokio::test]
+async fn waiting_poll_reads_a_partition_that_gets_its_first_leader() {
+    let broker = TestBroker::coordinating().await;
+    let consumer = broker.create_consumer("a", Value::Null).await;
+    let path = format!("{consumer}/records?timeout=25000");
+    let mut poll = std::pin::pin!(broker.get(&path));
+    let started = tokio::time::timeout(std::time::Duration::from_millis(200), &mut poll);
+    assert!(started.await.is_err());
+    let led = image("t", &[Some(1); 3]);
+    broker
+        .set_image(with_topic(&led, OFFSETS_TOPIC, 2, 3))
+        .await;
+    broker.produce_values(2, 7..8).await;
+    assert_eq!(poll.await.json()[0]["value"], 7);
 }

@@ -115,6 +115,7 @@ impl Fixture {
     ) -> OpResult<ConsumeOutcome> {
         let request = Consume {
             last_event: None,
+            isolation: None,
             attempt: None,
             name: name(),
             single_topic: None,

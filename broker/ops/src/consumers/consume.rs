@@ -9,10 +9,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use trimaran_api::headers;
+use trimaran_api::replica::Isolation;
 use trimaran_api::rest::EmbeddedFormat;
 use trimaran_api::rpc::{CallError, Response};
 use trimaran_broker_cluster::response_body::budgeted_body;
-use trimaran_broker_coordinators::groups::http_consumers::requests::{PlanRead, Update};
+use trimaran_broker_coordinators::groups::http_consumers::requests::{
+    GetSettings, PlanRead, Update,
+};
 use trimaran_broker_coordinators::groups::{CoordinationError, CoordinatorHandle};
 use trimaran_coordinator::{DeliveryId, ReadAttempt, ReadKind};
 use trimaran_metadata::MetadataVersion;
@@ -42,6 +45,9 @@ pub struct Consume {
     /// The last record that the client has of its previous stream. It acknowledges the records up to there.
     #[serde(default)]
     pub last_event: Option<StreamEvent>,
+    /// The isolation level that the client expects the consumer to have.
+    #[serde(default)]
+    pub isolation: Option<Isolation>,
     /// Set by a broker that forwards the request and reports the verdict. Earlier releases do neither.
     #[serde(default)]
     pub attempt: Option<ReadAttempt>,
@@ -316,13 +322,24 @@ async fn start_read(
             ConsumeRejection::OtherSubscription,
         ));
     }
+    if let Some(isolation) = request.isolation
+        && isolation != consumer.send(GetSettings).await?.isolation
+    {
+        let message =
+            "the consumer has another isolation level; set 'isolation.level' when you create it";
+        return Err(OpError::new(KafkaError::InvalidRequest, message));
+    }
     if let Some(event) = &request.last_event {
         consumer
             .send(Update::AcknowledgeEvent(event.clone()))
             .await?;
     }
     let plan = loop {
-        match consumer.send(PlanRead::Start(attempt)).await {
+        let start = match (&request.mode, &request.last_event) {
+            (ConsumeMode::Stream, None) => PlanRead::Restart(attempt),
+            _ => PlanRead::Start(attempt),
+        };
+        match consumer.send(start).await {
             Err(CoordinationError::VerdictPending) => consumer.await_verdict().await?,
             result => break result?,
         }

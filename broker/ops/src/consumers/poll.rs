@@ -6,6 +6,8 @@
 //! The caller's permissions are checked before and after every wait, and a wait ends as soon as an
 //! ACL change takes one of them away.
 
+use std::time::Duration;
+
 use tokio::time::Instant;
 use trimaran_broker_cluster::response_body::reserve_response;
 use trimaran_broker_coordinators::groups::http_consumers::requests::{Deliver, PlanRead, Update};
@@ -15,9 +17,13 @@ use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use super::LocalConsumer;
 use crate::records::json::{JsonEncoder, append_json_array};
-use crate::records::{CollectedRecords, PartitionCursor, ReadOptions};
+use crate::records::{CollectedRecords, PartitionCursor, PartitionRanges, ReadOptions};
 use crate::security::is_denial;
 use crate::{ByteShare, OpError, OpResult, Reason};
+
+/// How often a waiting poll tries to resolve a missing start offset. With `latest`, the consumer skips the
+/// records that a new leader receives until then.
+const START_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One poll for a consumer's records.
 pub(super) struct ConsumerPoll<'a> {
@@ -64,10 +70,9 @@ impl ConsumerPoll<'_> {
                 None => self.consumer.recheck_read(&plan.topics)?,
             }
             let has_records = !collected.pages.is_empty();
-            if !has_records && !collected.ranges.is_empty() {
-                self.consumer
-                    .send(Update::Skip(take_ranges(&mut collected)))
-                    .await?;
+            if !collected.skipped.is_empty() {
+                let skipped = take_ranges(&mut collected.skipped);
+                self.consumer.send(Update::Skip(skipped)).await?;
             }
             let out_of_range: Vec<_> = errors
                 .extract_if(.., |(_, _, error)| {
@@ -83,6 +88,12 @@ impl ConsumerPoll<'_> {
                 return Err(with_seek_advice(error));
             }
             let is_overdue = !has_reset && Instant::now() >= self.options.deadline;
+            if let Some((_, error)) = collected.storage_errors.pop_first()
+                && is_overdue
+                && !has_records
+            {
+                return Err(error);
+            }
             if (has_records || is_overdue)
                 && let Some(records) = self.deliver(collected).await?
             {
@@ -117,6 +128,8 @@ impl ConsumerPoll<'_> {
     /// Reads until there is enough data, the deadline passes, the plan changes, or the caller loses a
     /// permission.
     async fn collect_records(&self, plan: &mut ReadPlan) -> CollectedRecords {
+        let mut offsets = plan.positions.iter().map(|position| position.next_offset);
+        let lacks_start = offsets.any(|offset| offset.is_none());
         let positions = std::mem::take(&mut plan.positions).into_iter();
         let cursors = positions.filter_map(|position| {
             Some(PartitionCursor {
@@ -130,12 +143,24 @@ impl ConsumerPoll<'_> {
             tokio::select! {
                 () = self.consumer.wait_for_denial(&plan.topics) => {}
                 _ = plan.changes.changed() => {}
+                () = self.retry_starts(), if lacks_start => {}
             }
         };
         let LocalConsumer { ops, context, .. } = self.consumer;
         ops.records
             .read_many(context, cursors.collect(), self.options, interrupt)
             .await
+    }
+
+    /// Resolves the start offsets of partitions as soon as their leaders respond, which changes the plan.
+    /// Returns only after an error, which the next plan reports.
+    async fn retry_starts(&self) {
+        loop {
+            tokio::time::sleep(START_RETRY_INTERVAL).await;
+            if self.consumer.initialise_positions().await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Returns the response, unless the positions have moved since the records were read.
@@ -149,7 +174,7 @@ impl ConsumerPoll<'_> {
         let deliver = Deliver {
             attempt: self.attempt,
             id: self.delivery,
-            ranges: take_ranges(&mut collected),
+            ranges: take_ranges(&mut collected.ranges),
         };
         if self.attempt.kind == ReadKind::Stream {
             // In this order, the id of an event shows which records of its delivery precede it.
@@ -187,8 +212,8 @@ pub(super) fn consumer_encoder(settings: &ConsumerSettings) -> JsonEncoder {
     }
 }
 
-fn take_ranges(collected: &mut CollectedRecords) -> DeliveryRanges {
-    let ranges = std::mem::take(&mut collected.ranges).into_iter();
+fn take_ranges(ranges: &mut PartitionRanges) -> DeliveryRanges {
+    let ranges = std::mem::take(ranges).into_iter();
     ranges
         .map(|(id, range)| (id, OffsetRange::new(range.start, range.end)))
         .collect()

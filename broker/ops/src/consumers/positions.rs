@@ -262,8 +262,7 @@ impl GroupOperation for FetchConsumerOffsets {
 
 impl LocalConsumer<'_> {
     /// Sets the consumer's position in each of its partitions that has none yet, according to its
-    /// offset reset policy. The next read retries partitions whose leader is missing or does not
-    /// respond.
+    /// offset reset policy. A read retries the partitions whose leader is missing or does not respond.
     pub(super) async fn initialise_positions(self) -> OpResult<()> {
         let (settings, mut partitions) = self.send(GetPartitionsWithoutStart).await?;
         if partitions.is_empty() {
@@ -283,7 +282,10 @@ impl LocalConsumer<'_> {
         };
         let queries = stream::iter(partitions).map(query);
         let starts: Vec<_> = queries.buffer_unordered(QUERY_CONCURRENCY).collect().await;
-        let starts = starts.into_iter().flatten().collect();
-        Ok(self.send(Update::SetStartOffsets(starts)).await?)
+        let starts: Vec<_> = starts.into_iter().flatten().collect();
+        if !starts.is_empty() {
+            self.send(Update::SetStartOffsets(starts)).await?;
+        }
+        Ok(())
     }
 }

@@ -263,7 +263,9 @@ impl QueueOps {
         self.send_corrections(&request.group, request.holder, corrections)
             .await;
         received.share = admitted?;
-        let is_reported = |error: &OpError| !error.is_retriable || error.reason.is_some();
+        let is_reported = |error: &OpError| {
+            !error.is_retriable || error.reason.is_some() || error.is_storage_failure()
+        };
         partitions.retain(|it| !it.leases.is_empty() || it.error.as_ref().is_some_and(is_reported));
         received.partitions = partitions;
         Ok(has_progress)

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -19,6 +20,7 @@ use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{Offset, TopicIdPartition, TopicName};
 
 use super::json::JsonEncoder;
+use super::slow_reads::ReadKey;
 use super::{PartitionRead, RecordOps, RecordPage};
 use crate::security::is_denial;
 use crate::{OpError, OpResult, RequestContext};
@@ -30,7 +32,7 @@ const PARTITION_BYTES_MIN: usize = 256 * 1024;
 /// The delay before a read that made no progress is repeated, unless the partition changes.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// How long a leader that does not respond, for example on a hung disk, may delay the records of the others.
-const STALL_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long after its deadline a request that has no records yet still waits for such a leader.
 const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 
@@ -58,17 +60,25 @@ pub(crate) struct ReadOptions {
     pub(crate) deadline: Instant,
 }
 
+/// A range of offsets in each of several partitions.
+pub(crate) type PartitionRanges = BTreeMap<TopicIdPartition, Range<Offset>>;
+
 /// The results of all partitions that a read has reached.
 #[derive(Debug, Default)]
 #[must_use]
 pub(crate) struct CollectedRecords {
     /// JSON arrays of records, in the order in which they were read.
     pub(crate) pages: Vec<(TopicIdPartition, Vec<u8>)>,
-    /// The offsets that the read has passed, including those without a visible record.
-    pub(crate) ranges: BTreeMap<TopicIdPartition, Range<Offset>>,
+    /// For each partition in `pages`, the offsets from its cursor to the end of its last record.
+    pub(crate) ranges: PartitionRanges,
+    /// For the other partitions, the offsets that the read has passed because they have no visible record.
+    pub(crate) skipped: PartitionRanges,
     /// The partitions that cannot be read at their cursors, each with its offset. Errors that a retry
     /// resolves are not listed.
     pub(crate) errors: Vec<(TopicIdPartition, Offset, OpError)>,
+    /// The partitions whose log could not be read, even after retries. Another replica may take over, so
+    /// these errors should not hold up the records of other partitions.
+    pub(crate) storage_errors: BTreeMap<TopicIdPartition, OpError>,
     /// The total size of `pages`.
     pub(crate) bytes: usize,
     count: usize,
@@ -239,7 +249,15 @@ impl PartitionsReader<'_> {
                 records_max: self.options.records_max,
                 wait: Duration::ZERO,
             };
-            let page = self.ops.read_page(self.context, read, self.options.encoder);
+            let router = Arc::clone(&self.ops.router);
+            let (id, query) = (read.id, read.query());
+            let key = ReadKey::new(id, &query);
+            let batches = self.ops.slow_reads.run(key, query.bytes_max, async move {
+                router.read(id, query).await
+            });
+            let page = self
+                .ops
+                .encode_page(self.context, read, batches, self.options.encoder);
             self.running
                 .push(page.map(move |page| (index, page)).boxed());
             self.turns.push_back(index);
@@ -296,10 +314,17 @@ impl CollectedRecords {
             Ok(page) => page,
             Err(error) => return self.add_error(cursor, error),
         };
+        self.storage_errors.remove(&cursor.id);
         if page.count == 0 {
             // Markers and batches emptied by compaction contain no visible records; skip them.
             if let Some(end) = page.end.filter(|end| *end > cursor.offset) {
-                self.advance(cursor, end);
+                if !self.ranges.contains_key(&cursor.id) {
+                    self.skipped
+                        .entry(cursor.id)
+                        .or_insert(cursor.offset..end)
+                        .end = end;
+                }
+                cursor.offset = end;
             }
             return;
         }
@@ -311,26 +336,25 @@ impl CollectedRecords {
         }
         self.bytes = bytes;
         self.count = count;
-        self.advance(cursor, page.next);
+        let skipped = self.skipped.remove(&cursor.id);
+        let first = skipped.map_or(cursor.offset, |skipped| skipped.start);
+        self.ranges.entry(cursor.id).or_insert(first..page.next).end = page.next;
+        cursor.offset = page.next;
         self.pages.push((cursor.id, page.encoded));
     }
 
     fn add_error(&mut self, cursor: &PartitionCursor, error: OpError) {
-        if error.is_retriable {
+        let has_advanced =
+            self.ranges.contains_key(&cursor.id) || self.skipped.contains_key(&cursor.id);
+        if error.is_retriable && error.is_storage_failure() {
+            self.storage_errors.insert(cursor.id, error);
+        } else if error.is_retriable {
             tracing::debug!(partition = %cursor.id, %error, "a partition is temporarily unreadable");
-        } else if self.ranges.contains_key(&cursor.id) && !is_denial(&error) {
+        } else if has_advanced && !is_denial(&error) {
             // The partition's earlier offsets are delivered first, and the next read gets the error.
             self.is_full = true;
         } else {
             self.errors.push((cursor.id, cursor.offset, error));
         }
-    }
-
-    fn advance(&mut self, cursor: &mut PartitionCursor, end: Offset) {
-        self.ranges
-            .entry(cursor.id)
-            .or_insert(cursor.offset..end)
-            .end = end;
-        cursor.offset = end;
     }
 }

@@ -13,17 +13,19 @@ mod offsets;
 pub mod produce;
 mod read;
 mod search;
+mod slow_reads;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
-use trimaran_broker_cluster::peer::routing::PartitionRouter;
+use trimaran_broker_cluster::peer::routing::{PartitionRouter, RoutingError};
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_data_plane::replicas::Replicas;
 
 use self::produce::Sticky;
+use self::slow_reads::SlowReads;
 use crate::ReplicaSelector;
 use crate::leaders::Leaders;
 use crate::memory::MemoryBudgets;
@@ -35,7 +37,7 @@ use crate::traffic::Traffic;
 use crate::transactions::TransactionOps;
 
 pub use delete::{DeleteBefore, DeleteRecords};
-pub(crate) use many::{CollectedRecords, PartitionCursor, ReadOptions};
+pub(crate) use many::{CollectedRecords, PartitionCursor, PartitionRanges, ReadOptions};
 pub use offsets::{
     AuthorizedTopic, ListedOffset, OffsetQuery, OffsetReader, OffsetSpec, ReplicaAddress,
 };
@@ -68,4 +70,5 @@ pub struct RecordOps {
     pub(crate) streams: Arc<Semaphore>,
     /// Tracks the current partition for records without a key.
     pub(crate) sticky: Arc<Sticky>,
+    pub(crate) slow_reads: Arc<SlowReads<Result<PartitionRecords, RoutingError>>>,
 }

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, ReadQuery, TimestampQuery};
+use trimaran_broker_cluster::peer::routing::RoutingError;
 use trimaran_broker_cluster::response_body::reserve_response;
 use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_data_plane::partition::PartitionRecords;
 use trimaran_records::{BatchHeader, decompression_effort};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX, REQUEST_RECORDS_MAX};
@@ -68,6 +70,19 @@ pub struct PartitionRead {
     pub records_max: usize,
     /// How long to wait for the first record.
     pub wait: Duration,
+}
+
+impl PartitionRead {
+    /// Returns the query for the leader.
+    pub(super) fn query(&self) -> ReadQuery {
+        ReadQuery {
+            offset: self.offset,
+            bytes_max: self.batch_bytes_max,
+            bytes_min: 1,
+            wait_ms: u64::try_from(self.wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX),
+            isolation: self.isolation,
+        }
+    }
 }
 
 /// The result of a single read.
@@ -183,16 +198,21 @@ impl RecordOps {
         read: PartitionRead,
         encoder: JsonEncoder,
     ) -> OpResult<RecordPage> {
+        let batches = self.router.read(read.id, read.query());
+        self.encode_page(context, read, batches, encoder).await
+    }
+
+    /// Like [`Self::read_page`], with the caller's way of getting the batches.
+    pub(super) async fn encode_page(
+        &self,
+        context: &RequestContext,
+        read: PartitionRead,
+        batches: impl Future<Output = Result<PartitionRecords, RoutingError>>,
+        encoder: JsonEncoder,
+    ) -> OpResult<RecordPage> {
         self.authorizer
             .require_on_topic(context, Operation::Read, read.topic.as_str())?;
-        let query = ReadQuery {
-            offset: read.offset,
-            bytes_max: read.batch_bytes_max,
-            bytes_min: 1,
-            wait_ms: u64::try_from(read.wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX),
-            isolation: read.isolation,
-        };
-        let records = self.router.read(read.id, query).await;
+        let records = batches.await;
         self.authorizer.reject_if_denied(
             context,
             Operation::Read,

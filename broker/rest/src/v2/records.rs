@@ -122,10 +122,15 @@ fn parse_start(query: &QueryArgs) -> Result<ReadStart, ApiError> {
 
 /// Parses the `isolation_level` parameter, which corresponds to Kafka's `isolation.level`.
 pub(super) fn parse_isolation(query: &QueryArgs) -> Result<Isolation, ApiError> {
+    Ok(requested_isolation(query)?.unwrap_or_default())
+}
+
+/// Like [`parse_isolation`], but returns `None` without the parameter.
+pub(super) fn requested_isolation(query: &QueryArgs) -> Result<Option<Isolation>, ApiError> {
     let Some(text) = query.text("isolation_level").or(query.text("isolation")) else {
-        return Ok(Isolation::default());
+        return Ok(None);
     };
-    text.parse().map_err(|cause: UnknownIsolation| {
+    text.parse().map(Some).map_err(|cause: UnknownIsolation| {
         let truncated: String = text.chars().take(64).collect();
         bad_request(format!(
             "invalid value '{truncated}' for 'isolation_level': {cause}"

@@ -106,7 +106,11 @@ pub struct SubscriptionBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topics: Option<Vec<TopicName>>,
     /// Every topic whose whole name matches this regular expression.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(
+        alias = "topicPattern",
+        alias = "pattern",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub topic_pattern: Option<String>,
 }
 
@@ -175,7 +179,7 @@ pub struct ConsumerTime {
 #[serde(default)]
 pub struct CommitBody {
     /// Offsets of the last processed records. Each offset plus one is committed.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "offset", skip_serializing_if = "Option::is_none")]
     pub offsets: Option<Vec<ConsumerOffset>>,
     /// Offsets of the next records to read. They are committed unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -187,10 +191,14 @@ pub struct CommitBody {
 #[serde(default)]
 pub struct SeekBody {
     /// The next record to read, by offset. It may also be named `partitions`, as in a commit.
-    #[serde(alias = "partitions", deserialize_with = "lenient::or_default")]
+    #[serde(
+        alias = "offset",
+        alias = "partitions",
+        deserialize_with = "lenient::or_default"
+    )]
     pub offsets: Vec<ConsumerOffset>,
     /// The next record to read, by time: the first record at or after the timestamp.
-    #[serde(deserialize_with = "lenient::or_default")]
+    #[serde(alias = "timestamp", deserialize_with = "lenient::or_default")]
     pub timestamps: Vec<ConsumerTime>,
 }
 

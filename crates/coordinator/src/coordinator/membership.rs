@@ -1,6 +1,8 @@
 //! The coordinator's entry points for the consumer group protocol (KIP-848).
 
-use trimaran_types::MonotonicTime;
+use std::collections::BTreeSet;
+
+use trimaran_types::{MonotonicTime, TopicIdPartition};
 
 use super::Coordinator;
 use crate::consumer::{self, CurrentAssignment, MemberState};
@@ -73,6 +75,17 @@ impl Coordinator {
     pub fn subscription(&self, group: &GroupId, member: &MemberId) -> Option<&Subscription> {
         let members = &self.groups.get(group)?.consumer.members;
         members.get(member).map(|member| &member.subscription)
+    }
+
+    /// Returns the member's epoch and all partitions that it owns, if it still has to release some of them.
+    pub fn assignment_before_release(
+        &self,
+        group: &GroupId,
+        member: &MemberId,
+    ) -> Option<(MemberEpoch, BTreeSet<TopicIdPartition>)> {
+        let current = self.groups.get(group)?.consumer.current.get(member)?;
+        let owned = current.assigned.iter().chain(&current.releasing);
+        (current.state == MemberState::Releasing).then(|| (current.epoch, owned.copied().collect()))
     }
 
     /// Checks that a member may fetch offsets under this epoch. Only consumer-protocol groups restrict that.

@@ -3,6 +3,7 @@
 //! A delivery lists its records by partition and offset, so one record's place shows all that precede it.
 //! The stream's recent ranges are only in memory. After an unknown event, the stream repeats records.
 
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 use trimaran_types::{Offset, TopicIdPartition};
@@ -10,42 +11,105 @@ use trimaran_types::{Offset, TopicIdPartition};
 use super::{CheckpointDue, ConsumerProgress, DeliveryId, DeliveryRanges, OffsetsByPartition};
 use crate::OffsetRange;
 
-/// The most ranges that a stream remembers, unless one delivery has more.
-const RANGES_MAX: usize = 1_024;
+/// The number of ranges that a stream remembers, besides [`RANGES_PER_PARTITION`].
+const RANGES_BASE: usize = 1_024;
+/// A delivery has a range for each partition with records, so a wide consumer needs a longer history.
+const RANGES_PER_PARTITION: usize = 32;
+
+/// The records of one partition in one delivery.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct SentRange {
+    delivery: DeliveryId,
+    partition: TopicIdPartition,
+    offsets: OffsetRange,
+    /// Whether the partition's position no longer follows from this range. Its events still show which
+    /// records of other partitions the client has.
+    is_outdated: bool,
+}
 
 /// The latest ranges of the current stream, in the order in which they were sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub(super) struct StreamHistory(VecDeque<(DeliveryId, TopicIdPartition, OffsetRange)>);
+pub(super) struct StreamHistory {
+    ranges: VecDeque<SentRange>,
+    /// The acknowledged event after which the next stream begins.
+    last_event: Option<SentRange>,
+}
 
 impl StreamHistory {
-    pub(super) fn record(&mut self, delivery: DeliveryId, ranges: &DeliveryRanges) {
-        let excess = (self.0.len() + ranges.len()).saturating_sub(RANGES_MAX);
-        self.0.drain(..excess.min(self.0.len()));
-        self.0
-            .extend(ranges.iter().map(|(id, range)| (delivery, *id, *range)));
+    /// Adds a delivery to a consumer that has `partition_count` partitions.
+    pub(super) fn record(
+        &mut self,
+        delivery: DeliveryId,
+        ranges: &DeliveryRanges,
+        partition_count: usize,
+    ) {
+        let ranges_max = RANGES_BASE + RANGES_PER_PARTITION * partition_count;
+        let excess = (self.ranges.len() + ranges.len()).saturating_sub(ranges_max);
+        self.ranges.drain(..excess.min(self.ranges.len()));
+        self.ranges
+            .extend(ranges.iter().map(|(partition, offsets)| SentRange {
+                delivery,
+                partition: *partition,
+                offsets: *offsets,
+                is_outdated: false,
+            }));
     }
 
-    /// Forgets the ranges of partitions whose positions no longer follow from them.
-    pub(super) fn forget(&mut self, is_selected: impl Fn(&TopicIdPartition) -> bool) {
-        self.0.retain(|(_, id, _)| !is_selected(id));
+    /// Marks the ranges of partitions whose positions no longer follow from them.
+    pub(super) fn invalidate(&mut self, is_selected: impl Fn(&TopicIdPartition) -> bool) {
+        for sent in &mut self.ranges {
+            sent.is_outdated |= is_selected(&sent.partition);
+        }
+    }
+
+    /// Begins the history of a read that starts at `positions`. If none of its events arrives, the client
+    /// resumes after the same event again.
+    pub(super) fn begin(&mut self, positions: impl Iterator<Item = (TopicIdPartition, Offset)>) {
+        let Some(last_event) = std::mem::take(self).last_event else {
+            return;
+        };
+        self.ranges
+            .extend(positions.map(|(partition, offset)| SentRange {
+                delivery: last_event.delivery,
+                partition,
+                offsets: OffsetRange::new(offset, offset),
+                is_outdated: false,
+            }));
+        self.ranges.push_back(last_event);
     }
 
     /// Returns where the partitions in the history stood after the record at `offset`, if that is in it.
-    fn positions_after(
-        &self,
+    fn resume_after(
+        &mut self,
         delivery: DeliveryId,
-        partition: TopicIdPartition,
+        is_partition: impl Fn(TopicIdPartition) -> bool,
         offset: Offset,
     ) -> Option<OffsetsByPartition> {
-        let event = self.0.iter().position(|(sent_in, id, range)| {
-            (*sent_in, *id) == (delivery, partition) && (range.first..range.end).contains(&offset)
+        let event = self.ranges.iter().position(|sent| {
+            sent.delivery == delivery
+                && (sent.offsets.first..sent.offsets.end).contains(&offset)
+                && is_partition(sent.partition)
         })?;
-        let earlier = self.0.range(..event);
-        let mut positions: OffsetsByPartition =
-            earlier.map(|(_, id, range)| (*id, range.end)).collect();
-        positions.insert(partition, offset.next());
-        for (_, id, range) in self.0.range(event..) {
-            positions.entry(*id).or_insert(range.first);
+        self.last_event = Some(SentRange {
+            offsets: OffsetRange::new(offset, offset.next()),
+            is_outdated: true,
+            ..self.ranges[event]
+        });
+        let mut positions = OffsetsByPartition::new();
+        for (index, sent) in self
+            .ranges
+            .iter()
+            .enumerate()
+            .filter(|(_, sent)| !sent.is_outdated)
+        {
+            let position = positions
+                .entry(sent.partition)
+                .or_insert(sent.offsets.first);
+            match index.cmp(&event) {
+                Ordering::Less => *position = sent.offsets.end,
+                Ordering::Equal => *position = offset.next(),
+                Ordering::Greater => {}
+            }
         }
         Some(positions)
     }
@@ -57,10 +121,10 @@ impl ConsumerProgress {
     pub fn acknowledge_event(
         &mut self,
         delivery: DeliveryId,
-        partition: TopicIdPartition,
+        is_partition: impl Fn(TopicIdPartition) -> bool,
         offset: Offset,
     ) {
-        let Some(positions) = self.history.positions_after(delivery, partition, offset) else {
+        let Some(positions) = self.history.resume_after(delivery, is_partition, offset) else {
             return;
         };
         for (id, position) in &mut self.positions {
@@ -124,7 +188,11 @@ mod tests {
     }
 
     fn resume(progress: &mut ConsumerProgress, delivery: u64, index: u32, offset: i64) -> Vec<i64> {
-        progress.acknowledge_event(DeliveryId(delivery), partition(index), Offset(offset));
+        progress.acknowledge_event(
+            DeliveryId(delivery),
+            |id| id == partition(index),
+            Offset(offset),
+        );
         progress.start(stream(100)).unwrap();
         progress
             .read_bounds()
@@ -145,6 +213,7 @@ mod tests {
         assert_eq!(resume(&mut streamed(), 1, 0, 7), [0, 0, 0]);
         let mut progress = streamed();
         resume(&mut progress, 2, 1, 1);
+        progress.record_commit(partition(0), Offset(2));
         assert_eq!(resume(&mut progress, 2, 1, 1), [8, 2, 3]);
     }
 
@@ -157,5 +226,29 @@ mod tests {
             Some((Offset(2), trimaran_types::Timestamp(0)))
         });
         assert_eq!(resume(&mut progress, 3, 1, 6), [1, 7, 2]);
+    }
+
+    #[test]
+    fn event_of_a_revoked_partition_acknowledges_the_others() {
+        let mut progress = streamed();
+        progress.revoke(partition(1));
+        assert_eq!(resume(&mut progress, 2, 1, 1), [8, 3]);
+    }
+
+    #[test]
+    fn history_grows_with_the_partitions() {
+        let mut history = StreamHistory::default();
+        for delivery in 0..30 {
+            let offsets = OffsetRange::new(Offset(delivery), Offset(delivery + 1));
+            let ranges = (0..300).map(|index| (partition(index), offsets)).collect();
+            history.record(DeliveryId(delivery.unsigned_abs()), &ranges, 300);
+        }
+        let positions = history.resume_after(DeliveryId(0), |id| id == partition(299), Offset(0));
+        assert!(
+            positions
+                .unwrap()
+                .values()
+                .all(|position| *position == Offset(1))
+        );
     }
 }

@@ -10,6 +10,7 @@ use super::{
     Checkpoint, CheckpointDue, DeliveryId, DeliveryRanges, DeliveryVerdict, OffsetsByPartition,
     ReadAttempt, ReadError, ReadKind, UnknownDeliveries,
 };
+use crate::OffsetRange;
 
 /// The most unconfirmed deliveries. A client with tokens has one for each copy of its request.
 const DELIVERIES_MAX: usize = 8;
@@ -34,6 +35,8 @@ pub(super) struct Position {
     pub(super) has_uncommitted_records: bool,
     /// Whether an earlier coordinator may have delivered more without storing that.
     pub(super) is_uncertain: bool,
+    /// The latest run of skipped offsets. A client cannot name them in a commit, because they have no record.
+    pub(super) skipped: Option<OffsetRange>,
 }
 
 impl Position {
@@ -119,7 +122,7 @@ impl ConsumerProgress {
             true => position.restart_at,
             false => position.processed,
         };
-        unconfirmed.map(|range| range.end).max().max(received) > finished
+        position.is_uncertain || unconfirmed.map(|range| range.end).max().max(received) > finished
     }
 
     /// Returns whether the latest read is a stream.
@@ -170,7 +173,11 @@ impl ConsumerProgress {
             Continuation::Rewind => self.rewind(),
         }
         let stored_deliveries = self.stores_deliveries();
-        self.history = StreamHistory::default();
+        let starts = self
+            .positions
+            .iter()
+            .filter_map(|(id, position)| Some((*id, position.received?)));
+        self.history.begin(starts);
         self.reader = Some(attempt);
         if stored_deliveries != self.stores_deliveries() {
             self.due = CheckpointDue::Now;
@@ -270,7 +277,7 @@ impl ConsumerProgress {
             self.abandon_deliveries(|it| it.id == oldest);
         }
         if attempt.kind == ReadKind::Stream {
-            self.history.record(id, &ranges);
+            self.history.record(id, &ranges, self.positions.len());
         }
         self.deliveries.push(Delivery {
             id,
@@ -288,6 +295,11 @@ impl ConsumerProgress {
             let Some(position) = self.positions.get_mut(id) else {
                 continue;
             };
+            let adjacent = position
+                .skipped
+                .filter(|skipped| skipped.end == range.first);
+            let first = adjacent.map_or(range.first, |skipped| skipped.first);
+            position.skipped = Some(OffsetRange::new(first, range.end));
             let offsets = [
                 &mut position.restart_at,
                 &mut position.processed,
@@ -388,8 +400,8 @@ impl ConsumerProgress {
     }
 
     /// Returns to the uncommitted records for a client that has received nothing. With manual commits,
-    /// the polls of its earlier process do not show that those records were processed.
-    fn restart(&mut self) {
+    /// the polls and event ids of its earlier process do not show that those records were processed.
+    pub fn restart(&mut self) {
         if !self.commits_manually {
             return;
         }
@@ -428,7 +440,7 @@ impl ConsumerProgress {
 
     /// Moves the position in an assigned partition. Earlier deliveries no longer affect it.
     pub fn seek(&mut self, id: TopicIdPartition, offset: Offset) {
-        self.history.forget(|sent| *sent == id);
+        self.history.invalidate(|sent| *sent == id);
         if let Some(position) = self.positions.get_mut(&id) {
             (position.received, position.processed) = (Some(offset), Some(offset));
             position.restart_at = Some(offset);
@@ -467,13 +479,13 @@ impl ConsumerProgress {
             && let Some(position) = self.positions.get_mut(&id)
         {
             position.received = None;
-            self.history.forget(|sent| *sent == id);
+            self.history.invalidate(|sent| *sent == id);
         }
     }
 
     /// Takes away a partition without the client's knowledge.
     pub fn revoke(&mut self, id: TopicIdPartition) {
-        self.history.forget(|sent| *sent == id);
+        self.history.invalidate(|sent| *sent == id);
         if let Some(end) = self
             .positions
             .remove(&id)
@@ -489,7 +501,7 @@ impl ConsumerProgress {
     pub fn retain(&mut self, is_kept: impl Fn(&TopicIdPartition) -> bool) {
         self.positions.retain(|id, _| is_kept(id));
         self.uncovered.retain(|id, _| is_kept(id));
-        self.history.forget(|id| !is_kept(id));
+        self.history.invalidate(|id| !is_kept(id));
         for delivery in &mut self.deliveries {
             delivery.ranges.retain(|id, _| is_kept(id));
         }
@@ -544,7 +556,10 @@ impl ConsumerProgress {
         if ranges.any(|it| it.first <= *received && offset <= it.end) {
             *received = offset.max(*received);
         }
-        position.has_uncommitted_records = offset < *received;
+        let is_rest_skipped = position
+            .skipped
+            .is_some_and(|skipped| skipped.first <= offset && *received <= skipped.end);
+        position.has_uncommitted_records = offset < *received && !is_rest_skipped;
         (position.committed, position.processed) = (Some(offset), Some(offset));
         position.restart_at = Some(offset);
         self.due = CheckpointDue::Now;
@@ -579,7 +594,6 @@ pub(super) fn raise(offsets: &mut OffsetsByPartition, id: TopicIdPartition, end:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::OffsetRange;
     use crate::http_consumer::interleavings_test::partition;
 
     #[test]
@@ -615,6 +629,26 @@ mod tests {
             let (_, start, _) = progress.read_bounds().next().unwrap();
             assert_eq!(start, Some(Offset(expected)));
         }
+    }
+
+    #[test]
+    fn commit_of_the_last_record_covers_the_markers_after_it() {
+        let (mut progress, id) = (ConsumerProgress::new(true), partition());
+        let range = |first, end| [(id, OffsetRange::new(Offset(first), Offset(end)))].into();
+        progress.assign(&[id].into(), |_| Some((Offset(0), Timestamp(0))));
+        let stream = ReadAttempt {
+            id: DeliveryId(1),
+            kind: ReadKind::Stream,
+        };
+        progress.start(stream).unwrap();
+        progress.deliver(stream, stream.id, range(0, 2)).unwrap();
+        progress.judge(stream.id, DeliveryVerdict::Written);
+        progress.skip(&range(2, 3));
+        progress.skip(&range(3, 4));
+        progress.record_commit(id, Offset(1));
+        assert!(progress.is_processing(id));
+        progress.record_commit(id, Offset(2));
+        assert!(!progress.is_processing(id));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! more of their records. It releases them with its next read, with a commit that covers the records, or
 //! after a timeout. Its successor therefore does not receive the records that it is working on.
 
+use trimaran_coordinator::MemberId;
 use trimaran_types::{MonotonicTime, TopicIdPartition};
 
 use super::consumer::ConsumerSubscription;
@@ -61,6 +62,20 @@ impl Shard {
             deadline,
         });
         self.consumers.next_expiry = earlier(self.consumers.next_expiry, deadline);
+    }
+
+    /// Gives a loaded consumer the partitions that it was handing over, which it would release by joining again.
+    pub(super) fn resume_hand_over(&mut self, name: &ConsumerName) {
+        let member = MemberId::new(&name.instance).ok();
+        let assignment =
+            member.and_then(|member| self.groups.assignment_before_release(&name.group, &member));
+        let Some((epoch, partitions)) = assignment else {
+            return;
+        };
+        self.add_partitions(name, &partitions);
+        if let Some(consumer) = self.consumers.get_mut(name) {
+            consumer.epoch = Some(epoch);
+        }
     }
 
     /// Completes the consumer's hand-over, if it has one.

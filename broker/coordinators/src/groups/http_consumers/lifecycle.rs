@@ -322,12 +322,15 @@ impl Shard {
                 self.add_partitions(&name, &partitions);
             } else if consumer.subscription == ConsumerSubscription::Unsubscribed {
                 self.add_partitions(&name, &BTreeSet::new());
-            } else if let Err(error) = self.send_heartbeat(&name) {
-                tracing::warn!(
-                    %error,
-                    ?name,
-                    "an HTTP consumer cannot rejoin its group; retrying on its next poll"
-                );
+            } else {
+                self.resume_hand_over(&name);
+                if let Err(error) = self.send_heartbeat(&name) {
+                    tracing::warn!(
+                        %error,
+                        ?name,
+                        "an HTTP consumer cannot rejoin its group; retrying on its next poll"
+                    );
+                }
             }
         }
         let groups: Vec<_> = self.consumers.groups().cloned().collect();

@@ -80,6 +80,8 @@ struct Client {
     auto_commit: bool,
     /// The assigned partitions; `None` until a read resolves the start of one without a committed offset.
     partitions: BTreeMap<TopicIdPartition, Option<Progress>>,
+    /// The assigned partitions that it is about to release, even if the group then assigns them to it again.
+    handing_over: BTreeSet<TopicIdPartition>,
     /// The ends of the uncommitted records of revoked and rewound partitions.
     revoked: Offsets,
     /// Whether a partition was revoked or rewound since the last commit without a body.
@@ -193,6 +195,7 @@ impl World {
             Step::Wait { ms } => self.wait(ms),
             Step::Failover => self.failover(),
         }
+        self.shard.finish_hand_over_if_due(&name(consumer));
         self.append_to_log();
         self.check_committed_offsets();
         self.follow_assignments();
@@ -270,9 +273,14 @@ impl World {
     fn follow_assignments(&mut self) {
         let consumers = &self.shard.consumers;
         for (consumer, client) in &mut self.clients {
-            let held = &consumers.get(&name(*consumer)).expect("it exists").progress;
+            let actual = consumers.get(&name(*consumer)).expect("it exists");
+            let held = &actual.progress;
+            let handing_over = held.partitions().filter(|id| actual.is_handing_over(*id));
+            let was_handing_over =
+                std::mem::replace(&mut client.handing_over, handing_over.collect());
             for (id, progress) in std::mem::take(&mut client.partitions) {
-                if held.holds(id) {
+                let is_released = was_handing_over.contains(&id) && !actual.is_handing_over(id);
+                if held.holds(id) && !is_released {
                     client.partitions.insert(id, progress);
                     continue;
                 }
@@ -362,7 +370,21 @@ impl World {
     /// Checks that a new poll or stream starts directly after the acknowledged records.
     fn check_start(&mut self, consumer: usize, plan: &ReadPlan) {
         self.check_committed_offsets();
-        // The read has completed the consumer's hand-over.
+        // The read rewinds every partition, also those whose hand-over it then completes.
+        let client = self.client(consumer);
+        for (id, progress) in &mut client.partitions {
+            let Some(progress) = progress
+                .as_mut()
+                .filter(|_| client.handing_over.contains(id))
+            else {
+                continue;
+            };
+            if !client.has_failed_over {
+                progress.received = progress.acknowledged;
+            } else if client.may_lose_deliveries {
+                progress.received = progress.durable.min(progress.acknowledged);
+            }
+        }
         self.follow_assignments();
         let now_ms = self.now_ms;
         let client = self.client(consumer);
@@ -619,7 +641,7 @@ impl World {
     /// Replaces the shard with one that has only the log.
     fn failover(&mut self) {
         self.append_to_log();
-        self.shard = empty_shard();
+        let previous = std::mem::replace(&mut self.shard, empty_shard());
         for (timestamp, record) in &self.log {
             self.shard.replay(&LogRecord {
                 timestamp: *timestamp,
@@ -631,7 +653,24 @@ impl World {
         self.shard.set_time(MonotonicTime(self.now_ms), self.wall());
         self.shard.start();
         assert_eq!(self.group_offsets(), self.committed);
-        for client in self.clients.values_mut() {
+        for (consumer, client) in &mut self.clients {
+            let holds = |shard: &Shard, id| {
+                shard
+                    .consumers
+                    .get(&name(*consumer))
+                    .unwrap()
+                    .progress
+                    .holds(id)
+            };
+            for (id, progress) in &client.partitions {
+                if progress.is_some_and(|progress| progress.received > progress.acknowledged) {
+                    assert_eq!(
+                        holds(&self.shard, *id),
+                        holds(&previous, *id),
+                        "the failover ended the hand-over of {id}"
+                    );
+                }
+            }
             let commits_manually = !client.auto_commit || client.has_committed_all;
             client.may_lose_deliveries |= client.stream.take().is_some() || !commits_manually;
             client.has_committed_all &= !client.may_lose_deliveries;

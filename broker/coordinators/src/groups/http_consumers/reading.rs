@@ -1,6 +1,7 @@
 //! Plans the reads of HTTP consumers, and records their deliveries.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -142,11 +143,15 @@ impl Shard {
         name: &ConsumerName,
         event: &StreamEvent,
     ) -> Result<(), CoordinationError> {
-        let id = self.image.resolve_partition_id(&event.partition);
+        let image = Arc::clone(&self.image);
+        // A deleted topic has no name any more. If several match, the first one acknowledges the least.
+        let is_partition = |id: TopicIdPartition| {
+            let topic = image.topics.get(id.topic_id);
+            id.partition == event.partition.partition
+                && topic.is_none_or(|topic| topic.name == event.partition.topic)
+        };
         let progress = &mut self.touch_consumer(name)?.progress;
-        if let Some(id) = id {
-            progress.acknowledge_event(event.delivery, id, event.offset);
-        }
+        progress.acknowledge_event(event.delivery, is_partition, event.offset);
         Ok(())
     }
 
@@ -190,6 +195,7 @@ impl Shard {
         let commits_start = is_member && consumer.settings.reset == OffsetReset::Latest;
         let mut started = starts.to_vec();
         started.retain(|(id, start)| consumer.progress.resolve_start(*id, *start) && commits_start);
+        consumer.notify_changed();
         let mut to_commit: Vec<_> = started
             .into_iter()
             .filter_map(|(id, start)| self.position_to_commit(id, start))

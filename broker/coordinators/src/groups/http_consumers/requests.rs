@@ -151,6 +151,8 @@ impl ConsumerAction for JoinConsumer {
 pub enum PlanRead {
     /// `Shard::start_read`.
     Start(ReadAttempt),
+    /// Like `Start`, for a client that has none of the uncommitted records.
+    Restart(ReadAttempt),
     /// `Shard::plan_read`.
     Continue(ReadAttempt),
 }
@@ -162,6 +164,10 @@ impl ConsumerAction for PlanRead {
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<ReadPlan> {
         match self {
             Self::Start(attempt) => shard.start_read(name, attempt),
+            Self::Restart(attempt) => {
+                shard.touch_consumer(name)?.progress.restart();
+                shard.start_read(name, attempt)
+            }
             Self::Continue(attempt) => shard.plan_read(name, attempt),
         }
     }

@@ -35,10 +35,10 @@ struct CommitAllBody {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct EmptySeekBody {
-    #[serde(rename = "offsets", alias = "partitions")]
-    _offsets: IgnoredAny,
-    #[serde(rename = "timestamps")]
-    _timestamps: IgnoredAny,
+    #[serde(alias = "offset", alias = "partitions")]
+    offsets: Option<IgnoredAny>,
+    #[serde(alias = "timestamp")]
+    timestamps: Option<IgnoredAny>,
 }
 
 /// Commits the offsets in the body or, if there are none, all records that were delivered.
@@ -60,6 +60,13 @@ pub(crate) async fn commit(
     let to_commit = if offsets.is_none() && partitions.is_none() {
         // A misspelled field must not turn a commit of specific offsets into a commit of everything.
         parse::<CommitAllBody>(&body)?;
+        if ["topic", "partition", "offset"]
+            .into_iter()
+            .any(|name| query.text(name).is_some())
+        {
+            let message = "a commit names its offsets in the body, as in {\"offsets\": [{\"topic\": \"t\", \"partition\": 0, \"offset\": 7}]}";
+            return Err(ApiError::new(422, message).into());
+        }
         OffsetsToCommit::Delivered
     } else {
         // Confluent's `offsets` name the last processed record, Redpanda's `partitions` the next one.
@@ -146,7 +153,14 @@ pub(crate) async fn seek(
     let body: SeekBody = parse(&bytes)?;
     if body == SeekBody::default() {
         // A misspelled field must not turn a seek into a success without an effect.
-        parse::<EmptySeekBody>(&bytes)?;
+        let EmptySeekBody {
+            offsets,
+            timestamps,
+        } = parse(&bytes)?;
+        if offsets.is_none() && timestamps.is_none() {
+            let message = "the body specifies no position: send 'offsets' or 'timestamps'";
+            return Err(ApiError::new(422, message).into());
+        }
     }
     let mut targets = Vec::new();
     for entry in body.offsets {
@@ -196,6 +210,10 @@ async fn seek_all(
     body: ConsumerPartitions,
     target: SeekTarget,
 ) -> HttpResult {
+    if body.partitions.is_empty() {
+        let message = "the body specifies no partitions: send 'partitions', as `GET …/assignments` returns them";
+        return Err(ApiError::new(422, message).into());
+    }
     let targets = listed_partitions(body).into_iter().map(|it| (it, target));
     ops.consumers
         .seek_consumer(context, name, targets.collect())

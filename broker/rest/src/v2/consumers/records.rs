@@ -18,6 +18,7 @@ use crate::content_type::is_accepted;
 use crate::error::HttpResult;
 use crate::params::{PathParams, QueryArgs, topic_name};
 use crate::record_stream::{StreamFormat, UNBUFFERED, last_event};
+use crate::v2::records::requested_isolation;
 use crate::{Caller, RestCompat};
 
 /// Returns the consumer's next records, waiting for the first one if necessary.
@@ -60,6 +61,7 @@ async fn consume(
             Some(_) => last_event(query, headers)?,
             None => None,
         },
+        isolation: requested_isolation(query)?,
         attempt: None,
     };
     let outcome = ops.consumers.consume(context, request).await;

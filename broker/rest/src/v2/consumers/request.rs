@@ -21,7 +21,7 @@ use trimaran_types::{KafkaError, TopicPartition};
 
 use crate::content_type::V2;
 use crate::error::json_bytes;
-use crate::params::{PathParams, QueryArgs};
+use crate::params::{PREFIXED_CONSUMER_TOKEN, PathParams, QueryArgs};
 use crate::{HttpError, request_body};
 
 /// The names of the query parameter with the token.
@@ -129,8 +129,9 @@ pub(super) fn token(
     let in_query = TOKEN_PARAMETERS
         .into_iter()
         .filter_map(|name| query.all(name).into_iter().next());
-    let in_header = headers
-        .get(CONSUMER_TOKEN)
+    let in_header = [CONSUMER_TOKEN, PREFIXED_CONSUMER_TOKEN]
+        .into_iter()
+        .filter_map(|name| headers.get(name))
         .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
     let mut found = None;
     for text in in_query.chain(in_header) {
