@@ -169,7 +169,7 @@ async fn a_commit_applies_exactly_the_offsets_in_its_body() {
     let path = format!("{consumer}/offsets");
     let at = |partition, offset| json!([{ "topic": "t", "partition": partition, "offset": offset, "metadata": "m" }]);
     for (body, status, expected) in [
-        (json!({ "offset": at(0, 1) }), 422, json!([])),
+        (json!({ "ofsets": at(0, 1) }), 422, json!([])),
         (at(0, 1)[0].clone(), 422, json!([])),
         (json!({ "offsets": [] }), 200, json!([])),
         (

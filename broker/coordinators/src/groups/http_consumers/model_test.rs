@@ -373,10 +373,9 @@ impl World {
         // The read rewinds every partition, also those whose hand-over it then completes.
         let client = self.client(consumer);
         for (id, progress) in &mut client.partitions {
-            let Some(progress) = progress
-                .as_mut()
-                .filter(|_| client.handing_over.contains(id))
-            else {
+            let is_planned = plan.positions.iter().any(|position| position.id == *id);
+            let is_released = !is_planned || client.handing_over.contains(id);
+            let Some(progress) = progress.as_mut().filter(|_| is_released) else {
                 continue;
             };
             if !client.has_failed_over {

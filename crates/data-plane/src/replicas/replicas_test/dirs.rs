@@ -163,12 +163,11 @@ async fn only_log_of_a_leaderless_partition_is_served_from_any_directory() {
     let leaderless = PartitionChange {
         leader: Some(None),
         isr: Some(Vec::new()),
+        directories: Some(vec![directory(ONE, 0), directory(TWO, 1)]),
         eligible_leader_replicas: Some(vec![TWO]),
         ..PartitionChange::new(id.topic_id, id.partition, ChangeReason::Elected)
     };
     pair.quorum.change(&[leaderless.into()]);
-    let [to, from] = [0, 1].map(|number| pair.dir_path(ONE, number).join("logs/second-0"));
-    std::fs::rename(from, to).unwrap();
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.strays), (1, 0));
 }
