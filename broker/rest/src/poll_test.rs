@@ -243,3 +243,35 @@ async fn waiting_poll_reads_a_partition_that_gets_its_first_leader() {
     broker.produce_values(2, 7..8).await;
     assert_eq!(poll.await.json()[0]["value"], 7);
 }
+
+#[tokio::test]
+async fn worker_without_tokens_restarts_by_creating_its_consumer_again() {
+    let broker = TestBroker::coordinating().await;
+    broker.produce_values(0, 0..2).await;
+    let consumer = broker
+        .create_consumer("a", json!({ "auto.commit.enable": false }))
+        .await;
+    assert_eq!(broker.poll_values(&consumer).await, [0, 1]);
+    let again = broker
+        .send(Method::POST, "/consumers/g", json!({ "name": "a" }))
+        .await;
+    assert_eq!(again.status, StatusCode::CONFLICT);
+    assert_eq!(broker.poll_values(&consumer).await, [0, 1]);
+}
+
+#[tokio::test]
+async fn reset_to_the_end_does_not_replace_a_manual_commit() {
+    let broker = TestBroker::coordinating().await;
+    let settings = json!({ "auto.commit.enable": false, "auto.offset.reset": "latest" });
+    let consumer = broker.create_consumer("a", settings).await;
+    broker.produce_values(0, 0..5).await;
+    let beyond = json!({ "offsets": [{ "topic": "t", "partition": 0, "offset": 500 }] });
+    broker
+        .send(Method::POST, &format!("{consumer}/positions"), beyond)
+        .await;
+    assert!(broker.poll_values(&consumer).await.is_empty());
+    let committed = broker
+        .get(&format!("{consumer}/offsets?topic=t&partition=0"))
+        .await;
+    assert_eq!(committed.json()["offsets"][0]["offset"], 0);
+}

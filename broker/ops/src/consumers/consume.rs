@@ -16,7 +16,7 @@ use trimaran_broker_cluster::response_body::budgeted_body;
 use trimaran_broker_coordinators::groups::http_consumers::requests::{
     GetSettings, PlanRead, Update,
 };
-use trimaran_broker_coordinators::groups::{CoordinationError, CoordinatorHandle};
+use trimaran_broker_coordinators::groups::{CoordinationError, CoordinatorHandle, ReadPlan};
 use trimaran_coordinator::{DeliveryId, ReadAttempt, ReadKind};
 use trimaran_metadata::MetadataVersion;
 use trimaran_transport::Body;
@@ -308,6 +308,36 @@ fn watch_outcome(
     }
 }
 
+/// Acknowledges what the request shows the client to have, and plans the read from there.
+async fn first_plan(
+    consumer: LocalConsumer<'_>,
+    request: &Consume,
+    attempt: ReadAttempt,
+) -> OpResult<ReadPlan> {
+    if let Some(isolation) = request.isolation
+        && isolation != consumer.send(GetSettings).await?.isolation
+    {
+        let message =
+            "the consumer has another isolation level; set 'isolation.level' when you create it";
+        return Err(OpError::new(KafkaError::InvalidRequest, message));
+    }
+    if let Some(event) = &request.last_event {
+        consumer
+            .send(Update::AcknowledgeEvent(event.clone()))
+            .await?;
+    }
+    loop {
+        let start = match (&request.mode, &request.last_event) {
+            (ConsumeMode::Stream, None) => PlanRead::Restart(attempt),
+            _ => PlanRead::Start(attempt),
+        };
+        match consumer.send(start).await {
+            Err(CoordinationError::VerdictPending) => consumer.await_verdict().await?,
+            result => return Ok(result?),
+        }
+    }
+}
+
 async fn start_read(
     consumer: LocalConsumer<'_>,
     request: &Consume,
@@ -322,28 +352,7 @@ async fn start_read(
             ConsumeRejection::OtherSubscription,
         ));
     }
-    if let Some(isolation) = request.isolation
-        && isolation != consumer.send(GetSettings).await?.isolation
-    {
-        let message =
-            "the consumer has another isolation level; set 'isolation.level' when you create it";
-        return Err(OpError::new(KafkaError::InvalidRequest, message));
-    }
-    if let Some(event) = &request.last_event {
-        consumer
-            .send(Update::AcknowledgeEvent(event.clone()))
-            .await?;
-    }
-    let plan = loop {
-        let start = match (&request.mode, &request.last_event) {
-            (ConsumeMode::Stream, None) => PlanRead::Restart(attempt),
-            _ => PlanRead::Start(attempt),
-        };
-        match consumer.send(start).await {
-            Err(CoordinationError::VerdictPending) => consumer.await_verdict().await?,
-            result => break result?,
-        }
-    };
+    let plan = first_plan(consumer, request, attempt).await?;
     let ConsumeMode::Poll(options) = &request.mode else {
         let records = RecordStream::local(consumer, attempt, plan);
         return Ok(ConsumeOutcome::Stream {

@@ -4,7 +4,7 @@
 //! cursors. It serves them in the order of the cursors, and returns the result of each, so one partition's
 //! records never hide another's error. A partition that does not respond delays the others only briefly.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use trimaran_api::replica::Isolation;
 use trimaran_broker_cluster::peer::routing::BoundsWatch;
@@ -108,6 +109,7 @@ impl RecordOps {
             running: FuturesUnordered::new(),
             turns: VecDeque::new(),
             early: BTreeMap::new(),
+            encoding: Arc::default(),
             concurrency: READ_CONCURRENCY,
             retries: Vec::new(),
             retry_at: options.deadline,
@@ -134,6 +136,8 @@ struct PartitionsReader<'a> {
     turns: VecDeque<usize>,
     /// The results that wait for the read of an earlier turn.
     early: BTreeMap<usize, OpResult<RecordPage>>,
+    /// The reads whose batches have arrived. They have not stalled, however long their encoding takes.
+    encoding: Arc<Mutex<BTreeSet<usize>>>,
     concurrency: usize,
     /// The partitions whose last read made no progress.
     retries: Vec<usize>,
@@ -141,7 +145,7 @@ struct PartitionsReader<'a> {
     collected: CollectedRecords,
 }
 
-impl PartitionsReader<'_> {
+impl<'a> PartitionsReader<'a> {
     async fn run(
         mut self,
         mut refreshed: BoxFuture<'static, ()>,
@@ -214,6 +218,7 @@ impl PartitionsReader<'_> {
                     }
                 }
                 Ok(Some((index, result))) => self.collect(index, result),
+                Err(_) if !self.encoding.lock().is_empty() => {}
                 Ok(None) | Err(_) => {
                     while let Some(index) = self.turns.pop_front() {
                         self.collect_early(index);
@@ -249,19 +254,35 @@ impl PartitionsReader<'_> {
                 records_max: self.options.records_max,
                 wait: Duration::ZERO,
             };
-            let router = Arc::clone(&self.ops.router);
-            let (id, query) = (read.id, read.query());
-            let key = ReadKey::new(id, &query);
-            let batches = self.ops.slow_reads.run(key, query.bytes_max, async move {
-                router.read(id, query).await
-            });
-            let page = self
-                .ops
-                .encode_page(self.context, read, batches, self.options.encoder);
-            self.running
-                .push(page.map(move |page| (index, page)).boxed());
+            self.running.push(self.read_page(index, read));
             self.turns.push_back(index);
         }
+    }
+
+    fn read_page(
+        &self,
+        index: usize,
+        read: PartitionRead,
+    ) -> BoxFuture<'a, (usize, OpResult<RecordPage>)> {
+        let (ops, context, encoder) = (self.ops, self.context, self.options.encoder);
+        let encoding = Arc::clone(&self.encoding);
+        let router = Arc::clone(&ops.router);
+        let (id, query) = (read.id, read.query());
+        let (key, bytes_max) = (
+            ReadKey::new(id, query.offset, query.isolation),
+            query.bytes_max,
+        );
+        let page = async move {
+            let from_leader = async move { router.read(id, query).await };
+            let batches = ops.slow_reads.run(key, bytes_max, from_leader);
+            let batches = batches.inspect(|_| {
+                encoding.lock().insert(index);
+            });
+            let page = ops.encode_page(context, read, batches, encoder).await;
+            encoding.lock().remove(&index);
+            (index, page)
+        };
+        page.boxed()
     }
 
     fn collect_early(&mut self, index: usize) {
@@ -275,8 +296,14 @@ impl PartitionsReader<'_> {
         self.is_reading[index] = false;
         let cursor = &mut self.cursors[index];
         let before = cursor.offset;
+        let has_records = result.as_ref().is_ok_and(|page| page.count > 0);
         self.collected.add(cursor, result, &self.options);
         let has_advanced = cursor.offset > before;
+        if has_advanced || !has_records {
+            self.ops
+                .slow_reads
+                .forget(ReadKey::new(cursor.id, before, self.options.isolation));
+        }
         let now = Instant::now();
         if self.is_enough() || now >= self.options.deadline {
             return;

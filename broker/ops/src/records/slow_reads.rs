@@ -8,12 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
-use trimaran_api::replica::{Isolation, ReadQuery};
+use trimaran_api::replica::Isolation;
 use trimaran_types::{Offset, TopicIdPartition};
 
 use super::many::STALL_TIMEOUT;
@@ -32,19 +31,20 @@ pub(super) struct ReadKey {
 }
 
 impl ReadKey {
-    pub(super) fn new(partition: TopicIdPartition, query: &ReadQuery) -> Self {
+    pub(super) fn new(partition: TopicIdPartition, offset: Offset, isolation: Isolation) -> Self {
         Self {
             partition,
-            offset: query.offset,
-            is_read_committed: query.isolation == Isolation::ReadCommitted,
+            offset,
+            is_read_committed: isolation == Isolation::ReadCommitted,
         }
     }
 }
 
 #[derive(Debug)]
 struct AbandonedRead<T> {
-    result: oneshot::Receiver<T>,
+    result: Shared<BoxFuture<'static, T>>,
     bytes_max: usize,
+    abandoned_at: Instant,
 }
 
 /// A broker's abandoned reads, whose results have the type `T`.
@@ -57,7 +57,7 @@ impl<T> Default for SlowReads<T> {
     }
 }
 
-impl<T: Send + 'static> SlowReads<T> {
+impl<T: Clone + Send + Sync + 'static> SlowReads<T> {
     /// Awaits the abandoned read with this key, or else `read`. If the caller gives up after a stall, the
     /// read continues for the next one.
     pub(super) async fn run(
@@ -66,26 +66,15 @@ impl<T: Send + 'static> SlowReads<T> {
         bytes_max: usize,
         read: impl Future<Output = T> + Send + 'static,
     ) -> T {
-        let abandoned = self.0.lock().remove(&key);
-        let is_slow = abandoned.is_some();
-        let read = async move {
-            if let Some(abandoned) = abandoned
-                && let Ok(result) = abandoned.result.await
-            {
-                return result;
-            }
-            read.await
-        };
+        let abandoned = self.0.lock().get(&key).map(|read| read.result.clone());
+        if let Some(result) = abandoned {
+            return result.await;
+        }
         let mut running = RunningRead {
             reads: self,
             key,
             bytes_max,
-            slow_from: Instant::now()
-                + if is_slow {
-                    Duration::ZERO
-                } else {
-                    STALL_TIMEOUT / 2
-                },
+            slow_from: Instant::now() + STALL_TIMEOUT / 2,
             read: Some(read.boxed()),
         };
         let result = running.read.as_mut().expect("it was just set").await;
@@ -103,25 +92,38 @@ impl<T: Send + 'static> SlowReads<T> {
         if total + bytes_max > ABANDONED_BYTES_MAX || reads.contains_key(&key) {
             return;
         }
-        let (sender, result) = oneshot::channel();
-        reads.insert(key, AbandonedRead { result, bytes_max });
+        let (result, abandoned_at) = (read.shared(), Instant::now());
+        reads.insert(
+            key,
+            AbandonedRead {
+                result: result.clone(),
+                bytes_max,
+                abandoned_at,
+            },
+        );
         drop(reads);
         let reads = Arc::clone(self);
         runtime.spawn(async move {
-            if sender.send(read.await).is_ok() {
-                tokio::time::sleep(RESULT_LIFETIME).await;
-            }
-            let is_finished = |read: &AbandonedRead<T>| !read.result.is_empty();
+            drop(result.await);
+            tokio::time::sleep(RESULT_LIFETIME).await;
             let mut reads = reads.0.lock();
-            if reads.get(&key).is_some_and(is_finished) {
+            if reads
+                .get(&key)
+                .is_some_and(|read| read.abandoned_at == abandoned_at)
+            {
                 reads.remove(&key);
             }
         });
     }
+
+    /// Drops the result with this key, once a response has used it.
+    pub(super) fn forget(&self, key: ReadKey) {
+        self.0.lock().remove(&key);
+    }
 }
 
 /// Passes its read to [`SlowReads::abandon`] when it is dropped late and unfinished.
-struct RunningRead<'a, T: Send + 'static> {
+struct RunningRead<'a, T: Clone + Send + Sync + 'static> {
     reads: &'a Arc<SlowReads<T>>,
     key: ReadKey,
     bytes_max: usize,
@@ -129,7 +131,7 @@ struct RunningRead<'a, T: Send + 'static> {
     read: Option<BoxFuture<'static, T>>,
 }
 
-impl<T: Send + 'static> Drop for RunningRead<'_, T> {
+impl<T: Clone + Send + Sync + 'static> Drop for RunningRead<'_, T> {
     fn drop(&mut self) {
         if let Some(read) = self.read.take()
             && Instant::now() >= self.slow_from
@@ -168,8 +170,10 @@ mod tests {
         for number in 1..4 {
             assert_eq!(poll(&reads, 1, number).await, None);
         }
-        assert_eq!(poll(&reads, 1, 4).await, Some(1));
-        assert!(reads.0.lock().is_empty());
+        // A full response has no room for the result, which must then wait for another poll.
+        for number in 4..6 {
+            assert_eq!(poll(&reads, 1, number).await, Some(1));
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -117,7 +117,8 @@ impl StreamHistory {
 
 impl ConsumerProgress {
     /// Acknowledges the stream's records up to the one at `offset` in `delivery`, so that the next read
-    /// continues after it. Does nothing if the stream no longer knows that record.
+    /// continues after it. If the stream no longer knows that record, a client with manual commits
+    /// receives all uncommitted records again.
     pub fn acknowledge_event(
         &mut self,
         delivery: DeliveryId,
@@ -125,7 +126,7 @@ impl ConsumerProgress {
         offset: Offset,
     ) {
         let Some(positions) = self.history.resume_after(delivery, is_partition, offset) else {
-            return;
+            return self.restart();
         };
         for (id, position) in &mut self.positions {
             let end = positions.get(id).copied().or(position.received);
@@ -250,5 +251,13 @@ mod tests {
                 .values()
                 .all(|position| *position == Offset(1))
         );
+    }
+
+    #[test]
+    fn event_from_before_the_last_reconnection_skips_no_uncommitted_record() {
+        let mut progress = streamed();
+        progress.commits_manually = true;
+        resume(&mut progress, 3, 1, 6);
+        assert_eq!(resume(&mut progress, 1, 0, 2), [0, 0, 0]);
     }
 }

@@ -71,6 +71,9 @@ pub struct ConsumerProgress {
     pub(super) deliveries: Vec<Delivery>,
     /// The last confirmed delivery.
     pub(super) token: DeliveryId,
+    /// The deliveries that were alternatives to a confirmed one. If a poll names one of them, two processes
+    /// have used the consumer, and the confirmation came from the other one.
+    pub(super) discarded: Vec<DeliveryId>,
     /// The latest read; `None` between a load and the first read after it.
     pub(super) reader: Option<ReadAttempt>,
     pub(super) numbers: PollNumbers,
@@ -152,7 +155,8 @@ impl ConsumerProgress {
             _ => None,
         };
         let mut continuation = self.numbers.start(number)?;
-        if attempt.kind == ReadKind::Token(DeliveryId::START) {
+        if matches!(attempt.kind, ReadKind::Token(token) if token == DeliveryId::START || self.discarded.contains(&token))
+        {
             self.restart();
         }
         if let ReadKind::Token(token) = attempt.kind {
@@ -352,10 +356,13 @@ impl ConsumerProgress {
     /// Advances over a delivery, and returns whether it is now the last confirmed one.
     fn confirm(&mut self, token: DeliveryId) -> bool {
         if let Some(index) = self.deliveries.iter().position(|it| it.id == token) {
-            for (id, range) in std::mem::take(&mut self.deliveries)
-                .swap_remove(index)
-                .ranges
-            {
+            let mut alternatives = std::mem::take(&mut self.deliveries);
+            let confirmed = alternatives.swap_remove(index);
+            alternatives.retain(|delivery| self.commits_manually && !delivery.needs_verdict);
+            if !alternatives.is_empty() {
+                self.discarded = alternatives.iter().map(|delivery| delivery.id).collect();
+            }
+            for (id, range) in confirmed.ranges {
                 match self
                     .positions
                     .get_mut(&id)
@@ -508,6 +515,13 @@ impl ConsumerProgress {
         (self.restored, self.due) = (None, CheckpointDue::Now);
     }
 
+    /// Makes the next automatic commit repeat the offsets that the group no longer has.
+    pub fn forget_commits(&mut self, is_gone: impl Fn(&TopicIdPartition) -> bool) {
+        for (_, position) in self.positions.iter_mut().filter(|(id, _)| is_gone(id)) {
+            position.committed = None;
+        }
+    }
+
     /// Returns the offsets for an automatic commit.
     pub fn uncommitted_processed(&self) -> OffsetsByPartition {
         let changed = self
@@ -629,6 +643,27 @@ mod tests {
             let (_, start, _) = progress.read_bounds().next().unwrap();
             assert_eq!(start, Some(Offset(expected)));
         }
+    }
+
+    #[test]
+    fn delayed_poll_of_a_dead_process_acknowledges_nothing_for_its_successor() {
+        let (mut progress, id) = (ConsumerProgress::new(true), partition());
+        progress.assign(&[id].into(), |_| Some((Offset(0), Timestamp(0))));
+        let mut poll = |number, token, end| {
+            let attempt = ReadAttempt {
+                id: DeliveryId(number),
+                kind: ReadKind::Token(token),
+            };
+            progress.start(attempt).unwrap();
+            let first = progress.read_bounds().next().unwrap().1.unwrap();
+            let ranges = [(id, OffsetRange::new(first, Offset(end)))].into();
+            progress.deliver(attempt, attempt.id, ranges).unwrap();
+            first.0
+        };
+        poll(1, DeliveryId::START, 10);
+        poll(2, DeliveryId::START, 3);
+        assert_eq!(poll(3, DeliveryId(1), 20), 10);
+        assert_eq!(poll(4, DeliveryId(2), 20), 0);
     }
 
     #[test]

@@ -105,14 +105,9 @@ impl Replicas {
                     continue;
                 };
                 let best_leftover = self.best_leftover(image, id, &topic, state);
-                let is_surplus = match best_leftover {
-                    Some(best) => best != log_dir.id(),
-                    None => {
-                        self.is_superseded(log_dir.id(), id, &topic, state)
-                            || (seen.contains_key(&id) && !is_relied_on(state, local_id))
-                    }
-                };
-                if is_surplus {
+                let is_surplus = self.is_superseded(log_dir.id(), id, &topic, state)
+                    || (seen.contains_key(&id) && !is_relied_on(state, local_id));
+                if best_leftover.map_or(is_surplus, |best| best != log_dir.id()) {
                     scan.add(Unassigned::Stray, log_dir.id(), topic);
                     continue;
                 }
@@ -126,26 +121,18 @@ impl Replicas {
                 }
                 // A log outside its assigned directory is a leftover from a directory replacement.
                 // If the partition may rely on it, serve it where it is.
-                let is_lost_in_metadata = is_marked_lost(state, local_id);
                 if self.assigned_directory(image, id, state) != Some(log_dir.id()) {
                     let is_needed = is_relied_on(state, local_id)
                         || self.has_parked_entry(id)
                         || best_leftover.is_some();
-                    if !is_needed && !is_lost_in_metadata {
+                    if !is_needed && !is_marked_lost(state, local_id) {
                         scan.add(Unassigned::Stray, log_dir.id(), topic);
                         continue;
                     }
                     tracing::warn!(partition = %topic, path = %dir.display(), "a log is not in the log directory recorded in the metadata; serving it from its current location");
                 }
                 self.load_high_watermark(log_dir, &topic, id);
-                let mut log = self.log_to_open(image, id, topic, state);
-                if is_lost_in_metadata {
-                    match log_dir.dir.accept_loss_if_marked(id.topic_id, &log.topic) {
-                        Ok(false) => {}
-                        Ok(true) => log.origin = LogOrigin::MarkedLost,
-                        Err(error) => self.fail_directory(log_dir, error)?,
-                    }
-                }
+                let log = self.log_to_open(image, log_dir, id, topic, state)?;
                 scan.to_open.entry(log_dir.id()).or_default().push(log);
             }
         }
@@ -156,17 +143,22 @@ impl Replicas {
     fn log_to_open(
         &self,
         image: &MetadataImage,
+        log_dir: &DataDir,
         id: TopicIdPartition,
         topic: TopicPartition,
         state: &PartitionState,
-    ) -> LogToOpen {
+    ) -> Result<LogToOpen, LogDirError> {
         let (local_id, defaults) = (self.context.broker_id, &self.context.log_defaults);
         let is_spare = is_spare(state, local_id);
-        let origin = match is_spare && is_marked_lost(state, local_id) {
-            true => LogOrigin::MarkedLost,
-            false => LogOrigin::FromLastRun,
-        };
-        LogToOpen {
+        let mut origin = LogOrigin::FromLastRun;
+        if is_marked_lost(state, local_id) {
+            match log_dir.dir.accept_loss_if_marked(id.topic_id, &topic) {
+                Ok(is_accepted) if is_accepted || is_spare => origin = LogOrigin::MarkedLost,
+                Ok(_) => {}
+                Err(error) => self.fail_directory(log_dir, error)?,
+            }
+        }
+        Ok(LogToOpen {
             settings: TopicSettings::from_image(image, &topic.topic, state, defaults),
             is_spare,
             has_substitute: state
@@ -177,7 +169,7 @@ impl Replicas {
             origin,
             topic,
             id,
-        }
+        })
     }
 
     /// Returns the directory of a log that has more committed records than the one in the assigned directory,

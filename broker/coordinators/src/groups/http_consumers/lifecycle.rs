@@ -37,7 +37,12 @@ impl Shard {
         owner: ClientIdentity,
     ) -> Result<(), CoordinationError> {
         self.reject_share_group(&name.group)?;
-        if self.consumers.get(name).is_some() {
+        if let Some(existing) = self.consumers.get_mut(name) {
+            // Without tokens, only this request shows that the worker has restarted. A stream restarts when it opens.
+            if existing.owner.principal == owner.principal && !existing.progress.is_streaming() {
+                existing.progress.restart();
+                existing.notify_changed();
+            }
             return Err(CoordinationError::InstanceExists {
                 group: name.group.to_string(),
                 instance: name.instance.clone(),

@@ -9,7 +9,7 @@ use trimaran_coordinator::{CheckpointDue, DeliveryId, DeliveryVerdict, ReadAttem
 use trimaran_types::{Offset, TopicIdPartition, TopicName, TopicPartition};
 
 use super::ConsumerName;
-use super::consumer::ConsumerSubscription;
+use super::consumer::{ConsumerSubscription, HttpConsumer};
 use super::settings::{ConsumerSettings, OffsetReset};
 use crate::groups::shard::Shard;
 use crate::runtime::CoordinationError;
@@ -93,6 +93,7 @@ impl Shard {
         consumer.progress.check_reader(attempt)?;
         if now.ms_since(consumer.persisted_at) >= PERSIST_INTERVAL_MS {
             consumer.persisted_at = now;
+            self.forget_expired_commits(name);
             self.auto_commit(name, &|_| true);
             if self.touch_consumer(name)?.progress.checkpoint_due() != CheckpointDue::Never {
                 self.checkpoint(name);
@@ -135,6 +136,22 @@ impl Shard {
             changes: consumer.changes.subscribe(),
             is_blocked: consumer.progress.is_blocked(),
         })
+    }
+
+    /// The offsets of a consumer that is not a member of its group expire although it is running.
+    fn forget_expired_commits(&mut self, name: &ConsumerName) {
+        let is_assigned = |consumer: &HttpConsumer| {
+            matches!(consumer.subscription, ConsumerSubscription::Partitions(_))
+        };
+        if !self.consumers.get(name).is_some_and(is_assigned) {
+            return;
+        }
+        let committed = self.committed_by_id(&name.group);
+        if let Some(consumer) = self.consumers.get_mut(name) {
+            consumer
+                .progress
+                .forget_commits(|id| !committed.contains_key(id));
+        }
     }
 
     /// Acknowledges the records of the consumer's stream up to `event`.
@@ -196,6 +213,11 @@ impl Shard {
         let mut started = starts.to_vec();
         started.retain(|(id, start)| consumer.progress.resolve_start(*id, *start) && commits_start);
         consumer.notify_changed();
+        if !consumer.settings.auto_commit && !started.is_empty() {
+            // Only the client may replace its commits.
+            let committed = self.committed_by_id(&name.group);
+            started.retain(|(id, _)| !committed.contains_key(id));
+        }
         let mut to_commit: Vec<_> = started
             .into_iter()
             .filter_map(|(id, start)| self.position_to_commit(id, start))

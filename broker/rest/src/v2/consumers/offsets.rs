@@ -60,9 +60,10 @@ pub(crate) async fn commit(
     let to_commit = if offsets.is_none() && partitions.is_none() {
         // A misspelled field must not turn a commit of specific offsets into a commit of everything.
         parse::<CommitAllBody>(&body)?;
-        if ["topic", "partition", "offset"]
+        if ["topic", "partition", "offset", "last_event_id"]
             .into_iter()
             .any(|name| query.text(name).is_some())
+            || headers.contains_key("last-event-id")
         {
             let message = "a commit names its offsets in the body, as in {\"offsets\": [{\"topic\": \"t\", \"partition\": 0, \"offset\": 7}]}";
             return Err(ApiError::new(422, message).into());
