@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tokio::sync::watch;
-use trimaran_coordinator::{CheckpointDue, Subscription};
+use trimaran_coordinator::{CheckpointDue, DeliveryVerdict, Subscription};
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
 use super::consumer::{ConsumerSubscription, HttpConsumer};
@@ -40,6 +40,10 @@ impl Shard {
         if let Some(existing) = self.consumers.get_mut(name) {
             // Without tokens, only this request shows that the worker has restarted. A stream restarts when it opens.
             if existing.owner.principal == owner.principal && !existing.progress.is_streaming() {
+                let unconfirmed = existing.progress.pending_verdict();
+                if let Some(id) = unconfirmed.filter(|_| !existing.settings.auto_commit) {
+                    existing.progress.judge(id, DeliveryVerdict::Lost);
+                }
                 existing.progress.restart();
                 existing.notify_changed();
             }

@@ -53,7 +53,7 @@ pub(crate) async fn commit(
     let CommitBody {
         offsets,
         partitions,
-    } = parse(&body)?;
+    } = parse(&body).or_else(|error| reject_bare_offset(&body).and(Err(error)))?;
     let offsets =
         offsets.filter(|position| !(position.is_empty() && behaviour.empty_commit_means_all));
     let is_redpanda_form = offsets.is_none() && partitions.is_some();
@@ -86,6 +86,18 @@ pub(crate) async fn commit(
     }
     // The response is the list of failed commits, which is always empty.
     Ok(json::<[(); 0]>(&[])?)
+}
+
+/// Names the unknown field of a body that is one offset instead of a list, which explains more than its type.
+fn reject_bare_offset(body: &[u8]) -> Result<(), ApiError> {
+    let fields: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    if fields
+        .get("offset")
+        .is_some_and(|offset| !offset.is_array())
+    {
+        parse::<CommitAllBody>(body)?;
+    }
+    Ok(())
 }
 
 fn to_commit_positions(
