@@ -32,6 +32,16 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         for topic in [BY_COMMAND, BY_SETTING] {
             append(&rest, topic).await?;
         }
+        if broker == 2 {
+            // After a crash, only the checkpoint shows which of the records were committed.
+            let dir = cluster.replica_dir(NodeName::Broker(broker), BY_COMMAND, 0)?;
+            let checkpoint = dir.with_file_name("replication-offset-checkpoint");
+            until("the high watermark's checkpoint", TIMEOUT, async || {
+                let text = std::fs::read_to_string(&checkpoint).unwrap_or_default();
+                Ok(text.contains(&format!("{BY_COMMAND} 0 2\n")).then_some(()))
+            })
+            .await?;
+        }
         cluster.kill(NodeName::Broker(broker))?;
         if broker < 3 {
             let state = BrokerState::Fenced;
