@@ -162,7 +162,8 @@ class History:
             member.stop()
         partition = self.random.randrange(1, self.partitions)
         self.write(partition, 10)
-        self.admin.delete_records([TopicPartition(TOPIC, partition, self.ends[partition])]).popitem()[1].result()
+        (deletion,) = self.admin.delete_records([TopicPartition(TOPIC, partition, self.ends[partition])]).values()
+        deletion.result(TIMEOUT_SECONDS)
         self.expected += self.write(partition, 10)
         self.produce()
         for member in self.all_members():
@@ -171,11 +172,12 @@ class History:
     def add_partitions(self) -> None:
         self.partitions += 2
         self.admin.create_partitions([NewPartitions(TOPIC, self.partitions)])[TOPIC].result()
-        self.wait_until(
-            "the producer knows the new partitions",
-            lambda: len(self.producer.list_topics(TOPIC).topics[TOPIC].partitions) == self.partitions,
-        )
+        for client in (self.producer, self.admin):
+            self.wait_until("the clients know the new partitions", partial(self.knows_partitions, client))
         self.expected += self.write(self.partitions - 1, 5)
+
+    def knows_partitions(self, client: Producer | AdminClient) -> bool:
+        return len(client.list_topics(TOPIC).topics[TOPIC].partitions) == self.partitions
 
     def all_members(self) -> list[Member]:
         return [member for pair in self.members for member in pair]
