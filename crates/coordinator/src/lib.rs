@@ -72,8 +72,8 @@ pub use decision::{Decision, EncodedRecord};
 pub use description::{GroupDescription, GroupKind, GroupState, MemberDescription};
 pub use error::GroupError;
 pub use http_consumer::{
-    Checkpoint, CheckpointDue, ConsumerProgress, DeliveryId, DeliveryRanges, DeliveryVerdict,
-    OffsetsByPartition, ReadAttempt, ReadError, ReadKind, UnknownDeliveries,
+    Checkpoint, CheckpointDue, CheckpointScope, ConsumerProgress, DeliveryId, DeliveryRanges,
+    DeliveryVerdict, OffsetsByPartition, ReadAttempt, ReadError, ReadKind, UnknownDeliveries,
 };
 pub use ids::{GroupId, InstanceId, InvalidId, MemberId, TransactionalId};
 pub use member_epoch::MemberEpoch;

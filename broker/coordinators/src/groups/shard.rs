@@ -50,7 +50,7 @@ pub struct Shard {
     pub(super) queues: Queues,
     pub(super) image: Arc<MetadataImage>,
     pub(super) now: MonotonicTime,
-    wall_time: Timestamp,
+    pub(super) wall_time: Timestamp,
     pub(super) pending_writes: Vec<PendingWrite>,
     rebalances: u64,
     pub(super) waiters: Waiters,

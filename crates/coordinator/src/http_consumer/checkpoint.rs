@@ -27,11 +27,20 @@ pub enum CheckpointDue {
     Now,
 }
 
+/// Which positions a checkpoint contains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckpointScope {
+    /// For a manual assignment, whose committed offsets can expire, or belong to other consumers too.
+    AllPositions,
+    /// For a group member. Its idle partitions continue at the group's offsets, as after a rebalance.
+    UncommittedPositions,
+}
+
 /// The fields of a stored consumer that hold its progress. Every release ignores those that it does not know.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Checkpoint {
-    /// The processed offsets.
+    /// The processed offsets. A partition without one continues at the group's offset.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     positions: Stored<Offset>,
     /// The offsets at which a restarted client continues, where they differ from the committed ones.
@@ -92,18 +101,25 @@ impl ConsumerProgress {
     }
 
     /// Returns the state, which the caller must store.
-    pub fn take_checkpoint(&mut self) -> Checkpoint {
+    pub fn take_checkpoint(&mut self, scope: CheckpointScope) -> Checkpoint {
         self.due = CheckpointDue::Never;
+        let is_stored = |(id, position): &(&TopicIdPartition, &Position)| {
+            let mut deliveries = self.deliveries.iter();
+            scope == CheckpointScope::AllPositions
+                || !position.is_at_commit()
+                || deliveries.any(|delivery| delivery.ranges.contains_key(id))
+        };
+        let stored: Vec<_> = self.positions.iter().filter(is_stored).collect();
         let offsets = |select: fn(&Position) -> Option<Offset>| {
             encode(
-                self.positions
+                stored
                     .iter()
-                    .filter_map(|(id, it)| Some((*id, select(it)?))),
+                    .filter_map(|(id, position)| Some((**id, select(position)?))),
             )
         };
         let is_complete = self.stores_deliveries()
             && self.restored.is_none()
-            && !self.positions.values().any(|it| it.is_uncertain);
+            && !stored.iter().any(|(_, position)| position.is_uncertain);
         let deliveries = self
             .deliveries
             .iter()

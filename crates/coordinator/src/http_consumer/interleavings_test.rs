@@ -56,7 +56,9 @@ impl World {
         let mut next = self.clone();
         step(&mut next);
         if next.progress.checkpoint_due() == CheckpointDue::Now {
-            next.stored = next.progress.take_checkpoint();
+            next.stored = next
+                .progress
+                .take_checkpoint(CheckpointScope::UncommittedPositions);
         }
         let automatic = next.progress.uncommitted_processed();
         assert!(
@@ -70,7 +72,11 @@ impl World {
     }
 
     fn successors(&self) -> Vec<Self> {
-        let mut all = vec![self.after(|it| it.stored = it.progress.take_checkpoint())];
+        let mut all = vec![self.after(|it| {
+            it.stored = it
+                .progress
+                .take_checkpoint(CheckpointScope::UncommittedPositions)
+        })];
         if self.awaited.is_none() && self.requests_left > 0 {
             // A number does not protect a commit that follows a repeated poll.
             let commit = match self.next_poll {
@@ -272,7 +278,9 @@ fn explore(first_poll: ReadKind) {
             attempts: 0,
         };
         world.assign();
-        world.stored = world.progress.take_checkpoint();
+        world.stored = world
+            .progress
+            .take_checkpoint(CheckpointScope::UncommittedPositions);
         let (mut visited, mut open, mut furthest) = (HashSet::new(), vec![world], Offset::ZERO);
         let hasher = std::hash::BuildHasherDefault::<std::hash::DefaultHasher>::new();
         while let Some(world) = open.pop() {

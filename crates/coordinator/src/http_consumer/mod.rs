@@ -30,7 +30,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{Offset, TopicIdPartition};
 
-pub use checkpoint::{Checkpoint, CheckpointDue};
+pub use checkpoint::{Checkpoint, CheckpointDue, CheckpointScope};
 pub use progress::ConsumerProgress;
 
 use crate::OffsetRange;

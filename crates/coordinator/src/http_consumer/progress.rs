@@ -45,6 +45,22 @@ impl Position {
         self.received.or(self.processed)
     }
 
+    /// Returns whether the committed offset alone describes the position.
+    pub(super) fn is_at_commit(&self) -> bool {
+        [self.received, self.processed, self.restart_at] == [self.committed; 3]
+            && !self.has_uncommitted_records
+            && !self.is_uncertain
+    }
+
+    /// Returns where a read starts. A repeated poll returns to the unacknowledged records.
+    fn read_start(&self, is_repeating: bool) -> Option<Offset> {
+        if is_repeating {
+            self.processed.min(self.received)
+        } else {
+            self.received
+        }
+    }
+
     /// Returns the offset that the group must commit to cover what the client has received.
     pub(super) fn uncommitted_end(&self) -> Option<Offset> {
         if self.is_uncertain {
@@ -228,12 +244,10 @@ impl ConsumerProgress {
         &self,
     ) -> impl Iterator<Item = (TopicIdPartition, Option<Offset>, Option<Offset>)> {
         let is_repeating = self.is_repeating();
-        self.positions
-            .iter()
-            .map(move |(id, it)| match is_repeating {
-                true => (*id, it.processed.min(it.received), it.received),
-                false => (*id, it.received, None),
-            })
+        self.positions.iter().map(move |(id, position)| {
+            let end = position.received.filter(|_| is_repeating);
+            (*id, position.read_start(is_repeating), end)
+        })
     }
 
     fn is_repeating(&self) -> bool {
@@ -256,13 +270,15 @@ impl ConsumerProgress {
         if id == self.token || self.deliveries.iter().any(|it| it.id == id) {
             return Err(ReadError::Superseded);
         }
-        let current = self
-            .read_bounds()
-            .filter(|(id, start, _)| ranges.get(id).is_some_and(|it| Some(it.first) == *start));
-        if current.count() < ranges.len() {
+        let is_repeating = self.is_repeating();
+        let start = |id| self.positions.get(id)?.read_start(is_repeating);
+        if ranges
+            .iter()
+            .any(|(id, range)| start(id) != Some(range.first))
+        {
             return Ok(None);
         }
-        if self.is_repeating() {
+        if is_repeating {
             // The client has this response or the earlier one, so only what is in both counts.
             for (id, position) in &mut self.positions {
                 position.received = position
@@ -522,6 +538,15 @@ impl ConsumerProgress {
         }
     }
 
+    /// Returns the partitions in which nothing has happened since the last commit, with their offsets.
+    pub fn idle_partitions(&self) -> impl Iterator<Item = (TopicIdPartition, Offset)> {
+        let idle = self
+            .positions
+            .iter()
+            .filter(|(_, position)| position.is_at_commit());
+        idle.filter_map(|(id, position)| Some((*id, position.committed?)))
+    }
+
     /// Returns the offsets for an automatic commit.
     pub fn uncommitted_processed(&self) -> OffsetsByPartition {
         let changed = self
@@ -608,6 +633,7 @@ pub(super) fn raise(offsets: &mut OffsetsByPartition, id: TopicIdPartition, end:
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::CheckpointScope;
     use crate::http_consumer::interleavings_test::partition;
 
     #[test]
@@ -631,8 +657,11 @@ mod tests {
                 token = delivered.unwrap().unwrap();
             }
             if has_failed_over {
-                progress =
-                    ConsumerProgress::restore(true, progress.take_checkpoint(), Timestamp(1));
+                progress = ConsumerProgress::restore(
+                    true,
+                    progress.take_checkpoint(CheckpointScope::AllPositions),
+                    Timestamp(1),
+                );
                 progress.assign(&[id].into(), |_| None);
             }
             let restarted = ReadAttempt {

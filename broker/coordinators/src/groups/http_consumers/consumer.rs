@@ -85,6 +85,11 @@ impl HttpConsumer {
         }
     }
 
+    /// Returns whether the consumer gets its partitions from its group.
+    pub(super) const fn is_member(&self) -> bool {
+        matches!(self.subscription, ConsumerSubscription::Topics(_))
+    }
+
     pub(super) const fn expires_at(&self) -> MonotonicTime {
         self.used_at.plus_ms(self.settings.instance_timeout_ms)
     }

@@ -704,3 +704,29 @@ fn histories_with_automatic_commits_match_the_model() {
 fn histories_with_both_kinds_of_consumer_match_the_model() {
     run_histories(None);
 }
+
+#[test]
+fn commit_of_a_member_writes_idle_partitions_only_now_and_then() {
+    let mut world = World::new(1, Some(false));
+    world.join(0);
+    world.follow_assignments();
+    world.poll(0);
+    world.commit_all(0);
+    let id = *world.committed.keys().next().unwrap();
+    let commit_at = |world: &mut World, offset| {
+        let target = (world.shard.resolve_partition(id).unwrap(), Offset(offset));
+        world.shard.seek(&name(0), &[target]).unwrap();
+        world.append_to_log();
+        world.log.clear();
+        world.shard.commit_delivered(&name(0), None, None).unwrap();
+        world.append_to_log();
+        assert_eq!(world.group_offsets()[&id], offset);
+        world.committed.insert(id, offset);
+        let checkpoint = world.log.pop().unwrap().1.value.unwrap();
+        assert!(!String::from_utf8(checkpoint).unwrap().contains("positions"));
+        world.log.len()
+    };
+    assert_eq!(commit_at(&mut world, 500), 1);
+    world.wait(30_000);
+    assert_eq!(commit_at(&mut world, 501), CONSUMERS);
+}

@@ -20,6 +20,10 @@ const UNCOVERED: &str = "a rebalance revoked the partition or a broker's failure
     uncommitted records will be delivered again; the positions in the assigned partitions were \
     committed";
 
+/// How often a member's commits repeat an unchanged offset. Its retention counts from the last commit if the
+/// group unsubscribes from the topic.
+const IDLE_COMMIT_INTERVAL_MS: i64 = 30_000;
+
 /// An offset that a client requests to commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PositionToCommit {
@@ -56,8 +60,12 @@ impl Shard {
         token: Option<DeliveryId>,
     ) -> Result<(), CoordinationError> {
         let received = self.touch_consumer(name)?.progress.begin_commit(token)?;
-        let committed = self.committed_by_id(&name.group);
-        let positions = received.iter().filter_map(|(id, next)| {
+        let (idle, committed) = self.split_idle_commits(name);
+        let mut idle = idle.iter().peekable();
+        let changed = received
+            .iter()
+            .filter(|(id, _)| idle.next_if_eq(id).is_none());
+        let positions = changed.filter_map(|(id, next)| {
             // Committing an unchanged offset again does not erase its metadata.
             let unchanged = committed.get(id).filter(|it| it.next_offset == *next);
             let metadata = unchanged.map(|it| it.metadata.clone()).unwrap_or_default();
@@ -91,6 +99,41 @@ impl Shard {
         }
     }
 
+    /// Returns the sorted partitions that a member's commit need not write again, because the group has
+    /// recently stored their positions, and the group's offsets in all other partitions.
+    fn split_idle_commits(
+        &self,
+        name: &ConsumerName,
+    ) -> (
+        Vec<TopicIdPartition>,
+        BTreeMap<TopicIdPartition, CommittedOffset>,
+    ) {
+        let member = self
+            .consumers
+            .get(name)
+            .filter(|consumer| consumer.is_member());
+        let mut positions = member
+            .into_iter()
+            .flat_map(|member| member.progress.idle_partitions())
+            .peekable();
+        let mut offsets: Vec<_> = self.offsets_by_id(&name.group).collect();
+        offsets.sort_unstable_by_key(|(id, _)| *id);
+        let mut idle = Vec::new();
+        let mut others = BTreeMap::new();
+        for (id, offset) in offsets {
+            while positions.next_if(|(held, _)| *held < id).is_some() {}
+            let age_ms = self.wall_time.0.saturating_sub(offset.committed_at.0);
+            if positions.peek() == Some(&(id, offset.next_offset))
+                && age_ms < IDLE_COMMIT_INTERVAL_MS
+            {
+                idle.push(id);
+            } else {
+                others.insert(id, offset.clone());
+            }
+        }
+        (idle, others)
+    }
+
     /// Commits the given offsets.
     ///
     /// # Errors
@@ -113,12 +156,19 @@ impl Shard {
         &self,
         group: &GroupId,
     ) -> BTreeMap<TopicIdPartition, CommittedOffset> {
-        let offsets = self.groups.offsets(&self.image, group);
-        offsets
-            .filter_map(|(partition, offset)| {
-                Some((self.image.resolve_partition_id(partition)?, offset.clone()))
-            })
+        self.offsets_by_id(group)
+            .map(|(id, offset)| (id, offset.clone()))
             .collect()
+    }
+
+    fn offsets_by_id(
+        &self,
+        group: &GroupId,
+    ) -> impl Iterator<Item = (TopicIdPartition, &CommittedOffset)> {
+        let offsets = self.groups.offsets(&self.image, group);
+        offsets.filter_map(|(partition, offset)| {
+            Some((self.image.resolve_partition_id(partition)?, offset))
+        })
     }
 
     /// Returns the group's committed offsets for `partitions`, or for all if that is `None`.

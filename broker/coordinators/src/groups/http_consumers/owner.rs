@@ -58,7 +58,9 @@ impl Shard {
                 BTreeSet::new()
             }
         };
+        let mut previous = None;
         let assigned = consumer.progress.partitions();
+        let assigned = assigned.filter(|id| previous.replace(id.topic_id) != Some(id.topic_id));
         topics.extend(assigned.filter_map(|id| Some(self.resolve_partition(id)?.topic)));
         let owner = consumer.owner.principal.clone();
         Ok(ConsumerScope { owner, topics })

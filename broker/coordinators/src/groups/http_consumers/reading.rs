@@ -103,23 +103,6 @@ impl Shard {
             .consumers
             .get(name)
             .ok_or_else(|| name.unknown_error())?;
-        let positions = consumer
-            .progress
-            .read_bounds()
-            .filter(|(id, ..)| !consumer.is_handing_over(*id))
-            .filter_map(|(id, next_offset, end)| {
-                let topic = self.resolve_partition(id)?.topic;
-                Some(ConsumerPosition {
-                    id,
-                    topic,
-                    next_offset,
-                    end,
-                })
-            });
-        let mut positions: Vec<ConsumerPosition> = positions.collect();
-        let served =
-            positions.partition_point(|position| Some(position.id) <= consumer.last_served);
-        positions.rotate_left(served);
         let mut unknown_partitions = Vec::new();
         if let ConsumerSubscription::Partitions(assigned) = &consumer.subscription {
             let is_unknown = |id: &&TopicIdPartition| self.image.topics.get(id.topic_id).is_none();
@@ -127,7 +110,7 @@ impl Shard {
         }
         Ok(ReadPlan {
             settings: consumer.settings.clone(),
-            positions,
+            positions: self.positions_in_turn(consumer),
             unknown_partitions,
             topics: match self.enforces_acls() {
                 true => self.consumer_scope(name)?.topics,
@@ -136,6 +119,30 @@ impl Shard {
             changes: consumer.changes.subscribe(),
             is_blocked: consumer.progress.is_blocked(),
         })
+    }
+
+    /// Returns the partitions that the consumer may read, beginning after the last one that was served.
+    fn positions_in_turn(&self, consumer: &HttpConsumer) -> Vec<ConsumerPosition> {
+        let bounds = consumer.progress.read_bounds();
+        let mut positions: Vec<ConsumerPosition> = Vec::with_capacity(bounds.size_hint().0);
+        for (id, next_offset, end) in bounds.filter(|(id, ..)| !consumer.is_handing_over(*id)) {
+            let topic = match positions.last() {
+                Some(previous) if previous.id.topic_id == id.topic_id => {
+                    Some(previous.topic.clone())
+                }
+                _ => self.resolve_partition(id).map(|partition| partition.topic),
+            };
+            positions.extend(topic.map(|topic| ConsumerPosition {
+                id,
+                topic,
+                next_offset,
+                end,
+            }));
+        }
+        let served =
+            positions.partition_point(|position| Some(position.id) <= consumer.last_served);
+        positions.rotate_left(served);
+        positions
     }
 
     /// The offsets of a consumer that is not a member of its group expire although it is running.
@@ -208,8 +215,7 @@ impl Shard {
         starts: &[(TopicIdPartition, Offset)],
     ) -> Result<(), CoordinationError> {
         let consumer = self.touch_consumer(name)?;
-        let is_member = matches!(consumer.subscription, ConsumerSubscription::Topics(_));
-        let commits_start = is_member && consumer.settings.reset == OffsetReset::Latest;
+        let commits_start = consumer.is_member() && consumer.settings.reset == OffsetReset::Latest;
         let mut started = starts.to_vec();
         started.retain(|(id, start)| consumer.progress.resolve_start(*id, *start) && commits_start);
         consumer.notify_changed();

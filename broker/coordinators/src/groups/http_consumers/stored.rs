@@ -6,7 +6,8 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use trimaran_coordinator::{
-    Checkpoint, ConsumerProgress, EncodedRecord, GroupId, Subscription, TopicPattern,
+    Checkpoint, CheckpointScope, ConsumerProgress, EncodedRecord, GroupId, Subscription,
+    TopicPattern,
 };
 use trimaran_security::Principal;
 use trimaran_types::{
@@ -89,13 +90,18 @@ pub(super) fn record(name: &ConsumerName, consumer: &mut HttpConsumer) -> Encode
             );
         }
     }
+    let scope = if consumer.is_member() {
+        CheckpointScope::UncommittedPositions
+    } else {
+        CheckpointScope::AllPositions
+    };
     let owner = &consumer.owner;
     let value = Value {
         settings: consumer.settings.clone(),
         topics,
         topic_pattern,
         partitions,
-        progress: consumer.progress.take_checkpoint(),
+        progress: consumer.progress.take_checkpoint(scope),
         owner: owner.principal.clone(),
         owner_address: owner.address.filter(|_| !owner.principal.is_anonymous()),
     };

@@ -155,15 +155,24 @@ impl WatchTable {
         image: &MetadataImage,
     ) -> (Vec<Option<ReadBounds>>, BTreeSet<BrokerId>) {
         let (mut bounds, mut leaders, mut added) = (Vec::new(), BTreeSet::new(), Vec::new());
+        let mut following = self.entries.range_mut(..);
         for (index, id) in partitions.enumerate() {
-            let entry = self.entries.entry(id).or_insert_with(|| {
-                let leader = leader_of(image, id);
-                added.push((id, leader));
-                Entry {
-                    leader,
-                    ..Entry::default()
+            // Readers list their partitions mostly in order, so the next entry usually needs no search.
+            let entry = match following.next() {
+                Some((next, entry)) if *next == id => entry,
+                _ => {
+                    self.entries.entry(id).or_insert_with(|| {
+                        let leader = leader_of(image, id);
+                        added.push((id, leader));
+                        Entry {
+                            leader,
+                            ..Entry::default()
+                        }
+                    });
+                    following = self.entries.range_mut(id..);
+                    following.next().expect("the entry exists").1
                 }
-            });
+            };
             if entry.readers.len() == entry.readers.capacity() {
                 entry.remove_ended_readers();
             }
