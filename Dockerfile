@@ -8,7 +8,7 @@ ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
 # If this is not empty, the programs are copied from the build context instead of being compiled.
 ARG PREBUILT=
 
-# Builds the release archive, and takes the stripped programs and the libraries' licences from it.
+# Builds the release archive, and takes the stripped program and the libraries' licences from it.
 FROM ${BUILDER} AS programs
 ARG TARGETARCH
 WORKDIR /source
@@ -19,10 +19,10 @@ COPY . .
 RUN --mount=type=cache,id=trimaran-registry-${TARGETARCH},target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,id=trimaran-build-${TARGETARCH},target=/root/.cache/trimaran,sharing=locked \
     export CARGO_TARGET_DIR=/root/.cache/trimaran/target \
-    && rm -rf "$CARGO_TARGET_DIR/release/package" \
+    && rm -rf "$CARGO_TARGET_DIR/package" \
     && make package \
-    && cd "$CARGO_TARGET_DIR"/release/package/trimaran-*/ \
-    && install -D -t /programs/bin trimaran-server trimaran \
+    && cd "$CARGO_TARGET_DIR"/package/trimaran-*/ \
+    && install -D -t /programs/bin trimaran \
     && install -D -m 644 -t /programs/share/doc/trimaran LICENSE LICENSES-OF-LIBRARIES
 
 # `make image PROGRAMS=DIR` puts the same files into its build context.
@@ -32,29 +32,15 @@ COPY programs /programs
 # The empty value must select the default: buildah 1.28 ignores default values when it decides which stages to skip.
 FROM ${PREBUILT:+prebuilt-}programs AS selected-programs
 
-# Adds the user, root certificates, which verify an OAuth provider or a store, and `nc`, which many Compose files use as a health check.
-# Removes what a container does not use: apt, Perl, OpenSSL's program, the tools for accounts, disks and hardware, character set
-# converters, vector maths and caches. Perl goes last, because the other packages' scripts need it. dpkg's list stays for scanners.
-FROM ${BASE} AS system
-RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certificates.crt \
-    && if ! command -v nc >/dev/null || [ ! -e "$certificates" ]; then \
-        apt-get update && apt-get install -y --no-install-recommends ca-certificates netcat-openbsd; \
+# Root certificates verify an OAuth provider or a store. The health checks of many Compose files use curl, nc, ps or wget.
+FROM ${BASE}
+RUN set -- ca-certificates curl netcat-openbsd procps wget \
+    && if ! dpkg --status "$@" >/dev/null 2>&1; then \
+        apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "$@"; \
     fi \
+    && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 1000 trimaran \
-    && useradd --uid 1000 --gid 1000 --no-create-home --home-dir /var/lib/kafka trimaran \
-    && apt-mark auto '?installed' >/dev/null \
-    && apt-mark manual '?installed ?name("^(libssl3.*|libstdc[+][+]6|netcat-openbsd|tzdata)$")' \
-    && mv "$certificates" /tmp/certificates \
-    && apt-get purge -y --auto-remove --allow-remove-essential apt ca-certificates openssl \
-        '?installed ?name("^(bsdutils|e2fsprogs|libpam.*|login|mount|passwd|util-linux.*)$")' \
-    && dpkg --purge --force-depends --force-remove-essential debconf perl-base \
-    && install -D -m 644 /tmp/certificates "$certificates" \
-    && rm -rf /tmp/certificates /usr/bin/localedef /usr/lib/*/gconv /usr/lib/*/libmvec.so.* /var/cache/* /var/lib/apt \
-        /var/lib/dpkg/*-old /var/lib/dpkg/info/*.symbols /var/log/* /usr/share/bash-completion /usr/share/lintian /usr/share/zoneinfo/right
-
-# Removed files would still take space in the base's layer, so the system is copied into a new one.
-FROM scratch
-COPY --from=system / /
+    && useradd --uid 1000 --gid 1000 --no-create-home --home-dir /var/lib/kafka trimaran
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bitnami/kafka/bin
 # Group 0 can write to the data directories, because OpenShift runs containers with an arbitrary user in that group.
 # /bitnami/kafka/data is the default data directory if it is on a volume.
@@ -80,6 +66,7 @@ RUN ln -sf bash /usr/bin/sh \
         ln -s /usr/local/bin/trimaran "/opt/kafka/bin/kafka-$script.sh" \
         && ln -s /usr/local/bin/trimaran "/usr/bin/kafka-$script" || exit; \
     done
+RUN for role in broker controller server; do ln -s trimaran "/usr/local/bin/trimaran-$role" || exit; done
 COPY --chmod=755 deploy/image/run /etc/kafka/docker/run
 COPY --from=selected-programs /programs/ /usr/local/
 

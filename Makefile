@@ -1,5 +1,5 @@
 # run            run the failover demo on six processes; ARGS=--once exits when it is done
-# build          build the four optimised programs
+# build          build the optimised program, with links for its other names
 # test           install the build tools, build, and run the Rust tests; ONLY=name selects tests by a part of their name, and SKIP=name omits them
 # test-all       run every suite in its long form, as root, on the optimised programs or on those in PROGRAMS=DIR
 # verify         check formatting, lints, documentation and conventions, without changing any file
@@ -18,6 +18,7 @@
 # bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
 # bench-peers    compare with Apache Kafka and NATS JetStream on this machine; ARGS=--help lists the options
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
+# dist           build that archive, a Python wheel and an npm package, with checksums
 # image          build the container image with docker, podman or buildah; deploy/image/build lists its variables
 # fuzz           fuzz every decoder and recovery for SECONDS=60 each, and print executions per second
 # clean          remove the build directory and the development cluster's data
@@ -36,14 +37,15 @@ profile_dir = $(CARGO_TARGET_DIR)/$(patsubst dev,debug,$(1))
 cargo = .ci/cached-build "$(call profile_dir,$(2))" cargo $(1) --locked --profile $(2)
 
 .PHONY: run test test-all test-clients test-console test-deploy test-kafka test-migration test-tiering conformance sim sim-bugs chaos soak verify fix \
-	bench bench-peers package image fuzz clean tools build build-programs build-tests
+	bench bench-peers package dist image fuzz clean tools build build-programs build-tests
 
 tools:
 	@.ci/build-tools
 
-# Selecting packages leaves out the features that only tests enable, such as tokio's test clock.
+# Selecting the package leaves out the features that only tests enable, such as tokio's test clock.
 build: tools
-	$(call cargo,build,release) $(addprefix --package trimaran-,client-cli broker controller server)
+	$(call cargo,build,release) --package trimaran-client-cli
+	cd "$(RELEASE_DIR)" && for role in broker controller server; do ln -f trimaran trimaran-$$role; done
 
 # Selecting the whole workspace gives the dependencies the same features in every target below, so all share one build.
 build-programs: tools
@@ -126,6 +128,9 @@ bench-peers: build
 
 package: build
 	@.ci/package "$(RELEASE_DIR)"
+
+dist: build
+	@.ci/dist "$(RELEASE_DIR)" "$(CARGO_TARGET_DIR)/dist"
 
 image:
 	@deploy/image/build

@@ -1,10 +1,12 @@
-# Publishes the tag vVERSION, where VERSION is that of Cargo.toml: archives and the Helm chart as a GitHub release, and
+# Publishes the tag vVERSION, where VERSION is that of Cargo.toml: packages and the Helm chart as a GitHub release, and
 # the image as ghcr.io/OWNER/REPOSITORY:VERSION. A version with a hyphen is a pre-release, and does not become `latest`.
 name: Release
 
 on:
   push:
     tags: ["v*"]
+  # A trial run builds and tests everything, and publishes nothing.
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -28,7 +30,7 @@ jobs:
         id: names
         run: |
           version=$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"$/\1/p' Cargo.toml)
-          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+          if [ "$GITHUB_EVENT_NAME" != workflow_dispatch ] && [ "$GITHUB_REF_NAME" != "v$version" ]; then
               echo "::error::The tag is $GITHUB_REF_NAME, but Cargo.toml has the version $version. Correct one of them."
               exit 1
           fi
@@ -75,14 +77,15 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - name: Build the archive
+      - name: Build the archive, the wheel and the npm package
         run: |
           # The clone belongs to the runner's user. The archive takes its timestamps from git.
           git config --global --add safe.directory "$PWD"
           rustup toolchain install
-          make package
-          mkdir dist
-          cp "$CARGO_TARGET_DIR"/release/package/*.tar.gz dist
+          make build
+          .ci/dist "$CARGO_TARGET_DIR/release" dist
+          # The job `publish` writes one list for both architectures.
+          rm dist/SHA256SUMS
       - uses: actions/upload-artifact@v7
         with:
           name: archive-${{ matrix.architecture }}
@@ -126,6 +129,7 @@ jobs:
           echo '{"what": "a boat"}' | docker exec --interactive trimaran trimaran produce orders
           docker exec trimaran trimaran consume orders | grep 'a boat'
       - name: Push the image
+        if: github.event_name == 'push'
         env:
           TOKEN: ${{ github.token }}
         run: |
@@ -134,6 +138,7 @@ jobs:
 
   publish:
     needs: [names, image]
+    if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

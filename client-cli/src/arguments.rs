@@ -1,5 +1,7 @@
 //! [`Arguments`]: the command line definition.
 
+use std::ffi::OsString;
+
 use clap::{Parser, Subcommand};
 
 use crate::acl::AclArguments;
@@ -68,6 +70,13 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     /// Start a local multi-process cluster, or inject faults into it.
     Dev(DevArguments),
+    /// Run a broker, a controller or both, from Kafka's configuration or from none.
+    #[command(disable_help_flag = true)]
+    Server {
+        /// The configuration file and the options, which 'trimaran server --help' lists.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Demonstrate that killing a leader loses no acknowledged records.
     Demo(DemoArguments),
     /// Check cluster health and suggest remedies for any problems.
@@ -228,6 +237,7 @@ mod tests {
             vec!["trimaran", "schema", "mode", "--set", "import", "--unset"],
             vec!["trimaran", "dev", "kill", "cat-1"],
             vec!["trimaran", "dev", "--brokers", "0"],
+            vec!["trimaran", "dev", "--ephemeral", "--data", "kept"],
             vec!["trimaran", "user", "create", "a", "--password", "p"],
             vec![
                 "trimaran",

@@ -152,7 +152,7 @@ mod tests {
             }
         }
         let mut page = "# Command line\n\nThis page is generated from `--help`. The options of `trimaran` itself apply to every command.\n".to_owned();
-        let mut command = Arguments::command();
+        let mut command = crate::help::command_line();
         command.build();
         describe(&mut command, &mut page);
         let path = "../docs/reference/cli.md";

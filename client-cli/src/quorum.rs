@@ -2,7 +2,6 @@
 //! `kafka-metadata-quorum`.
 
 use std::path::PathBuf;
-use std::process::Command;
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
@@ -16,8 +15,8 @@ use trimaran_diagnosis::QuorumHealth;
 use trimaran_types::ControllerId;
 
 use crate::connection::Connection;
-use crate::dev;
 use crate::failure::{Failure, Result};
+use crate::node_program::NodeProgram;
 use crate::output::{OutputFormat, Printer, age, list, table};
 
 /// Arguments of `trimaran quorum`.
@@ -77,8 +76,7 @@ struct RecoverArguments {
 impl RecoverArguments {
     /// Runs `trimaran-controller recover` and propagates its exit code.
     fn run(self, format: OutputFormat) -> Result {
-        let program = dev::controller_program()?;
-        let mut command = Command::new(&program);
+        let mut command = NodeProgram::Controller.command()?;
         command.arg("recover").arg(self.directory);
         for image in self.images {
             command.arg("--image").arg(image);
@@ -94,9 +92,9 @@ impl RecoverArguments {
                 .filter(|(_, is_set)| *is_set)
                 .map(|(flag, _)| flag),
         );
-        let exit_status = command.status().map_err(|error| {
-            Failure::failed(format!("cannot run {}: {error}", program.display()))
-        })?;
+        let exit_status = command
+            .status()
+            .map_err(|error| Failure::failed(format!("cannot run trimaran-controller: {error}")))?;
         match exit_status.code() {
             Some(0) => Ok(()),
             code => Err(Failure::verdict(

@@ -29,11 +29,18 @@ def test_workflows_pass_actionlint() -> None:
 
 def test_release_accepts_only_the_tag_of_the_version(tmp_path: Path) -> None:
     output = tmp_path / "output"
-    variables = {"GITHUB_OUTPUT": str(output), "GITHUB_REPOSITORY": "Owner/Name"}
+    variables = {"GITHUB_OUTPUT": str(output), "GITHUB_REPOSITORY": "Owner/Name", "GITHUB_EVENT_NAME": "push"}
     with pytest.raises(AssertionError, match="The tag is v0.0.1, but"):
         run_release_step("names", "names", REPOSITORY, GITHUB_REF_NAME="v0.0.1", **variables)
     run_release_step("names", "names", REPOSITORY, GITHUB_REF_NAME=f"v{VERSION}", **variables)
     assert output.read_text() == f"version={VERSION}\nimage=ghcr.io/owner/name\n"
+
+
+def test_trial_run_needs_no_tag(tmp_path: Path) -> None:
+    output = tmp_path / "output"
+    variables = {"GITHUB_OUTPUT": str(output), "GITHUB_EVENT_NAME": "workflow_dispatch", "GITHUB_REF_NAME": "main"}
+    run_release_step("names", "names", REPOSITORY, **variables)
+    assert output.read_text().startswith(f"version={VERSION}\n")
 
 
 def test_released_chart_uses_the_released_image(tmp_path: Path) -> None:

@@ -44,6 +44,11 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::Only(&["parking_lot", "tokio"]),
     },
     Rule {
+        name: "platform",
+        internal: &[],
+        external: ExternalCrates::Only(&["rustix"]),
+    },
+    Rule {
         name: "records",
         internal: &["types"],
         external: ExternalCrates::Only(&[
@@ -102,7 +107,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "commit-log",
-        internal: &["types", "runtime", "records"],
+        internal: &["types", "runtime", "platform", "records"],
         external: ExternalCrates::AnyExcept(&[
             "openraft", "rocksdb", "tokio", "axum", "reqwest", "hyper",
         ]),
@@ -427,7 +432,7 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
-        name: "server",
+        name: "node",
         internal: &[
             "security",
             "config",
@@ -439,8 +444,9 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
-        name: "client-cli",
+        name: "cli",
         internal: &[
+            "platform",
             "types",
             "security",
             "certificates",
@@ -458,10 +464,33 @@ const RULES: &[Rule] = &[
         ],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
+    // The program.
+    Rule {
+        name: "client-cli",
+        internal: &[
+            "types",
+            "records",
+            "commit-log",
+            "platform",
+            "config",
+            "logging",
+            "controller",
+            "broker",
+            "node",
+            "cli",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    // The program's aliases.
+    Rule {
+        name: "server",
+        internal: &[],
+        external: ExternalCrates::Only(&[]),
+    },
     Rule {
         name: "test-support",
         internal: &[],
-        external: ExternalCrates::Only(&[]),
+        external: ExternalCrates::Only(&["anyhow"]),
     },
     Rule {
         name: "tidy",

@@ -141,7 +141,7 @@ fn code_lines<'a>(sources: &'a [Source], directory: &str) -> Vec<CodeLine<'a>> {
             .unwrap_or_default();
         let is_test =
             name.ends_with("_test.rs") || name.starts_with("test_") || path.starts_with("testing");
-        if is_test || path == Path::new("lib.rs") || path == Path::new("main.rs") {
+        if is_test || path == Path::new("lib.rs") {
             continue;
         }
         let code = source.text.split("#[cfg(test)]\nmod tests {").next();

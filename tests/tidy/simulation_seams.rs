@@ -38,9 +38,8 @@ const REPLACEMENTS: &[(&str, &str)] = &[
 
 /// Files and directories whose direct calls a simulation never reaches.
 const EXEMPT: &[&str] = &[
-    // These files start the runtime of a real process.
+    // This file starts the runtime of a real process.
     "broker/src/server/handle.rs",
-    "controller/src/main.rs",
     // The drop waits for the writer only outside a simulation.
     "raft-store/src/join_writer.rs",
     // Offline recovery is a separate command.

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::dev::{self, Cluster, Layout, LayoutOptions, Programs, Signals};
+use crate::dev::{self, Cluster, Layout, LayoutOptions, Signals};
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
 
@@ -39,10 +39,9 @@ pub(crate) struct DemoArguments {
 impl DemoArguments {
     pub(crate) async fn run(self, mut printer: Printer) -> Result {
         let rows = rows::read(&self.data)?;
-        let programs = Programs::find()?;
         let layout = Layout::open_or_create(&self.dir, LayoutOptions::default())?;
         let mut signals = Signals::install()?;
-        let cluster = Cluster::start(layout, programs).await?;
+        let cluster = Cluster::start(layout, Vec::new()).await?;
         let result = tokio::select! {
             result = steps::run(&cluster, &rows, &mut printer) => result,
             () = signals.next() => Err(Failure::failed("interrupted before the demo finished")),

@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use super::event::{Event, NodeRun};
 use super::layout::Layout;
 use super::node_name::{DevNodeName, DevNodeRole};
-use super::programs::Programs;
 
 /// How long a node may take to stop before it is killed. It exceeds the time needed to transfer
 /// leadership.
@@ -26,13 +25,14 @@ const LOG_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The variable with further settings for every broker, as `KEY=VALUE` separated by spaces.
 const BROKER_SETTINGS_VARIABLE: &str = "TRIMARAN_DEV_BROKER_SETTINGS";
 
-fn setting_arguments(role: DevNodeRole) -> Vec<String> {
+fn setting_arguments(role: DevNodeRole, broker_settings: &[String]) -> Vec<String> {
     let settings = match role {
         DevNodeRole::Broker => std::env::var(BROKER_SETTINGS_VARIABLE).unwrap_or_default(),
         DevNodeRole::Controller => return Vec::new(),
     };
     settings
         .split_whitespace()
+        .chain(broker_settings.iter().map(String::as_str))
         .map(|setting| format!("--set={setting}"))
         .collect()
 }
@@ -57,13 +57,14 @@ impl Child {
     /// Starts the node of `run`. Its exit is reported as [`Event::Exited`].
     pub(super) fn start(
         layout: &Layout,
-        programs: &Programs,
+        broker_settings: &[String],
         run: NodeRun,
         events: mpsc::Sender<Event>,
     ) -> std::io::Result<Self> {
         let node = run.node;
         let log = open_log(&layout.log_path(node), node)?;
-        let mut process = Command::new("/proc/self/exe")
+        let mut process = Command::new(trimaran_platform::own_executable()?)
+            .arg0("trimaran")
             .args([
                 "dev",
                 "node",
@@ -71,13 +72,13 @@ impl Child {
                 &std::process::id().to_string(),
                 "--",
             ])
-            .arg(programs.for_role(node.role))
+            .arg(node.role.program().name())
             .arg("--config")
             .arg(layout.config_path(node))
-            .args(setting_arguments(node.role))
+            .args(setting_arguments(node.role, broker_settings))
             // The output goes to a log file, so disable colour codes.
             .env("NO_COLOR", "1")
-            .stdin(Stdio::null())
+            .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log)
             // Use a separate process group, so that the supervisor handles Ctrl-C and stops the
@@ -88,6 +89,8 @@ impl Child {
         let pid = process.id().unwrap_or(0);
         let (stop_requests, mut received) = mpsc::channel(4);
         tokio::spawn(async move {
+            // The node may be killed when this pipe closes, and waiting would close it.
+            let _pipe = process.stdin.take();
             let status = wait_for_exit(&mut process, &mut received).await;
             // The send fails only if the supervisor has already exited.
             let _ = events.send(Event::Exited(run, status)).await;

@@ -8,7 +8,6 @@ use super::control_server;
 use super::layout::Layout;
 use super::node_name::{DevNodeName, DevNodeRole};
 use super::node_view::{NodeState, NodeView};
-use super::programs::Programs;
 use super::progress::Progress;
 use super::readiness::probe_client;
 use super::supervisor::{Supervisor, SupervisorHandle};
@@ -28,12 +27,16 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts every node of `layout`.
-    pub(crate) async fn start(layout: Layout, programs: Programs) -> Result<Self> {
+    /// Starts every node of `layout`. Each of `broker_settings` has the form `KEY=VALUE`.
+    pub(crate) async fn start(layout: Layout, broker_settings: Vec<String>) -> Result<Self> {
+        for node in layout.nodes() {
+            // A missing program is reported before any node starts.
+            node.role.program().command()?;
+        }
         let lock = lock(layout.directory())?;
         let http = probe_client(&layout)?;
         let started = Instant::now();
-        let nodes = Supervisor::spawn(layout.clone(), programs, http);
+        let nodes = Supervisor::spawn(layout.clone(), broker_settings, http);
         control_server::spawn(layout.directory(), nodes.clone())?;
         for node in layout.nodes() {
             nodes.start(node).await.map_err(Failure::failed)?;

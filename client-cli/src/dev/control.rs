@@ -1,6 +1,8 @@
 //! The control protocol of `trimaran dev`: one JSON line in each direction, over a Unix socket in
 //! the cluster's directory.
 
+use std::io;
+use std::os::unix::net::{SocketAddr, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -44,6 +46,22 @@ pub(super) fn socket_path(directory: &Path) -> PathBuf {
     directory.join("dev.sock")
 }
 
+/// Calls `open` with a path of the control socket that fits into a socket address.
+pub(super) fn open_socket<T>(
+    directory: &Path,
+    open: impl FnOnce(PathBuf) -> io::Result<T>,
+) -> io::Result<T> {
+    let path = socket_path(directory);
+    if SocketAddr::from_pathname(&path).is_ok() {
+        return open(path);
+    }
+    // TMPDIR may be what makes the path too long.
+    let temporary = tempfile::tempdir_in("/tmp")?;
+    let link = temporary.path().join("cluster");
+    std::os::unix::fs::symlink(std::path::absolute(directory)?, &link)?;
+    open(socket_path(&link))
+}
+
 /// Returns the brokers and then the controllers of a development cluster that runs in `directory`
 /// or one of its default subdirectories.
 ///
@@ -52,7 +70,7 @@ pub(crate) fn running_targets(directory: &Path) -> Vec<Target> {
     ["", super::DEFAULT_DIRECTORY, crate::demo::DEFAULT_DIRECTORY]
         .iter()
         .map(|candidate| directory.join(candidate))
-        .filter(|candidate| std::os::unix::net::UnixStream::connect(socket_path(candidate)).is_ok())
+        .filter(|candidate| open_socket(candidate, UnixStream::connect).is_ok())
         .find_map(|candidate| Layout::open(&candidate).ok().flatten())
         .map(|layout| {
             vec![

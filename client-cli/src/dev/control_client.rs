@@ -6,21 +6,19 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use trimaran_api::describe_json_error;
 
-use super::control::{LINE_BYTES_MAX, RESPONSE_TIMEOUT, Request, Response, socket_path};
+use super::control::{LINE_BYTES_MAX, RESPONSE_TIMEOUT, Request, Response, open_socket};
 use super::node_view::NodeView;
 use crate::failure::{Failure, Result};
 
 /// Sends a control request to the cluster in `directory`.
 pub(super) async fn send_request(directory: &Path, request: Request) -> Result<Vec<NodeView>> {
-    let stream = UnixStream::connect(socket_path(directory))
-        .await
-        .map_err(|error| {
-            Failure::failed(format!(
-                "no development cluster is running in {} ({error})",
-                directory.display()
-            ))
-            .try_next(format!("trimaran dev --data {}", directory.display()))
-        })?;
+    let stream = connect(directory).map_err(|error| {
+        Failure::failed(format!(
+            "no development cluster is running in {} ({error})",
+            directory.display()
+        ))
+        .try_next(format!("trimaran dev --data {}", directory.display()))
+    })?;
     let lost = |error: std::io::Error| {
         Failure::failed(format!("the cluster closed the connection: {error}"))
     };
@@ -40,6 +38,12 @@ pub(super) async fn send_request(directory: &Path, request: Request) -> Result<V
             describe_json_error(&error)
         ))),
     }
+}
+
+fn connect(directory: &Path) -> std::io::Result<UnixStream> {
+    let stream = open_socket(directory, std::os::unix::net::UnixStream::connect)?;
+    stream.set_nonblocking(true)?;
+    UnixStream::from_std(stream)
 }
 
 async fn exchange(mut stream: UnixStream, request: Request) -> std::io::Result<String> {

@@ -9,7 +9,9 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 use trimaran_api::describe_json_error;
 
-use super::control::{LINE_BYTES_MAX, RESPONSE_TIMEOUT, Request, Response, socket_path};
+use super::control::{
+    LINE_BYTES_MAX, RESPONSE_TIMEOUT, Request, Response, open_socket, socket_path,
+};
 use super::event::ActionResult;
 use super::supervisor::SupervisorHandle;
 use crate::failure::{Failure, Result};
@@ -27,13 +29,13 @@ pub(super) fn spawn(directory: &Path, nodes: SupervisorHandle) -> Result {
             "cannot open the control socket {}: {error}",
             path.display()
         ))
-        .try_next("a directory with a shorter path: --data DIR")
+        .try_next("another directory: --data DIR")
     };
     match std::fs::remove_file(&path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
         _ => {}
     }
-    let listener = UnixListener::bind(&path).map_err(failed)?;
+    let listener = open_socket(directory, UnixListener::bind).map_err(failed)?;
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).map_err(failed)?;
     tokio::spawn(async move {
         let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));

@@ -7,6 +7,7 @@ mod cluster;
 mod control;
 mod control_client;
 mod control_server;
+mod ephemeral;
 mod event;
 mod launch;
 mod layout;
@@ -14,7 +15,6 @@ mod node_config;
 mod node_name;
 mod node_view;
 mod ports;
-mod programs;
 mod progress;
 mod readiness;
 mod security;
@@ -32,11 +32,11 @@ pub(crate) use cluster::Cluster;
 pub(crate) use control::running_targets;
 pub(crate) use layout::{Layout, LayoutOptions};
 pub(crate) use node_name::DevNodeName;
-pub(crate) use programs::{Programs, controller_program};
 pub(crate) use signals::Signals;
 pub(crate) use up::{stop, supervise};
 
 use crate::failure::{Failure, Result};
+use crate::node_program::NodeProgram;
 use crate::output::{Printer, table};
 use control::Request;
 use node_view::{HEADER, NodeView, row};
@@ -78,6 +78,13 @@ pub(crate) struct UpArguments {
     /// cluster keeps its bucket when it is resumed.
     #[arg(long)]
     tiered: bool,
+    /// Run a cluster for a test, in a temporary directory and on free ports. It prints one line of
+    /// JSON with its addresses, and is deleted when the standard input closes.
+    #[arg(long, conflicts_with_all = ["data", "base_port"])]
+    ephemeral: bool,
+    /// A setting for every broker during this run; may be repeated.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    settings: Vec<String>,
 }
 
 /// Commands that control a running cluster from another terminal.
@@ -106,8 +113,9 @@ enum DevCommand {
     Node {
         #[arg(long)]
         parent: u32,
-        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-        program: Vec<OsString>,
+        program: NodeProgram,
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
     },
 }
 
@@ -142,7 +150,11 @@ impl DevArguments {
     /// Replaces this process with a node. Returns only on failure.
     pub(crate) fn launch_node(self) -> Result {
         match self.command {
-            Some(DevCommand::Node { parent, program }) => launch::exec_node(parent, &program),
+            Some(DevCommand::Node {
+                parent,
+                program,
+                arguments,
+            }) => launch::exec_node(parent, program, &arguments),
             _ => Err(Failure::usage("no node to launch")),
         }
     }
@@ -150,6 +162,9 @@ impl DevArguments {
     /// Starts and supervises a cluster, or sends a control request to the running one.
     pub(crate) async fn run(self, mut printer: Printer) -> Result {
         let (data, request) = match self.command {
+            None if self.up.ephemeral => {
+                return Box::pin(ephemeral::run(self.up, printer)).await;
+            }
             None => return Box::pin(up::run(self.up, printer)).await,
             Some(DevCommand::Kill(NodeArguments { node, data })) => (data, Request::Kill { node }),
             Some(DevCommand::Stop(NodeArguments { node, data })) => (data, Request::Stop { node }),

@@ -4,12 +4,23 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::node_program::NodeProgram;
+
 /// The role of a node. Controllers sort first, because brokers depend on them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum DevNodeRole {
     Controller,
     Broker,
+}
+
+impl DevNodeRole {
+    pub(super) const fn program(self) -> NodeProgram {
+        match self {
+            Self::Controller => NodeProgram::Controller,
+            Self::Broker => NodeProgram::Broker,
+        }
+    }
 }
 
 /// One node of a cluster.

@@ -4,6 +4,8 @@ use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
 use std::ops::Range;
 
+use rand::seq::SliceRandom as _;
+
 use crate::failure::{Failure, Result};
 
 /// The preferred base port, which is the conventional REST proxy port.
@@ -23,6 +25,42 @@ const FALLBACK_KAFKA_BASES: Range<u16> = 19_092..32_000;
 /// The distance from `--base-port` to the first Kafka port. The other ports of the largest cluster,
 /// with 20 controllers and 20 brokers, fit in between.
 const KAFKA_OFFSET: u16 = 60;
+
+/// The ports of ephemeral clusters. An outgoing connection cannot take one while its node is down.
+const BLOCK_RANGE: Range<u16> = 20_000..32_000;
+const BLOCK_PORTS: u16 = 100;
+
+/// The ports of one ephemeral cluster. A block belongs to the process that listens on its first port,
+/// so any number of clusters can start at once.
+#[derive(Debug)]
+pub(super) struct PortBlock {
+    /// The first port that the cluster may use.
+    pub(super) base: u16,
+    _owner: TcpListener,
+}
+
+impl PortBlock {
+    /// Reserves a random block, so that the clients of an earlier test are unlikely to reach this cluster.
+    pub(super) fn reserve() -> Result<Self> {
+        let mut candidates: Vec<u16> = BLOCK_RANGE.step_by(BLOCK_PORTS.into()).collect();
+        candidates.shuffle(&mut rand::rng());
+        let block = candidates.into_iter().find_map(|first| {
+            let owner = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).ok()?;
+            let base = first + 1;
+            let is_free = (base..first + BLOCK_PORTS).all(|port| probe_range(port, 1).is_ok());
+            is_free.then_some(Self {
+                base,
+                _owner: owner,
+            })
+        });
+        block.ok_or_else(|| {
+            let Range { start, end } = BLOCK_RANGE;
+            Failure::failed(format!(
+                "no block of {BLOCK_PORTS} ports is free between {start} and {end}"
+            ))
+        })
+    }
+}
 
 /// Returns `count` consecutive free ports, starting at `base` if it is set.
 pub(super) fn choose(count: u16, base: Option<u16>) -> Result<Vec<u16>> {

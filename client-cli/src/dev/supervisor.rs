@@ -10,7 +10,6 @@ use super::event::{Action, ActionResult, Event, NodeRun};
 use super::layout::Layout;
 use super::node_name::DevNodeName;
 use super::node_view::{NodeState, NodeView};
-use super::programs::Programs;
 use super::readiness::{self, Readiness};
 
 /// The capacity of the event queue. Senders wait while it is full.
@@ -82,7 +81,7 @@ impl SupervisorHandle {
 #[derive(Debug)]
 pub(super) struct Supervisor {
     layout: Layout,
-    programs: Programs,
+    broker_settings: Vec<String>,
     http: reqwest::Client,
     slots: BTreeMap<DevNodeName, NodeSlot>,
     run_count: u64,
@@ -121,7 +120,7 @@ impl Supervisor {
     /// Spawns the supervisor task for the nodes of `layout`. All nodes are initially stopped.
     pub(super) fn spawn(
         layout: Layout,
-        programs: Programs,
+        broker_settings: Vec<String>,
         http: reqwest::Client,
     ) -> SupervisorHandle {
         let (events, mut received) = mpsc::channel(EVENTS_MAX);
@@ -130,7 +129,7 @@ impl Supervisor {
         let (views, published) = watch::channel(Vec::new());
         let mut supervisor = Self {
             layout,
-            programs,
+            broker_settings,
             http,
             slots,
             run_count: 0,
@@ -224,8 +223,13 @@ impl Supervisor {
             node,
             number: self.run_count,
         };
-        let child = Child::start(&self.layout, &self.programs, run, self.events.clone())
-            .map_err(|error| format!("cannot start {node}: {error}"))?;
+        let child = Child::start(
+            &self.layout,
+            &self.broker_settings,
+            run,
+            self.events.clone(),
+        )
+        .map_err(|error| format!("cannot start {node}: {error}"))?;
         let watching = readiness::watch(
             self.http.clone(),
             self.layout.server(node).url(),

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use reqwest::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use trimaran_api::paths;
 
@@ -15,18 +15,16 @@ use super::cluster::{Cluster, not_running};
 use super::layout::Layout;
 use super::node_name::DevNodeName;
 use super::node_view::{HEADER, NodeState, NodeView, row};
-use super::programs::Programs;
 use super::signals::Signals;
-use crate::connection::Connection;
+use crate::connection::{Connection, ServerAddress};
 use crate::failure::Result;
 use crate::output::{Printer, milliseconds, table};
 
 /// Starts the cluster, prints its addresses, and stops it on a shutdown signal.
 pub(super) async fn run(arguments: UpArguments, mut printer: Printer) -> Result {
-    let programs = Programs::find()?;
     let layout = Layout::open_or_create(&arguments.data, arguments.layout_options())?;
     let mut signals = Signals::install()?;
-    let cluster = Cluster::start(layout, programs).await?;
+    let cluster = Cluster::start(layout, arguments.settings).await?;
     let ready = tokio::select! {
         ready = cluster.wait_until_ready() => ready,
         () = signals.next() => {
@@ -73,6 +71,26 @@ async fn upgrade_metadata_version(cluster: &Cluster) {
     }
 }
 
+/// Returns the addresses and the files of a cluster that is ready.
+pub(super) fn summary(cluster: &Cluster, views: &[NodeView]) -> Value {
+    let layout = cluster.layout();
+    let brokers = layout.broker_target().servers;
+    let mut result = json!({
+        "data": layout.directory(),
+        "ready_seconds": cluster.started().elapsed().as_secs_f64(),
+        "nodes": views,
+        "bootstrap_servers": layout.bootstrap_servers(),
+        "http_urls": brokers.iter().map(ServerAddress::url).collect::<Vec<_>>(),
+    });
+    if let Some(security) = layout.security() {
+        result["security"] = json!(security);
+    }
+    if let Some(url) = layout.bucket_url() {
+        result["bucket"] = json!(url);
+    }
+    result
+}
+
 /// Prints the cluster's addresses and some example commands.
 fn print_summary(
     cluster: &Cluster,
@@ -82,19 +100,7 @@ fn print_summary(
 ) -> Result {
     let startup_time = cluster.started().elapsed();
     let layout = cluster.layout();
-    let mut result = json!({
-        "data": layout.directory(),
-        "ready_seconds": startup_time.as_secs_f64(),
-        "nodes": views,
-        "bootstrap_servers": layout.bootstrap_servers(),
-    });
-    if let Some(security) = layout.security() {
-        result["security"] = json!(security);
-    }
-    if let Some(url) = layout.bucket_url() {
-        result["bucket"] = json!(url);
-    }
-    printer.result(&result, |_| {
+    printer.result(&summary(cluster, views), |_| {
         format!(
             "{}\n\nReady in {}. Data: {}\n{}\n\nCtrl-C stops the cluster; the same command resumes it.",
             table(&HEADER, views.iter().map(row).collect()),

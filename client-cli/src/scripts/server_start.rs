@@ -1,8 +1,8 @@
 //! `kafka-server-start`: replaces this process with `trimaran-server`.
 
-use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::Command;
+
+use crate::node_program::NodeProgram;
 
 pub(super) const NAME: &str = "kafka-server-start";
 
@@ -23,12 +23,7 @@ pub(super) fn exec(mut arguments: Vec<String>) -> String {
         Some(file) if is_missing_default(Path::new(file)) => drop(arguments.remove(0)),
         Some(_) => {}
     }
-    let server = match std::env::current_exe() {
-        Ok(program) => program.with_file_name("trimaran-server"),
-        Err(error) => return format!("cannot find trimaran-server: {error}"),
-    };
-    let error = Command::new(&server).args(arguments).exec();
-    format!("cannot run {}: {error}", server.display())
+    NodeProgram::Server.exec(&arguments).message().to_owned()
 }
 
 /// The server needs none of those files, because it has their defaults and reads the variables itself.

@@ -5,11 +5,12 @@ use std::process::{Command, Output, Stdio};
 
 use trimaran_api::controller::MetadataSnapshot;
 use trimaran_metadata::ImageFile;
+use trimaran_test_support::find_binary;
 
 use super::support::{Cluster, broker_addresses, eventually};
 
 fn recover(directory: &Path, flags: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_trimaran-controller"));
+    let mut command = Command::new(find_binary("trimaran-controller").unwrap());
     command.arg("recover").arg(directory).args(flags);
     command.stdin(Stdio::null()).output().unwrap()
 }

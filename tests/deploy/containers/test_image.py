@@ -47,38 +47,43 @@ def test_make_image_names_a_missing_program(engine: Engine, tmp_path: Path) -> N
     command = engine.command("make", "-C", REPOSITORY, "image", "ENGINE=podman", f"PROGRAMS={tmp_path}")
     result = subprocess.run(command, capture_output=True, text=True)
     assert result.returncode != 0
-    assert f"{tmp_path}/trimaran-server does not exist. Run `make build`" in result.stderr
+    assert f"{tmp_path}/trimaran does not exist. Run `make build`" in result.stderr
 
 
 @pytest.mark.short
-def test_image_has_the_version_the_licence_and_both_programs(engine: Engine, image: str) -> None:
+def test_image_has_the_version_the_licence_and_every_name_of_the_program(engine: Engine, image: str) -> None:
     version = run(program("trimaran"), "--version").split()[1]
     labels = json.loads(engine.podman("image", "inspect", image))[0]["Labels"]
     assert labels["org.opencontainers.image.version"] == version
     shell = engine.start(image, "sleep", "infinity")
-    for name in ["trimaran", "trimaran-server"]:
+    for name in ["trimaran", "trimaran-broker", "trimaran-controller", "trimaran-server"]:
         assert shell.execute(name, "--version").split()[:2] == [name, version]
     assert shell.execute("cat", "/usr/local/share/doc/trimaran/LICENSE") == (REPOSITORY / "LICENSE").read_text().strip()
 
 
-@pytest.mark.skipif(
-    os.environ.get("TRIMARAN_RELEASE_PROGRAMS") != "1",
-    reason="the size limit applies only to release programs (TRIMARAN_RELEASE_PROGRAMS=1)",
-)
 @pytest.mark.short
-def test_image_is_smaller_than_150_mb(engine: Engine, image: str) -> None:
-    size = int(engine.podman("image", "inspect", "--format={{.Size}}", image))
-    print(f"the image has {size} bytes")
-    assert size < 150_000_000
+def test_root_can_install_packages_and_add_users(engine: Engine, image: str) -> None:
+    script = """
+        mkdir -p /tmp/extra/DEBIAN
+        printf 'Package: extra\\nVersion: 1\\nArchitecture: all\\nDepends: perl-base, util-linux\\n' >/tmp/extra/DEBIAN/control
+        dpkg-deb --build /tmp/extra
+        apt-get install -y /tmp/extra.deb
+        useradd guest
+    """
+    shell = engine.start("--user=0", image, "sleep", "infinity")
+    shell.execute("sh", "-ec", script)
+    assert "install ok installed" in shell.execute("dpkg", "--status", "extra")
 
 
 @pytest.mark.short
 def test_without_variables_one_unprivileged_node_serves_as_process_1(engine: Engine, image: str) -> None:
     node, client = start_node(engine, image)
     assert_serves(client)
-    assert node.execute("readlink", "/proc/1/exe") == "/usr/local/bin/trimaran-server"
+    assert node.execute("pgrep", "--oldest", "--exact", "trimaran-server") == "1"
     assert node.execute("stat", "--format=%u:%g", "/proc/1") == "1000:1000"
     assert "events" in node.execute("trimaran", "topic", "list")
+    assert "events" in node.execute("curl", "-fsS", "localhost:8082/topics")
+    assert "events" in node.execute("wget", "-qO-", "localhost:8082/topics")
 
 
 def test_sigterm_exits_with_0_and_the_volume_keeps_the_records(engine: Engine, image: str) -> None:

@@ -7,9 +7,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
-use trimaran_test_support::{PortBlock, skip};
+use trimaran_test_support::{BIN_DIR, PortBlock, bin_dir, skip};
 
-use super::binaries::{BIN_DIR, bin_dir};
 use super::process::{assert_no_panic, read_log};
 use super::{NETWORK_THREADS, Process, Reservation, bound_command, find_binary};
 

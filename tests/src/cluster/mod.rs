@@ -6,7 +6,6 @@
 //! [`Reservation`] and run each program as a [`Process`], which ends with the test. When they
 //! are dropped, they fail the test if a node has panicked.
 
-mod binaries;
 mod budget;
 mod command;
 mod control;
@@ -27,7 +26,6 @@ mod server;
 mod slow_disk;
 mod spec;
 
-pub use binaries::find_binary;
 pub use budget::Reservation;
 pub use dev::{Dev, has_kcat, shell_in};
 pub use namespace::{in_namespace, listening_addresses, run_command};
@@ -41,4 +39,4 @@ pub use security::{ADMIN, ADMIN_PASSWORD};
 pub use server::{READY_LINE, Server, local_address};
 pub use slow_disk::SlowDisk;
 pub use spec::{ClusterSpec, NETWORK_THREADS, Storage};
-pub use trimaran_test_support::free_port;
+pub use trimaran_test_support::{find_binary, free_port};

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use trimaran_test_support::skip;
+use trimaran_test_support::{BIN_DIR, bin_dir, skip};
 
-use super::binaries::{BIN_DIR, bin_dir};
 use super::{Reservation, block_on, bound_command};
 
 /// The variable that tells the test executable that it runs inside the namespaces.

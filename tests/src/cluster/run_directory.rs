@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use tempfile::TempDir;
+use trimaran_test_support::disk_tmp_dir;
 
 use super::Storage;
-use super::binaries::disk_tmp_dir;
 
 /// The tmpfs mount that nearly every Linux machine has.
 const TMPFS_DIR: &str = "/dev/shm";

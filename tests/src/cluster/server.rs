@@ -143,12 +143,12 @@ impl Server {
     /// Starts the process with an empty log, and does not wait for it.
     pub fn spawn(&mut self) -> Result<()> {
         ensure!(self.process.is_none(), "the server is already running");
-        let program = find_binary(self.program)?.canonicalize()?;
-        let mut command = bound_command(&program);
+        let mut command = bound_command(&find_binary(self.program)?);
         command.current_dir(self.directory.path());
         if let Some(user) = self.user {
             // Another user may be unable to enter the build directory.
             let copy = self.path(self.program);
+            let program = find_binary("trimaran")?.canonicalize()?;
             if !copy.exists() && fs::hard_link(&program, &copy).is_err() {
                 fs::copy(&program, &copy)?;
             }

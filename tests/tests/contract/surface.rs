@@ -107,7 +107,7 @@ fn add_command(surface: &mut Surface, command: &str) -> Result<()> {
         let first_word = text.split([' ', ',']).next().unwrap_or_default();
         if indent == 0 && !text.is_empty() {
             section = text;
-        } else if section == "Commands:" {
+        } else if section.starts_with("Commands") {
             if indent == 2 && first_word != "help" {
                 add_command(surface, &format!("{command} {first_word}"))?;
             }

@@ -155,3 +155,46 @@ fn error_names_the_missing_binary() -> Result<()> {
     assert_fails(&output, &["trimaran-broker", "TRIMARAN_BIN_DIR"]);
     Ok(())
 }
+
+/// Starts an ephemeral cluster in `$TMPDIR`, and reads its summary into `$summary`.
+const START_EPHEMERAL: &str =
+    "coproc { exec trimaran dev --ephemeral --controllers 1 --brokers 1; }
+    supervisor=$COPROC_PID input=${COPROC[1]}
+    read -r summary <&${COPROC[0]}
+    echo \"$summary\"";
+
+/// Runs `script` beside an ephemeral cluster, and waits until its nodes have exited.
+async fn end_ephemeral_cluster(setup: &str, script: &str) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let output = shell_in(
+        directory.path(),
+        &format!("{setup}\n{START_EPHEMERAL}\n{script}"),
+    )?;
+    ensure!(output.status.success(), "{output:?}");
+    let summary: Value = serde_json::from_slice(&output.stdout)?;
+    let pids = [0, 1].map(|node| &summary["nodes"][node]["pid"]);
+    ensure!(pids.into_iter().all(Value::is_u64), "{summary}");
+    until("the nodes to exit", TIMEOUT, async || {
+        Ok(pids.into_iter().all(has_exited).then_some(()))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn ephemeral_cluster_in_a_long_path_is_deleted_when_its_input_closes() -> Result<()> {
+    let setup = format!("export TMPDIR=$PWD/{}; mkdir $TMPDIR", "x".repeat(120));
+    let script = "trimaran dev kill broker-1 --data $TMPDIR/trimaran-* >&2
+        exec {input}>&-
+        wait $supervisor
+        rmdir $TMPDIR";
+    end_ephemeral_cluster(&setup, script).await
+}
+
+#[tokio::test]
+async fn nodes_die_with_their_supervisor_without_a_parent_death_signal() -> Result<()> {
+    end_ephemeral_cluster(
+        "export TMPDIR=$PWD TRIMARAN_PORTABLE_CALLS=1",
+        "kill -9 $supervisor",
+    )
+    .await
+}

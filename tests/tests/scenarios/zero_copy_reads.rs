@@ -125,13 +125,24 @@ fn verified_records_are_sent_from_the_page_cache_until_they_are_evicted() {
     });
 }
 
+async fn expect_copies(cluster: &mut Cluster) -> Result<()> {
+    fill(cluster).await?;
+    let first = fetch(cluster, 12).await?;
+    ensure!(first[0].1.len() > 7_000_000 && fetch(cluster, 12).await? == first);
+    ensure!(zero_copy_bytes(cluster).await? == 0);
+    Ok(())
+}
+
 #[test]
 fn all_records_are_copied_by_default() {
-    scenario(&one_broker(), async |cluster| {
-        fill(cluster).await?;
-        let first = fetch(cluster, 12).await?;
-        ensure!(first[0].1.len() > 7_000_000 && fetch(cluster, 12).await? == first);
-        ensure!(zero_copy_bytes(cluster).await? == 0);
-        Ok(())
-    });
+    scenario(&one_broker(), expect_copies);
+}
+
+#[test]
+fn records_are_copied_on_a_system_that_cannot_report_its_page_cache() {
+    let spec = one_broker().broker_setting("fetch.zero.copy.enable", true);
+    scenario(
+        &spec.environment("TRIMARAN_PORTABLE_CALLS", "1"),
+        expect_copies,
+    );
 }

@@ -1,7 +1,7 @@
 //! [`RealDisk`]: the operating system's file system.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, IoSliceMut};
+use std::io;
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::fd::{AsFd as _, BorrowedFd};
@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::buffer::spare_capacity;
-use rustix::fs::{Advice, FlockOperation};
-use rustix::io::{Errno, ReadWriteFlags};
+use rustix::fs::FlockOperation;
+use rustix::io::Errno;
 use trimaran_types::Timestamp;
 
 use super::non_blocking::{check_blocking_allowed, is_cache_only};
@@ -137,12 +137,6 @@ impl DiskDir for RealDir {
 }
 
 impl RealFile {
-    /// Returns whether the file is on tmpfs, detected by its support for file seals. Unlike
-    /// `statfs`, this call never waits for a device.
-    fn is_in_memory(&self) -> bool {
-        rustix::fs::fcntl_get_seals(&self.0).is_ok()
-    }
-
     /// Reads one chunk from the page cache. Fails with `AGAIN` if the start of the chunk is not
     /// cached.
     fn read_cached(
@@ -155,8 +149,7 @@ impl RealFile {
         // `preadv2` needs initialised memory. A chunk is small enough to stay in the CPU cache
         // between being zeroed and being filled.
         into.resize(start + bytes_max.min(CHUNK_BYTES), 0);
-        let buffers = &mut [IoSliceMut::new(&mut into[start..])];
-        let read = rustix::io::preadv2(&self.0, buffers, position, ReadWriteFlags::NOWAIT);
+        let read = trimaran_platform::read_cached(self.0.as_fd(), position, &mut into[start..]);
         into.truncate(start + read.unwrap_or(0));
         read
     }
@@ -181,7 +174,11 @@ impl DiskFile for RealFile {
                 Ok(_) => bytes_read = into.len() - start,
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) if cache_only => check_blocking_allowed()?,
-                Err(Errno::OPNOTSUPP) if cache_only && self.is_in_memory() => cache_only = false,
+                Err(Errno::OPNOTSUPP)
+                    if cache_only && trimaran_platform::is_in_memory(self.0.as_fd()) =>
+                {
+                    cache_only = false
+                }
                 // The file system cannot report what is cached. Such file systems, for example NFS
                 // and FUSE, can hang, so treat this as a cache miss.
                 Err(Errno::OPNOTSUPP) if cache_only => check_blocking_allowed()?,
@@ -230,14 +227,13 @@ impl DiskFile for RealFile {
     }
 
     fn drop_page_cache(&self) {
-        // This is only advice, so an error is harmless.
-        let _ = rustix::fs::fadvise(&self.0, 0, None, Advice::DontNeed);
+        trimaran_platform::evict(self.0.as_fd(), 0, None);
     }
 
     fn evict(&self, bytes: Range<u64>) {
         // A length of zero would evict everything up to the end of the file.
         if let Some(length) = NonZeroU64::new(bytes.end.saturating_sub(bytes.start)) {
-            let _ = rustix::fs::fadvise(&self.0, bytes.start, Some(length), Advice::DontNeed);
+            trimaran_platform::evict(self.0.as_fd(), bytes.start, Some(length));
         }
     }
 }

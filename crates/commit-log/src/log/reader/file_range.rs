@@ -65,7 +65,7 @@ impl FileRange {
                 io::Error::other("the records left the page cache while they were being sent")
             })??;
             let bytes = self.bytes();
-            match rustix::fs::sendfile(socket, file, Some(&mut self.positions.start), bytes) {
+            match trimaran_platform::send_file(socket, file, &mut self.positions.start, bytes) {
                 Ok(0) => return Err(changed()),
                 Ok(sent) if sent < bytes => return Err(ErrorKind::WouldBlock.into()),
                 Ok(_) | Err(Errno::INTR) => {}

@@ -1,4 +1,4 @@
-//! `trimaran-controller`: one controller process.
+//! The command line of `trimaran-controller`, which runs or recovers one controller.
 
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
@@ -62,7 +62,7 @@ fn parse_key_value(text: &str) -> Result<(String, String), String> {
     }
 }
 
-fn main() -> ExitCode {
+pub(crate) fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let is_recovery = arguments.command.is_some();
     let log_default = if is_recovery { "warn" } else { LOG_DEFAULT };

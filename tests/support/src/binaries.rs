@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 /// Environment variable that overrides the directory of the binaries.
-pub(super) const BIN_DIR: &str = "TRIMARAN_BIN_DIR";
+pub const BIN_DIR: &str = "TRIMARAN_BIN_DIR";
 
 const PROGRAMS: [&str; 4] = [
     "trimaran",
@@ -31,7 +31,7 @@ pub fn find_binary(program: &str) -> Result<PathBuf> {
 }
 
 /// Returns the directory of the binaries under test.
-pub(super) fn bin_dir() -> Result<&'static Path> {
+pub fn bin_dir() -> Result<&'static Path> {
     static DIRECTORY: LazyLock<Result<PathBuf>> =
         LazyLock::new(|| match std::env::var_os(BIN_DIR) {
             Some(directory) => Ok(std::path::absolute(directory)?),
@@ -84,7 +84,7 @@ fn build_dir() -> Result<PathBuf> {
 }
 
 /// Returns Cargo's on-disk temporary directory for tests: `tmp`, next to the profile directories.
-pub(super) fn disk_tmp_dir() -> Result<PathBuf> {
+pub fn disk_tmp_dir() -> Result<PathBuf> {
     let build = build_dir()?;
     Ok(build.parent().unwrap_or(Path::new(".")).join("tmp"))
 }

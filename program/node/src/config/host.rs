@@ -36,8 +36,10 @@ impl Host for ThisMachine {
     }
 
     fn name(&self) -> String {
-        let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
-        name.map_or_else(|_| "localhost".to_owned(), |it| it.trim().to_owned())
+        rustix::system::uname()
+            .nodename()
+            .to_string_lossy()
+            .into_owned()
     }
 
     fn is_own_name(&self, name: &str) -> bool {

@@ -1,7 +1,4 @@
-//! `trimaran-broker`: the executable of a data broker.
-//!
-//! It parses the arguments and loads the `BrokerConfig`. Start reading at `server`, which starts
-//! and stops all components.
+//! The command line of `trimaran-broker`, which runs one broker from a TOML file.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -11,9 +8,9 @@ use clap::Parser;
 use trimaran_broker::server::config::BrokerConfig;
 use trimaran_broker::server::{self, Fatal, ReadinessProbe, logging};
 use trimaran_config::ConfigError;
+use trimaran_controller::EXIT_NEEDS_OPERATOR;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::key_and_value;
 
 /// A data broker: stores partition replicas and serves records over HTTP and the Kafka protocol.
 #[derive(Debug, Parser)]
@@ -36,24 +33,7 @@ const EXAMPLE: &str = "Minimal configuration:\n  node.id = 1\n  log.dirs = '/var
      stop, 2 if an operator must intervene before a restart can succeed\n(an invalid \
      configuration, a directory of another node), 1 if a restart may help.";
 
-/// The exit status for an error that only an operator can fix, the same that clap uses for usage
-/// errors. A service manager must not restart the process (`RestartPreventExitStatus=` in
-/// deploy/systemd).
-const EXIT_NEEDS_OPERATOR: u8 = 2;
-
-fn key_and_value(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.trim().is_empty() => {
-            Ok((key.trim().to_owned(), value.trim().to_owned()))
-        }
-        _ => Err("expected KEY=VALUE".to_owned()),
-    }
-}
-
-fn main() -> ExitCode {
-    // mimalloc requests huge pages, most of which would stay resident after a brief allocation peak
-    // of thousands of partitions. The call fails harmlessly on systems without huge pages.
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
+pub(crate) fn main() -> ExitCode {
     match start(&Arguments::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -1,4 +1,4 @@
-//! `trimaran-server`: the executable that runs a broker, a controller or both.
+//! The command line of `trimaran-server`, which runs a broker, a controller or both.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,8 +7,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use trimaran_server::{HEALTH_SOCKET_VARIABLE, NodeConfig, Sources};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::key_and_value;
 
 const AFTER_HELP: &str = "Without any configuration, one node serves Kafka clients at localhost:9092 and \
      HTTP at localhost:8082,\nand stores its data in ./trimaran-data.\n\nSettings come from the file, \
@@ -60,19 +59,7 @@ enum Command {
     },
 }
 
-fn key_and_value(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.trim().is_empty() => {
-            Ok((key.trim().to_owned(), value.trim().to_owned()))
-        }
-        _ => Err("expected KEY=VALUE".to_owned()),
-    }
-}
-
-fn main() -> ExitCode {
-    // mimalloc requests huge pages, most of which would stay resident after a brief allocation peak.
-    // The call fails harmlessly on systems without huge pages.
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
+pub(crate) fn main() -> ExitCode {
     let arguments = Arguments::parse();
     if let Some(Command::Health { socket }) = &arguments.command {
         return print_health(socket);

@@ -28,11 +28,13 @@ mod files;
 mod group;
 mod group_member;
 mod health;
+mod help;
 mod import;
 mod log_files;
 mod log_level;
 mod metadata;
 mod mirror;
+mod node_program;
 mod one_line;
 mod output;
 mod partition_reader;
@@ -56,18 +58,21 @@ mod whoami;
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
+use clap::FromArgMatches as _;
 
 use crate::arguments::{Arguments, Command};
 use crate::connection::ConnectionOptions;
 use crate::failure::{Failure, Result};
+use crate::node_program::NodeProgram;
 use crate::output::Printer;
 
-fn main() -> ExitCode {
+/// Runs the command that the arguments of this process name.
+pub fn main() -> ExitCode {
     if let Some(status) = scripts::run_if_called() {
         return status;
     }
-    let arguments = Arguments::parse();
+    let arguments = Arguments::from_arg_matches(&help::command_line().get_matches())
+        .unwrap_or_else(|error| error.exit());
     let format = arguments.format();
     let result = match arguments.command {
         // This replaces the current process, so no runtime may be started first.
@@ -93,6 +98,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
     runtime.block_on(async move {
         match command {
             Command::Dev(dev) => Box::pin(dev.run(printer)).await,
+            Command::Server { arguments } => Err(NodeProgram::Server.exec(&arguments)),
             Command::Demo(demo) => Box::pin(demo.run(printer)).await,
             Command::Log(log) => log.run(printer),
             Command::Import(import) => import.run(printer),

@@ -1,0 +1,129 @@
+"""Builds the archive, the wheel and the npm package from the program under test, and uses them outside the checkout."""
+
+import os
+import re
+import site
+import sys
+from pathlib import Path
+
+import pytest
+from launcher import bin_directory
+
+from support.network import Network
+from support.programs import REPOSITORY, background, run
+from support.wait import wait_until
+
+pytestmark = pytest.mark.short
+
+GUIDE = "docs/build/testing.md"
+
+
+def code_blocks(page: str, language: str) -> list[str]:
+    return re.findall(rf"```{language}\n(.*?)```", (REPOSITORY / page).read_text(), re.DOTALL)
+
+
+@pytest.fixture(scope="module")
+def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    output = tmp_path_factory.mktemp("dist")
+    run(REPOSITORY / ".ci/dist", bin_directory(), output, env={"PACKAGE_GZIP_LEVEL": "1"}, timeout=600)
+    assert run("sha256sum", "--check", "SHA256SUMS", cwd=output).count(": OK") == 3
+    return output
+
+
+@pytest.fixture(scope="module")
+def unpacked(packages: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("unpacked")
+    run("tar", "-xzf", *packages.glob("*.tar.gz"), "-C", directory, "--strip-components=1")
+    return directory
+
+
+@pytest.fixture(scope="module")
+def wheel_programs(packages: Path) -> Path:
+    """Installs the wheel without a network, in an environment that also sees this one's packages."""
+    venv = packages / "venv"
+    run(sys.executable, "-m", "venv", venv)
+    (next(venv.glob("lib/*/site-packages")) / "tests.pth").write_text(site.getsitepackages()[0])
+    variables = {"PATH": f"{venv}/bin:{os.environ['PATH']}", "PIP_NO_INDEX": "1"}
+    run("sh", "-ec", code_blocks(GUIDE, "sh")[0], env=variables, cwd=packages)
+    return venv / "bin"
+
+
+@pytest.fixture(scope="module")
+def npm_programs(packages: Path) -> Path:
+    (packages / "package.json").write_text("{}")
+    run("sh", "-ec", code_blocks(GUIDE, "sh")[1], env={"npm_config_offline": "true"}, cwd=packages)
+    return packages / "node_modules/.bin"
+
+
+@pytest.mark.parametrize("installation", ["unpacked", "wheel_programs", "npm_programs"])
+def test_three_steps_of_the_readme(installation: str, request: pytest.FixtureRequest, tmp_path: Path) -> None:
+    start, use, inspect = code_blocks("README.md", "sh")[:3]
+    path = f"PATH={request.getfixturevalue(installation)}:/usr/bin:/bin"
+    log = tmp_path / "dev.log"
+    with Network(tmp_path) as network:
+        shell = network.gateway.command("env", "-i", path, "sh", "-ec", cwd=tmp_path)
+        with background(*shell, f"exec {start}", log=log):
+            wait_until("the cluster is ready", lambda: "Ready in" in log.read_text())
+            assert "hello" in run(*shell, use)
+            assert "greetings" in run(*shell, inspect)
+
+
+def test_python_examples_pass(wheel_programs: Path, tmp_path: Path) -> None:
+    (tmp_path / "test_guide.py").write_text("\n".join(code_blocks(GUIDE, "python")))
+    assert "3 passed" in run(wheel_programs / "python", "-m", "pytest", env={"TMPDIR": str(tmp_path)}, cwd=tmp_path)
+    assert not list(tmp_path.glob("trimaran-*"))
+
+
+def test_javascript_example_passes(packages: Path, npm_programs: Path, tmp_path: Path) -> None:
+    (packages / "guide.test.mjs").write_text(code_blocks(GUIDE, "js")[0])
+    assert "pass 1" in run("node", "--test", "guide.test.mjs", env={"TMPDIR": str(tmp_path)}, cwd=packages)
+    assert not list(tmp_path.glob("trimaran-*"))
+
+
+def test_invalid_setting_is_named(packages: Path, wheel_programs: Path, npm_programs: Path) -> None:
+    with pytest.raises(AssertionError, match="(?s)did not start.*node.id"):
+        run(wheel_programs / "python", "-c", "import trimaran; trimaran.Cluster(settings={'node.id': 'first'})")
+    with pytest.raises(AssertionError, match="(?s)did not start.*node.id"):
+        run("node", "-e", "require('trimaran').start({settings: {'node.id': 'first'}})", cwd=packages)
+
+
+def test_twenty_clusters_start_at_once_and_end_with_their_process(packages: Path, npm_programs: Path, tmp_path: Path) -> None:
+    script = """
+        for (let number = 0; number < 20; number++) {
+            require("trimaran").start().then((cluster) => console.log(cluster.bootstrapServers));
+        }
+    """
+    assert len(set(run("node", "-e", script, env={"TMPDIR": str(tmp_path)}, cwd=packages).split())) == 20
+    wait_until("the clusters are deleted", lambda: not list(tmp_path.glob("trimaran-*")))
+
+
+@pytest.mark.parametrize("program", ["trimaran-server", "trimaran server"])
+def test_server_starts_without_configuration_and_stores_records(program: str, unpacked: Path, tmp_path: Path) -> None:
+    log = tmp_path / "server.log"
+    with Network(tmp_path) as network:
+
+        def command(name: str, *arguments: str) -> list[str]:
+            return network.gateway.command("env", "-i", unpacked / name, *arguments, cwd=tmp_path)
+
+        with background(*command(*program.split()), log=log) as server:
+            wait_until("the server has started", lambda: "Kafka Server started" in log.read_text())
+            run(*command("trimaran", "topic", "create", "orders"))
+            run(*command("trimaran", "produce", "orders"), stdin='{"what": "a boat"}\n')
+            assert "a boat" in run(*command("trimaran", "consume", "orders"))
+            server.terminate(timeout=120)
+
+
+def test_archive_has_the_files_that_its_readme_names(unpacked: Path) -> None:
+    readme = (unpacked / "README.md").read_text()
+    links = re.findall(r"\]\(([^)#]+)", readme)
+    assert {"deploy/compose", "deploy/helm", "deploy/monitoring"} <= set(links)
+    for path in [*links, "trimaran-broker", "trimaran-controller"]:
+        assert (unpacked / path).exists(), path
+    assert re.search(r"need glibc 2\.\d+ or later", readme)
+
+
+def test_archive_lists_the_licences_of_libraries(unpacked: Path) -> None:
+    licences = (unpacked / "LICENSES-OF-LIBRARIES").read_text()
+    assert re.search(r"^tokio v[\d.]+: MIT\n    text \w+$", licences, re.MULTILINE)
+    assert "preact, in the web console\n    text LICENSE-preact" in licences
+    assert str(REPOSITORY) not in licences
