@@ -1,8 +1,19 @@
-// The request function that the other programs share.
+// The functions that the other programs share.
 
 import { setTimeout } from "node:timers/promises";
 
 const SERVER = process.env.TRIMARAN_SERVER ?? "http://localhost:8082";
+
+// `print` reports write errors. Without a listener, they would end the process before it can clean up.
+process.stdout.on("error", () => {});
+
+/**
+ * Writes a line to the standard output. Unlike console.log, it waits for the write and throws if that fails.
+ * @param {string} line
+ */
+export function print(line) {
+  return new Promise((resolve, reject) => process.stdout.write(`${line}\n`, (error) => (error ? reject(error) : resolve())));
+}
 
 /**
  * Returns whether a failed request may succeed later. A proxy's error has no `retriable` field.

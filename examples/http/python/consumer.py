@@ -4,6 +4,7 @@ import json
 import signal
 import sys
 import uuid
+from threading import Thread
 
 from client import call
 
@@ -30,9 +31,13 @@ try:
         while (poll := call("GET", f"{consumer}/records?timeout=10000&token={token}", allow=(404,))).status == 200:
             token = poll.token
             for record in poll.body:
-                print(json.dumps(record["value"]), flush=True)  # Process the record here.
+                print(json.dumps(record["value"]))  # Process the record here.
+            sys.stdout.flush()  # Unlike print, this also fails if there is no standard output.
             if poll.body:
                 # 404, 409: some of the records will be delivered again.
                 call("POST", f"{consumer}/offsets?token={token}", allow=(404, 409))
 finally:
-    call("DELETE", consumer, allow=(404,))
+    # A consumer that cannot leave its group in time expires later.
+    leave = Thread(target=lambda: call("DELETE", consumer, allow=(404,)), daemon=True)
+    leave.start()
+    leave.join(timeout=5)

@@ -2,10 +2,12 @@
 # The request function that the other scripts share.
 set -euo pipefail
 
+server=${TRIMARAN_SERVER:-http://localhost:8082}
+
 # call STATUSES METHOD PATH [CURL_ARGUMENT...] repeats a request until it gets a final response, and fails unless that
 # has one of STATUSES. It sets $status, $body and $response_token.
 call() {
-    local expected=$1 method=$2 url=${TRIMARAN_SERVER:-http://localhost:8082}$3 output retriable
+    local expected=$1 method=$2 url=$server$3 output retriable
     shift 3
     while :; do
         if output=$(curl -sS --max-time 40 -X "$method" "$url" -w '\n%{http_code} %header{consumer-token}' "$@"); then

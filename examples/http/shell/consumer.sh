@@ -6,9 +6,10 @@ source "$(dirname "$0")/client.sh"
 name=$HOSTNAME-$$
 consumer=/consumers/$2/instances/$name
 # Values arrive as text, because jq would round their integers above 2^53.
-settings=$(jq -n --arg name "$name" '{$name, format: "text", "auto.offset.reset": "earliest", "auto.commit.enable": false}')
-# This also runs on SIGTERM and Ctrl-C.
-trap 'call "204 404" DELETE "$consumer"' EXIT
+settings=$(jq -n --arg name "$name" \
+    '{$name, format: "text", "key.format": "binary", "auto.offset.reset": "earliest", "auto.commit.enable": false}')
+# This also runs on SIGTERM and Ctrl-C. A consumer that cannot leave its group in time expires later.
+trap 'curl -sS --max-time 5 --retry 2 --retry-all-errors --retry-max-time 3 -X DELETE "$server$consumer" >/dev/null' EXIT
 
 while :; do
     # 409: an earlier attempt has created the consumer.

@@ -9,7 +9,9 @@ while :; do
     # The record of a lost response returns when its lease ends. As text, its large integers stay exact.
     call 200 POST "/v1/queues/$2/receive" --json "{\"topic\": \"$1\", \"format\": \"text\"}"
     record=$(jq -ce '.records[0]' <<<"$body") || continue
-    if work <<<"$record"; then outcome=acknowledge; else outcome=release; fi
+    if result=$(work <<<"$record"); then outcome=acknowledge; else outcome=release; fi
+    # An output error stops the worker, because it would repeat for every record.
+    [ "$outcome" = release ] || printf '%s\n' "$result"
     # 409: the lease has ended, so another worker may get the record.
     call '200 409' POST "/v1/queues/$2/$outcome" --json "$(jq '{receipts: [.receipt]}' <<<"$record")"
 done

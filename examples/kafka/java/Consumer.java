@@ -1,3 +1,4 @@
+import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -11,7 +12,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** Consumer TOPIC GROUP: prints this member's share of the records, and commits them afterwards. */
 public class Consumer {
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws IOException {
         Map<String, Object> settings = Map.of(
                 "bootstrap.servers", System.getenv().getOrDefault("BOOTSTRAP_SERVERS", "localhost:9092"),
                 "group.id", arguments[1],
@@ -28,6 +29,9 @@ public class Consumer {
             while (true) {
                 for (var record : consumer.poll(Duration.ofSeconds(10))) {
                     System.out.println(record.value()); // Process the record here.
+                }
+                if (System.out.checkError()) {
+                    throw new IOException("cannot write to the standard output");
                 }
                 try {
                     consumer.commitSync();

@@ -1,3 +1,4 @@
+import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -9,7 +10,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** Worker TOPIC QUEUE: prints records of a queue, and acknowledges each afterwards. */
 public class Worker {
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws IOException {
         Map<String, Object> settings = Map.of(
                 "bootstrap.servers", System.getenv().getOrDefault("BOOTSTRAP_SERVERS", "localhost:9092"),
                 "group.id", arguments[1],
@@ -26,6 +27,10 @@ public class Worker {
                 for (var record : worker.poll(Duration.ofSeconds(10))) {
                     try {
                         System.out.println(record.value()); // Do the work here.
+                        // An output error stops the worker, because it would repeat for every record.
+                        if (System.out.checkError()) {
+                            throw new IOException("cannot write to the standard output");
+                        }
                         worker.acknowledge(record, AcknowledgeType.ACCEPT);
                     } catch (RuntimeException error) {
                         error.printStackTrace();

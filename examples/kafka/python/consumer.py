@@ -21,7 +21,8 @@ with Consumer(
         for message in messages:
             if message.error():
                 raise KafkaException(message.error())
-            print((message.value() or b"").decode(), flush=True)  # Process the record here.
+            print((message.value() or b"").decode())  # Process the record here.
+        sys.stdout.flush()  # Unlike print, this also fails if there is no standard output.
         try:
             if messages:
                 consumer.commit(asynchronous=False)

@@ -19,10 +19,14 @@ with ShareConsumer({"bootstrap.servers": servers, "group.id": queue, "share.ackn
             if message.error():
                 raise KafkaException(message.error())
             try:
-                print((message.value() or b"").decode(), flush=True)  # Do the work here.
-                worker.acknowledge(message, AcknowledgeType.ACCEPT)
+                result = (message.value() or b"").decode()  # Do the work here.
             except Exception:
                 logging.exception("delivery %s failed", message.delivery_count())
                 worker.acknowledge(message, AcknowledgeType.RELEASE)
+            else:
+                # An output error stops the worker, because it would repeat for every record.
+                print(result)
+                sys.stdout.flush()
+                worker.acknowledge(message, AcknowledgeType.ACCEPT)
         for error in filter(None, worker.commit_sync().values()):
             logging.warning("some records may be delivered again: %s", error)

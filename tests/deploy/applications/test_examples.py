@@ -1,10 +1,12 @@
-"""Runs each program in examples/. Those for HTTP lose the first response to every kind of request."""
+"""Runs each program in examples/. The faults include lost responses, an unwritable output and an outage."""
 
 import json
 import os
 import signal
+import socket
 import sys
 import threading
+from base64 import b64encode
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -20,6 +22,7 @@ from support.wait import wait_until
 
 # A linter may leave a hidden cache beside the examples.
 EXAMPLES = sorted(REPOSITORY.glob("examples/[!.]*/*/"))
+HTTP_EXAMPLES = [it for it in EXAMPLES if it.parent.name == "http"]
 # A double cannot hold these ids.
 VALUES = [{"id": 2**63 - 1 - number, "name": "Zoë"} for number in range(5)]
 
@@ -72,28 +75,50 @@ def command(directory: Path, program: str, build: Path) -> list[str | Path]:
     return [build / program]
 
 
+def example_id(directory: Path) -> str:
+    return f"{directory.parent.name}-{directory.name}"
+
+
+def get(cluster: DevCluster, path: str) -> Any:
+    response = httpx.get(cluster.urls[0] + path, timeout=60, trust_env=False)
+    assert response.is_success, response.text
+    return response.json()
+
+
+def group_state(cluster: DevCluster, group: str) -> str:
+    cluster_id = get(cluster, "/v3/clusters")["data"][0]["cluster_id"]
+    return str(get(cluster, f"/v3/clusters/{cluster_id}/consumer-groups/{group}")["state"])
+
+
+def produce(cluster: DevCluster, topic: str, key: bytes = b"a") -> None:
+    records = [{"key": b64encode(key).decode(), "value": b64encode(json.dumps(it).encode()).decode()} for it in VALUES]
+    headers = {"Content-Type": "application/vnd.kafka.binary.v2+json"}
+    url = f"{cluster.urls[0]}/topics/{topic}"
+    response = httpx.post(url, json={"records": records}, headers=headers, timeout=60, trust_env=False)
+    assert response.is_success and not any(it["error"] for it in response.json()["offsets"]), response.text
+
+
+@pytest.fixture
+def environment(cluster: DevCluster) -> dict[str, str]:
+    return os.environ | {"TRIMARAN_SERVER": cluster.urls[0], "BOOTSTRAP_SERVERS": cluster.bootstrap_servers}
+
+
 @pytest.mark.short
-@pytest.mark.parametrize("directory", EXAMPLES, ids=lambda it: f"{it.parent.name}-{it.name}")
+@pytest.mark.parametrize("directory", EXAMPLES, ids=example_id)
 def test_examples_store_each_record_once_and_process_all(
     directory: Path, cluster: DevCluster, topic: str, lossy_server: str, tmp_path: Path
 ) -> None:
-    def get(path: str) -> Any:
-        response = httpx.get(cluster.urls[0] + path, timeout=60, trust_env=False)
-        assert response.is_success, response.text
-        return response.json()
-
     def is_committed() -> bool:
-        return [it["current_offset"] for it in get(f"/v1/groups/{topic}-consumer/lag")["lags"]] == [len(VALUES)]
+        return [it["current_offset"] for it in get(cluster, f"/v1/groups/{topic}-consumer/lag")["lags"]] == [len(VALUES)]
 
     def is_acknowledged() -> bool:
-        return bool(get(f"/v1/queues/{topic}-worker")["totals"]["acknowledged"] == len(VALUES))
+        return bool(get(cluster, f"/v1/queues/{topic}-worker")["totals"]["acknowledged"] == len(VALUES))
 
-    group_path = f"/v3/clusters/{get('/v3/clusters')['data'][0]['cluster_id']}/consumer-groups/{topic}-consumer"
     environment = os.environ | {"TRIMARAN_SERVER": lossy_server, "BOOTSTRAP_SERVERS": cluster.bootstrap_servers}
     run(
         *command(directory, "producer", tmp_path), topic, stdin="".join(f"{json.dumps(it)}\n" for it in VALUES), env=environment
     )
-    assert get(f"/topics/{topic}/partitions/0/offsets")["end_offset"] == len(VALUES)
+    assert get(cluster, f"/topics/{topic}/partitions/0/offsets")["end_offset"] == len(VALUES)
 
     cluster.cli(
         "queue", "settings", f"{topic}-worker", "share.auto.offset.reset=earliest", "share.record.lock.duration.ms=3000"
@@ -105,7 +130,62 @@ def test_examples_store_each_record_once_and_process_all(
             process.send_signal(signal.SIGTERM)
             process.wait()
             if program == "consumer":
-                assert get(group_path)["state"] == "EMPTY"
+                assert group_state(cluster, f"{topic}-consumer") == "EMPTY"
             printed = [json.loads(line) for line in process.read_log().splitlines() if line.startswith("{")]
         # A queue keeps no order, and repeats a record whose lease ends on a busy machine.
         assert printed == VALUES if program == "consumer" else all(it in printed for it in VALUES)
+
+
+@pytest.mark.short
+@pytest.mark.parametrize("program", ["consumer", "worker"])
+@pytest.mark.parametrize("directory", EXAMPLES, ids=example_id)
+def test_closed_output_stops_a_program_without_finishing_records(
+    directory: Path, program: str, cluster: DevCluster, topic: str, environment: dict[str, str], tmp_path: Path
+) -> None:
+    produce(cluster, topic)
+    if program == "worker":
+        cluster.cli("queue", "settings", topic, "share.auto.offset.reset=earliest")
+    # The reader of the pipe exits before the program starts.
+    closed_output = ["bash", "-c", 'exec > >(:); wait $!; exec "$@"', "bash"]
+    arguments = [*closed_output, *command(directory, program, tmp_path), topic, topic]
+    with Process(arguments, tmp_path / f"{program}.log", environment) as process:
+        assert process.wait() != 0
+    if program == "worker":
+        totals = get(cluster, f"/v1/queues/{topic}")["totals"]
+        assert (totals["acknowledged"], totals["discarded"]) == (0, 0)
+    else:
+        assert group_state(cluster, topic) == "EMPTY"
+        assert not any(it["current_offset"] for it in get(cluster, f"/v1/groups/{topic}/lag")["lags"])
+
+
+@pytest.mark.short
+@pytest.mark.parametrize("directory", HTTP_EXAMPLES, ids=example_id)
+def test_consumer_prints_records_with_a_binary_key(
+    directory: Path, cluster: DevCluster, topic: str, environment: dict[str, str], tmp_path: Path
+) -> None:
+    produce(cluster, topic, key=b"\xff")
+    with Process([*command(directory, "consumer", tmp_path), topic, topic], tmp_path / "consumer.log", environment) as process:
+        process.wait_until("done", lambda: all(json.dumps(it) in process.read_log() for it in VALUES))
+
+
+@pytest.mark.short
+@pytest.mark.parametrize("directory", HTTP_EXAMPLES, ids=example_id)
+def test_producer_stores_a_long_line_once(
+    directory: Path, cluster: DevCluster, topic: str, lossy_server: str, tmp_path: Path
+) -> None:
+    line = json.dumps("x" * 200_000) + "\n"
+    run(*command(directory, "producer", tmp_path), topic, stdin=line, env={"TRIMARAN_SERVER": lossy_server})
+    assert get(cluster, f"/topics/{topic}/partitions/0/offsets")["end_offset"] == 1
+
+
+@pytest.mark.short
+@pytest.mark.parametrize("directory", HTTP_EXAMPLES, ids=example_id)
+def test_sigterm_stops_a_consumer_during_an_outage(directory: Path, tmp_path: Path) -> None:
+    # This server never responds.
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(120)
+        environment = os.environ | {"TRIMARAN_SERVER": f"http://127.0.0.1:{server.getsockname()[1]}"}
+        arguments = [*command(directory, "consumer", tmp_path), "orders", "billing"]
+        with Process(arguments, tmp_path / "consumer.log", environment) as process, server.accept()[0]:
+            process.send_signal(signal.SIGTERM)
+            process.wait(timeout=30)

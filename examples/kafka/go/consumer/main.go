@@ -25,11 +25,14 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	signal.Ignore(syscall.SIGPIPE) // This signal would end the program before it leaves its group.
 	for ctx.Err() == nil {
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(_ string, _ int32, err error) { log.Print(err) })
 		for _, record := range fetches.Records() {
-			fmt.Println(string(record.Value)) // Process the record here.
+			if _, err := fmt.Println(string(record.Value)); err != nil { // Process the record here.
+				log.Panic(err) // Unlike log.Fatal, this closes the client.
+			}
 		}
 		if err := client.CommitUncommittedOffsets(ctx); err != nil {
 			log.Printf("some records may be delivered again: %v", err)

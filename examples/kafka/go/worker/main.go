@@ -24,15 +24,17 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	signal.Ignore(syscall.SIGPIPE) // This signal would end the program before it leaves its group.
 	for ctx.Err() == nil {
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(_ string, _ int32, err error) { log.Print(err) })
 		for _, record := range fetches.Records() {
 			if _, err := fmt.Println(string(record.Value)); err != nil { // Do the work here.
 				record.Ack(kgo.AckRelease)
-			} else {
-				record.Ack(kgo.AckAccept)
+				// An output error stops the worker, because it would repeat for every record.
+				log.Panic(err) // Unlike log.Fatal, this closes the client.
 			}
+			record.Ack(kgo.AckAccept)
 		}
 		if err := client.FlushAcks(ctx); err != nil {
 			log.Printf("some records may be delivered again: %v", err)
