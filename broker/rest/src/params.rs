@@ -6,6 +6,7 @@ use std::num::NonZeroUsize;
 use axum::extract::{FromRequestParts, Query, RawPathParams};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue};
+use serde::de::DeserializeOwned;
 use trimaran_api::ApiError;
 use trimaran_api::headers::{IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED};
 use trimaran_broker_ops::Ops;
@@ -134,20 +135,48 @@ pub(super) struct QueryArgs(Vec<(String, String)>);
 impl<S: Send + Sync> FromRequestParts<S> for QueryArgs {
     type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, HttpError> {
-        let parsed = Query::<Vec<(String, String)>>::from_request_parts(parts, state).await;
-        let Query(args) =
-            parsed.map_err(|error| bad_request(format!("invalid query string: {error}")))?;
-        Ok(Self(args))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, HttpError> {
+        Ok(Self::parse(parts)?)
     }
 }
 
 impl QueryArgs {
+    pub(super) fn parse(head: &Parts) -> Result<Self, ApiError> {
+        let Query(args) = Query::try_from_uri(&head.uri)
+            .map_err(|error| bad_request(format!("invalid query string: {error}")))?;
+        Ok(Self(args))
+    }
+
     /// Returns the parameter's value, if it is present and not empty.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         let exact = self.0.iter().find(|(key, _)| key == name);
         let (_, value) = exact.or_else(|| self.0.iter().find(|(key, _)| is_spelling(key, name)))?;
         (!value.is_empty()).then_some(value.as_str())
+    }
+
+    /// Returns the topic that the query names, in the spelling of any API version.
+    pub(super) fn topic(&self) -> Option<&str> {
+        self.text_among(&["topic", "topic_name", "topics"])
+    }
+
+    /// Returns the partition that the query names, in the spelling of any API version.
+    pub(super) fn partition(&self) -> Option<&str> {
+        self.text_among(&["partition", "partition_id", "partitions"])
+    }
+
+    /// Returns the value of the first of several names of a parameter that is present.
+    pub(super) fn text_among(&self, names: &[&str]) -> Option<&str> {
+        names.iter().find_map(|name| self.text(name))
+    }
+
+    /// Parses the parameter as the name of an enum's variant, if it is present.
+    pub(super) fn choice<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, ApiError> {
+        let choice = self
+            .text(name)
+            .map(|text| serde_json::from_value(text.into()));
+        choice
+            .transpose()
+            .map_err(|error| bad_request(format!("invalid value for '{name}': {error}")))
     }
 
     /// Returns all values of a repeated parameter in their order, including empty ones.

@@ -195,6 +195,8 @@ async fn request_that_would_ignore_its_arguments_is_rejected() {
             Value::Null,
             422,
         ),
+        (Method::POST, "offsets?offsets=4", Value::Null, 422),
+        (Method::POST, "offsets?topic_name=t", Value::Null, 422),
         (Method::POST, "positions/beginning", Value::Null, 422),
         (
             Method::POST,
@@ -274,4 +276,47 @@ async fn reset_to_the_end_does_not_replace_a_manual_commit() {
         .get(&format!("{consumer}/offsets?topic=t&partition=0"))
         .await;
     assert_eq!(committed.json()["offsets"][0]["offset"], 0);
+}
+
+#[tokio::test]
+async fn full_response_does_not_delay_the_reset_of_another_partition() {
+    let broker = TestBroker::coordinating().await;
+    let settings = json!({ "auto.offset.reset": "latest", "maxPollRecords": 1 });
+    let consumer = broker.create_consumer("a", settings).await;
+    let seek = json!({ "offsets": [{ "topic": "t", "partition": 1, "offset": 100 }] });
+    broker
+        .send(Method::POST, &format!("{consumer}/positions"), seek)
+        .await;
+    broker.produce_values(0, 0..5).await;
+    assert_eq!(broker.poll_values(&consumer).await, [0]);
+    broker.produce_values(1, 10..11).await;
+    assert_eq!(broker.poll_values(&consumer).await, [10]);
+}
+
+#[tokio::test]
+async fn partition_and_key_format_may_be_in_the_query() {
+    let broker = TestBroker::coordinating().await;
+    let record = json!({ "records": [{ "key": "order-1", "value": "30" }] }).to_string();
+    for partition in 0..2 {
+        broker
+            .post(&format!("/topics/t?partition={partition}"), TEXT, &record)
+            .await;
+        let path = format!("/topics/t/partitions/{partition}/records?offset=0&key_format=text");
+        assert_eq!(broker.get(&path).await.json()[0]["key"], "order-1");
+    }
+}
+
+#[tokio::test]
+async fn queue_does_not_ignore_a_parameter_that_narrows_a_change() {
+    let broker = TestBroker::coordinating().await;
+    for path in [
+        "redrive?dry_run=true",
+        "redrive?topic=t",
+        "purge?topic_name=a,b",
+    ] {
+        let response = broker
+            .send(Method::POST, &format!("/v1/queues/q/{path}"), Value::Null)
+            .await;
+        assert_eq!(response.status, StatusCode::BAD_REQUEST, "{path}");
+    }
 }

@@ -73,6 +73,7 @@ async fn receive(
     fill(&mut body.max_bytes, query.number("max_bytes")?);
     fill(&mut body.wait_ms, query.wait_ms()?);
     fill(&mut body.lease_ms, query.number("lease_ms")?);
+    body.format = body.format.or(query.choice("format")?);
     let request = to_receive_request(group_id(&path.group)?, body)?;
     let (json, share) = ops.queues.receive_json(&context, request).await?;
     let body = budgeted_body(json.into(), share);
@@ -158,6 +159,11 @@ async fn redrive(
     query: QueryArgs,
     OptionalStrictBody(mut body): OptionalStrictBody<RedriveBody>,
 ) -> HttpResult {
+    if query.flag("dry_run")? || query.topic().or(query.partition()).is_some() {
+        let message = "a redrive has no dry run, and applies to all topics of the queue; 'max_records' limits it";
+        return Err(bad_request(message.to_owned()).into());
+    }
+    body.trust_headers |= query.flag("trust_headers")?;
     fill(&mut body.max_records, query.records_max()?.map(usize::from));
     let group = group_id(&path.group)?;
     check_range("max_records", body.max_records, 1, QUEUE_RECORDS_MAX)?;
@@ -173,10 +179,10 @@ async fn seek(
 ) -> HttpResult {
     body.dry_run |= query.flag("dry_run")?;
     if body.topic.is_none() {
-        body.topic = query.text("topic").map(topic_name).transpose()?;
+        body.topic = query.topic().map(topic_name).transpose()?;
     }
     if body.partition.is_none() {
-        body.partition = query.text("partition").map(partition_index).transpose()?;
+        body.partition = query.partition().map(partition_index).transpose()?;
     }
     json_response(
         &ops.queues

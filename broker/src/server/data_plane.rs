@@ -91,6 +91,7 @@ pub(super) async fn open(
     let (removed, recovery_threads) = (member.removed.topic_ids(), config.logs.recovery_threads);
     recover(&replicas, &image, &removed, recovery_threads, readiness).await?;
     member.removed.finish();
+    replicas.estimate_deduplication_window().await;
     set_storage_probes(readiness, &replicas);
     replicas.remove_deleted();
     let fetchers = Arc::new(Fetchers::new(context.clone()));

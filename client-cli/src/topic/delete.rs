@@ -1,6 +1,8 @@
 //! `trimaran topic delete`: deletes a topic, and guards internal topics against accidental
 //! deletion.
 
+use std::io::IsTerminal as _;
+
 use reqwest::Method;
 use serde::de::IgnoredAny;
 use trimaran_api::paths;
@@ -35,6 +37,40 @@ pub(crate) async fn delete(connection: &Connection, topic: &TopicName, purge: bo
         .await
 }
 
+/// Makes a person say which topic to purge if a deleted one has the same name. A script purges the existing one.
+pub(super) async fn check_unambiguous(connection: &Connection, topic: &TopicName) -> Result {
+    if !std::io::stdin().is_terminal() {
+        return Ok(());
+    }
+    let deleted = fetch_deleted(connection).await.unwrap_or_default().topics;
+    if deleted.iter().any(|deleted| deleted.name == *topic) && exists(connection, topic).await? {
+        let error = Failure::usage(format!(
+            "'{topic}' names both an existing and a deleted topic"
+        ));
+        return Err(error.try_next(
+            "add --deleted to purge the deleted topic, or --yes to purge the existing one",
+        ));
+    }
+    Ok(())
+}
+
+async fn exists(connection: &Connection, topic: &TopicName) -> Result<bool> {
+    let path = paths::fill(paths::TOPIC, &[topic]);
+    Ok(connection
+        .get_optional::<IgnoredAny>(&path, &[])
+        .await?
+        .is_some())
+}
+
+/// Purges all deleted topics of this name.
+pub(super) async fn purge_deleted(connection: &Connection, topic: &TopicName) -> Result {
+    let path = paths::fill(paths::DELETED_TOPIC, &[topic]);
+    connection
+        .send_mutation::<(), IgnoredAny>(Method::DELETE, &path, None)
+        .await
+        .map(drop)
+}
+
 /// Deletes a topic, and says until when it can be restored.
 pub(super) async fn run(
     connection: &Connection,
@@ -52,20 +88,8 @@ pub(super) async fn run(
             .find(|it| it.name == *topic)
     };
     let earlier = deleted().await;
-    let is_already_deleted = purge
-        && earlier.is_some()
-        && connection
-            .get_optional::<IgnoredAny>(&paths::fill(paths::TOPIC, &[topic]), &[])
-            .await?
-            .is_none();
-    if is_already_deleted {
-        connection
-            .send_mutation::<(), IgnoredAny>(
-                Method::DELETE,
-                &paths::fill(paths::DELETED_TOPIC, &[topic]),
-                None,
-            )
-            .await?;
+    if purge && earlier.is_some() && !exists(connection, topic).await? {
+        purge_deleted(connection, topic).await?;
     } else {
         delete(connection, topic, purge).await?;
     }

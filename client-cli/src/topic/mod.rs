@@ -44,12 +44,16 @@ pub(crate) enum TopicCommand {
     Delete {
         /// The topic.
         topic: TopicName,
-        /// Confirm deletion of an internal topic that stores consumer group or transaction state.
+        /// Confirm deletion of an internal topic that stores consumer group or transaction state, or
+        /// the purge of a topic that shares its name with a deleted one.
         #[arg(long)]
         yes: bool,
         /// Delete permanently and release the space at once, also of a topic that is already deleted.
         #[arg(long)]
         purge: bool,
+        /// Purge only the deleted topics of this name, and keep the one that has it now.
+        #[arg(long, requires = "purge")]
+        deleted: bool,
     },
     /// Restore a deleted topic with its records, settings and committed offsets.
     Undelete(undelete::UndeleteArguments),
@@ -78,9 +82,25 @@ impl TopicCommand {
                 let altered = Box::pin(arguments.alter(connection)).await?;
                 printer.result(&altered, alter::format_result)
             }
-            Self::Delete { topic, yes, purge } => {
+            Self::Delete {
+                topic,
+                deleted: true,
+                ..
+            } => {
+                delete::purge_deleted(connection, &topic).await?;
+                let result = serde_json::json!({ "purged": topic });
+                printer.result(&result, |_| {
+                    format!("the deleted topics named '{topic}' were purged")
+                })
+            }
+            Self::Delete {
+                topic, yes, purge, ..
+            } => {
                 if !yes {
                     check_not_internal(&topic)?;
+                }
+                if purge && !yes {
+                    delete::check_unambiguous(connection, &topic).await?;
                 }
                 delete::run(connection, &topic, purge, printer).await
             }

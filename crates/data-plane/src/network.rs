@@ -82,6 +82,8 @@ pub trait Network: Debug + Send + Sync {
 pub enum LeaderRecord {
     /// The log ends before the offset.
     Missing,
+    /// Retention, compaction or a deletion has removed the offset.
+    Removed,
     /// The log has a committed record of this leader epoch.
     InEpoch(LeaderEpoch),
 }

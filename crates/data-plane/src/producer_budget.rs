@@ -92,8 +92,11 @@ impl ProducerBudget {
     /// Returns how many producers to evict. A round frees an eighth of the budget, so that rounds are rare.
     fn excess(&self) -> Option<usize> {
         let producers = self.producers.load(Ordering::Relaxed);
-        let target = self.producers_max - self.producers_max / 8;
-        (producers > self.producers_max).then(|| producers - target)
+        (producers > self.producers_max).then(|| producers - self.count_after_round())
+    }
+
+    const fn count_after_round(&self) -> usize {
+        self.producers_max - self.producers_max / 8
     }
 }
 
@@ -163,14 +166,36 @@ impl Replicas {
         }
     }
 
+    /// Estimates the window of deduplication after a start, because evictions are not stored. If the budget is as
+    /// full as evictions leave it, the window reaches back to the producer that the next one would take.
+    pub async fn estimate_deduplication_window(&self) {
+        let budget = self.producer_budget();
+        if budget.producers.load(Ordering::Relaxed) < budget.count_after_round() {
+            return;
+        }
+        let handles = self.table().all();
+        let logs = list_producers(&handles).await;
+        for (log, quotas) in plan_evictions(&logs, 1) {
+            let candidates = logs[log]
+                .1
+                .iter()
+                .filter(|producer| quotas.contains_key(&producer.account));
+            if let Some(latest_activity) = candidates.map(|producer| producer.last_activity).min() {
+                budget.record_evictions(
+                    handles[log].topic(),
+                    Evictions {
+                        count: 0,
+                        latest_activity,
+                    },
+                );
+            }
+        }
+    }
+
     /// Runs one round, and returns whether it has found a producer to evict.
     async fn evict_producers(&self) -> bool {
         let handles = self.table().all();
-        let list = async |handle: &PartitionHandle| {
-            let listed = timeout(OWNER_TIMEOUT, handle.evictable_producers()).await;
-            (handle.id().topic_id, listed.unwrap_or_default())
-        };
-        let logs = join_all(handles.iter().map(list).collect::<Vec<_>>()).await;
+        let logs = list_producers(&handles).await;
         let excess = self.producer_budget().excess().unwrap_or(0);
         let planning = trimaran_runtime::spawn_blocking(move || plan_evictions(&logs, excess));
         let plan = planning.await.unwrap_or_default();
@@ -179,6 +204,14 @@ impl Replicas {
             .map(|(log, quotas)| timeout(OWNER_TIMEOUT, handles[log].evict_producers(quotas)));
         !join_all(evictions.collect::<Vec<_>>()).await.is_empty()
     }
+}
+
+async fn list_producers(handles: &[PartitionHandle]) -> Vec<(TopicId, Vec<EvictableProducer>)> {
+    let list = async |handle: &PartitionHandle| {
+        let listed = timeout(OWNER_TIMEOUT, handle.evictable_producers()).await;
+        (handle.id().topic_id, listed.unwrap_or_default())
+    };
+    join_all(handles.iter().map(list).collect::<Vec<_>>()).await
 }
 
 /// Selects the oldest `excess` producers of the heaviest holders, and returns the quotas by index of the log.

@@ -115,31 +115,7 @@ fn keys_beyond_the_budget_evict_the_oldest_on_every_replica_and_health_reports_i
             "producer.state.max.bytes",
         ];
         cluster.wait_for_health(1, "DEGRADED", &parts).await?;
-        for broker in rest.brokers() {
-            trimaran_tests::until("the producers to fit the budget", TIMEOUT, async || {
-                let metrics = rest
-                    .http()
-                    .get(rest.url(broker, paths::METRICS))
-                    .send()
-                    .await?
-                    .text()
-                    .await?;
-                let metric = |name: &str| -> Option<u64> {
-                    let mut lines = metrics.lines();
-                    lines.find_map(|line| {
-                        line.strip_prefix("trimaran_broker_")?
-                            .strip_prefix(name)?
-                            .trim()
-                            .parse()
-                            .ok()
-                    })
-                };
-                let bytes = metric("producer_state_bytes").context("no size")?;
-                let window = metric("deduplication_window_seconds").context("no window")?;
-                Ok(((1..=BUDGET_BYTES).contains(&bytes) && window < 300).then_some(()))
-            })
-            .await?;
-        }
+        expect_short_windows(&rest, BUDGET_BYTES).await?;
         ensure!(
             produce_keyed(&rest, TOPIC, 10, "key-59").await?,
             "the newest key was evicted"
@@ -148,6 +124,40 @@ fn keys_beyond_the_budget_evict_the_oldest_on_every_replica_and_health_reports_i
             !produce_keyed(&rest, TOPIC, 10, "key-0").await?,
             "the oldest key was kept"
         );
-        Ok(())
+        cluster
+            .node_mut(NodeName::Broker(2))?
+            .terminate(TIMEOUT)
+            .await?;
+        cluster.restart(NodeName::Broker(2)).await?;
+        expect_short_windows(&rest, BUDGET_BYTES).await
     });
+}
+
+async fn expect_short_windows(rest: &Rest, budget_bytes: u64) -> Result<()> {
+    for broker in rest.brokers() {
+        trimaran_tests::until("the producers to fit the budget", TIMEOUT, async || {
+            let metrics = rest
+                .http()
+                .get(rest.url(broker, paths::METRICS))
+                .send()
+                .await?
+                .text()
+                .await?;
+            let metric = |name: &str| -> Option<u64> {
+                let mut lines = metrics.lines();
+                lines.find_map(|line| {
+                    line.strip_prefix("trimaran_broker_")?
+                        .strip_prefix(name)?
+                        .trim()
+                        .parse()
+                        .ok()
+                })
+            };
+            let bytes = metric("producer_state_bytes").context("no size")?;
+            let window = metric("deduplication_window_seconds").context("no window")?;
+            Ok(((1..=budget_bytes).contains(&bytes) && window < 300).then_some(()))
+        })
+        .await?;
+    }
+    Ok(())
 }

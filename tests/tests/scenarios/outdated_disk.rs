@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use trimaran_api::controller::BrokerState;
-use trimaran_tests::client::{Admin, end_offset, write_one};
+use trimaran_tests::client::{Admin, KafkaConnection, end_offset, write_one};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 use trimaran_types::{Offset, PartitionIndex};
 
+use super::tiering::with_bucket;
 use super::transactions::{Identity, TOPIC, TransactionalProducer, committed_values};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -77,6 +78,77 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     }
     cluster.wait_for_health(1, "HEALTHY", &[]).await?;
     Ok(())
+}
+
+#[test]
+fn records_are_kept_although_the_leader_has_their_offsets_only_in_the_bucket() {
+    with_bucket(3, async |cluster, _| {
+        let (_, admin) = cluster.clients()?;
+        admin
+            .create_topic(TOPIC, 1, 2, &[("min.insync.replicas", "1")])
+            .await?;
+        move_to(&admin, TOPIC, 0, &[1, 2]).await?;
+        write_until(&admin, TOPIC, Offset(0)).await?;
+        stop_and_copy_disk(cluster, &admin).await?;
+        write_until(&admin, TOPIC, Offset(3)).await?;
+        cluster.restart(OUTDATED).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        lead_from_the_copy(cluster, &admin).await?;
+        write_until(&admin, TOPIC, Offset(9)).await?;
+        let tiering = [
+            "topic",
+            "alter",
+            TOPIC,
+            "--set=remote.storage.enable=true",
+            "--set=local.retention.ms=1",
+        ];
+        cluster.trimaran(&tiering).await?;
+        let segment = cluster
+            .replica_dir(OUTDATED, TOPIC, 0)?
+            .join("00000000000000000000.log");
+        until("the local deletion", TIMEOUT, async || {
+            Ok((!segment.exists()).then_some(()))
+        })
+        .await?;
+
+        // Broker 3 copies none of the uploaded records, so its log lacks their epochs.
+        admin.reassign(TOPIC, 0, &[3, 1, 2]).await?;
+        until("broker 3 to lead", TIMEOUT, async || {
+            cluster.trimaran(&["elect", "copied-0"]).await?;
+            let (leader, _) =
+                KafkaConnection::to_leader(&cluster.bootstrap_servers(), TOPIC, 0).await?;
+            Ok((leader == 3).then_some(()))
+        })
+        .await?;
+        cluster.restart(INTACT).await?;
+        cluster
+            .wait_for_health(3, "CRITICAL", &["broker 2: committed records"])
+            .await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn moved_log_whose_offsets_the_leader_has_deleted_is_an_ordinary_stray_log() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        admin
+            .create_topic(TOPIC, 1, 2, &[("min.insync.replicas", "1")])
+            .await?;
+        write_until(&admin, TOPIC, Offset(2)).await?;
+        stop(cluster, &admin, 2).await?;
+        stop(cluster, &admin, 1).await?;
+        cluster.restart(NodeName::Broker(1)).await?;
+        let end = write_until(&admin, TOPIC, Offset(3)).await?;
+        move_to(&admin, TOPIC, 0, &[1]).await?;
+        let before = format!("--before={end}");
+        cluster
+            .trimaran(&["topic", "delete-records", TOPIC, "--partition=0", &before])
+            .await?;
+        cluster.restart(NodeName::Broker(2)).await?;
+        cluster.wait_for_health(1, "HEALTHY", &["stray"]).await?;
+        Ok(())
+    });
 }
 
 /// Partition 0 is recovered, and its transactions have ended under the outdated leader. The kept

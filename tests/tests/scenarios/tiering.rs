@@ -29,7 +29,7 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 
 /// Runs `test` with a cluster and the directory of its bucket.
-fn with_bucket(brokers: u32, test: impl AsyncFnOnce(&mut Cluster, &Path) -> Result<()>) {
+pub(super) fn with_bucket(brokers: u32, test: impl AsyncFnOnce(&mut Cluster, &Path) -> Result<()>) {
     let bucket = tempfile::tempdir().expect("a directory for the bucket");
     let spec = ClusterSpec::new(1, brokers)
         .controller_setting("cluster.id", "same-after-a-disaster")

@@ -339,3 +339,20 @@ fn restarted_controller_continues_the_grace_period() {
         Ok(())
     });
 }
+
+#[test]
+fn purge_of_a_deleted_topic_keeps_the_one_that_has_its_name() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        for command in ["create", "delete", "create"] {
+            run(cluster, &format!("topic {command} orders")).await?;
+        }
+        run(cluster, "topic delete orders --purge --deleted").await?;
+        ensure!(run(cluster, "topic list").await?.contains("orders"));
+        ensure!(
+            !run(cluster, "topic list --deleted")
+                .await?
+                .contains("orders")
+        );
+        Ok(())
+    });
+}

@@ -116,6 +116,9 @@ impl Network for NodeNetwork {
             if offset >= offsets.log_end {
                 return Some(LeaderRecord::Missing);
             }
+            if offset < offsets.log_start {
+                return Some(LeaderRecord::Removed);
+            }
             let query = ReadQuery {
                 offset,
                 bytes_max: 1,
@@ -127,8 +130,10 @@ impl Network for NodeNetwork {
             let mut response = self.peers.send(leader, address, request).await.ok()?;
             let bytes = response.bytes_unless_stalled(timeout).await.ok()?;
             let header = BatchHeader::parse(&bytes).ok()?;
-            let epoch = header.leader_epoch.filter(|_| header.base_offset <= offset);
-            epoch.map(LeaderRecord::InEpoch)
+            if header.base_offset > offset {
+                return Some(LeaderRecord::Removed);
+            }
+            header.leader_epoch.map(LeaderRecord::InEpoch)
         }
         .boxed()
     }

@@ -196,7 +196,12 @@ impl ConsumerPoll<'_> {
             let bounds = self.consumer.ops.router.offsets(id, None).await?;
             if next < bounds.log_start || next > bounds.high_watermark {
                 tracing::info!(partition = %id, offset = %next, "a consumer's offset is out of range; resetting its position");
-                self.consumer.send(Update::ResetPosition(id, next)).await?;
+                let reset = Update::ResetPosition {
+                    id,
+                    offset: next,
+                    log_start: bounds.log_start,
+                };
+                self.consumer.send(reset).await?;
             }
         }
         self.consumer.initialise_positions().await
@@ -230,7 +235,7 @@ fn with_seek_advice(mut error: OpError) -> OpError {
     {
         let (topic, partition) = (&details["topic"], &details["partition"]);
         error.message += &format!(
-            r#"; to do that, POST {{"offsets": [{{"topic": {topic}, "partition": {partition}, "offset": {next_offset}}}]}} to the consumer's /positions"#
+            r#"; to do that, finish and commit the records that you have, and POST {{"offsets": [{{"topic": {topic}, "partition": {partition}, "offset": {next_offset}}}]}} to the consumer's /positions"#
         );
     }
     error

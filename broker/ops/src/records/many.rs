@@ -190,12 +190,17 @@ impl<'a> PartitionsReader<'a> {
                 continue;
             };
             // Only a read can tell whether an offset beyond the high watermark is out of range.
-            let is_idle = (bounds.end_for(self.options.isolation)..=bounds.high_watermark)
-                .contains(&cursor.offset)
-                && cursor.offset >= bounds.log_start;
+            let is_in_range = (bounds.log_start..=bounds.high_watermark).contains(&cursor.offset);
+            let is_idle = is_in_range && cursor.offset >= bounds.end_for(self.options.isolation);
             let has_ended = cursor.end.is_some_and(|end| cursor.offset >= end);
-            if !is_idle && !has_ended && !std::mem::replace(&mut self.is_reading[index], true) {
+            if is_idle || has_ended || std::mem::replace(&mut self.is_reading[index], true) {
+                continue;
+            }
+            if is_in_range {
                 self.due.push_back(index);
+            } else {
+                // A full response must not delay this error, because a later reset to the end skips more records.
+                self.due.push_front(index);
             }
         }
     }

@@ -157,6 +157,14 @@ impl UndeleteOps {
         if previous.is_some_and(|live| current.live_or_deleted_topic(live.topic_id).is_none()) {
             warnings.push("the replaced topic was purged, and cannot be restored".to_owned());
         }
+        let restored = current.topics.get(topic.topic_id);
+        if restored.is_some_and(|restored| {
+            restored
+                .partitions()
+                .any(|(_, state)| state.leader.is_none())
+        }) {
+            warnings.push("some partitions have no leader, because their replicas are out of service: see `trimaran health`".to_owned());
+        }
         let replaced = previous.and_then(|live| current.deleted_topics.get(live.topic_id));
         Ok(RestoredTopic {
             topic,

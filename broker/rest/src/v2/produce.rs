@@ -25,7 +25,9 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 use super::produce_response;
 use crate::content_type::{V2, request_format};
 use crate::error::{produce_error, schema_error};
-use crate::params::{PathParams, idempotency_key, partition_index, replayed_header, topic_name};
+use crate::params::{
+    PathParams, QueryArgs, idempotency_key, partition_index, replayed_header, topic_name,
+};
 use crate::request_body::{self, BufferedBody};
 use crate::{Caller, HttpResult, RestCompat};
 
@@ -65,7 +67,9 @@ pub(crate) async fn produce(
     body: Body,
 ) -> HttpResult {
     let mut caller = Caller::without_links(head, app)?;
-    let params = match parse_params(topic, partition, &head.headers) {
+    let params = QueryArgs::parse(head)
+        .and_then(|query| parse_params(topic, partition.or(query.partition()), &head.headers));
+    let params = match params {
         Ok(params) => params,
         Err(error) => {
             request_body::discard(body);
@@ -156,7 +160,7 @@ impl Caller {
 /// Parses the records of a v2 body.
 struct BodyDecoder {
     format: EmbeddedFormat,
-    /// The partition in the path, if there is one.
+    /// The partition in the path or the query, if there is one.
     partition: Option<PartitionIndex>,
 }
 
@@ -212,7 +216,7 @@ fn parse_params<'a>(
     })
 }
 
-/// Assigns every record to the partition in the path, if there is one. A record that names a
+/// Assigns every record to the partition in the path or the query, if there is one. A record that names a
 /// different partition is an error.
 fn apply_path_partition(
     drafts: &mut [Draft<'_>],

@@ -40,7 +40,7 @@ pub(crate) async fn records(
     let (position, format) = parse_read(&path, &query, &headers)?;
     let encoder = JsonEncoder {
         format: format.into(),
-        key_format: format.into(),
+        key_format: query.choice("key_format")?.unwrap_or(format).into(),
         is_v1: false,
     };
     let Caller { ops, context, .. } = &caller;

@@ -371,6 +371,7 @@ pub(crate) fn unregister(
         );
         return Err(DecisionError::new(KafkaError::InvalidRequest, message));
     }
+    check_no_last_copy(view, broker)?;
     if !registration.fenced {
         return Err(DecisionError::new(
             KafkaError::InvalidRequest,
@@ -385,6 +386,27 @@ pub(crate) fn unregister(
         records: vec![record.into()],
         response: (),
     })
+}
+
+/// Fails if a restorable topic depends on the broker, because a drain does not move the logs of deleted topics.
+fn check_no_last_copy(view: &MetadataImage, broker: BrokerId) -> Result<(), DecisionError> {
+    for deleted in view.deleted_topics.iter() {
+        let has_last_copy = deleted.topic.partitions().any(|(_, state)| {
+            let complete = state.isr.iter().chain(&state.eligible_leader_replicas);
+            complete
+                .filter(|replica| view.brokers.get(**replica).is_some())
+                .eq([&broker])
+        });
+        if has_last_copy {
+            let name = &deleted.topic.name;
+            let message = format!(
+                "broker {broker} has the last copy of records of the deleted topic '{name}'; restore it and \
+                 drain the broker again, or give it up: trimaran topic delete {name} --purge --deleted"
+            );
+            return Err(DecisionError::new(KafkaError::InvalidRequest, message));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

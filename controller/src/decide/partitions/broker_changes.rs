@@ -182,6 +182,9 @@ pub(in crate::decide) fn restoration_change(
     let mut state = old.clone();
     state.isr.retain(is_complete);
     state.eligible_leader_replicas.retain(is_complete);
+    // As in a live topic, a restarted replica rejoins only after a comparison, because its disk may be outdated.
+    let mut isr = state.isr.clone();
+    isr.retain(|member| !has_restarted(*member));
     let change = ChangeBuilder::new(
         view,
         PartitionRef {
@@ -191,6 +194,7 @@ pub(in crate::decide) fn restoration_change(
         ChangeReason::Elected,
         None,
     )
+    .with_isr(isr)
     .build();
     rebase_change(
         old,

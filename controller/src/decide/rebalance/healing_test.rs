@@ -333,6 +333,33 @@ fn restoration_whose_receiver_cannot_create_the_replica_gets_another() {
 }
 
 #[test]
+fn copy_whose_destination_fills_gets_another() {
+    let mut fixture = Fixture::new(TestCluster::with_brokers(4), &[&[1, 2]]);
+    fixture.lose(2);
+    assert_eq!(fixture.start_round(), 1);
+    let receiver = fixture.cluster.state("t", 0).adding_replicas[0].0;
+    fixture.cluster.report_space(receiver, SpaceLevel::Critical);
+    fixture.set_spare(receiver, -150);
+    assert_eq!(fixture.run(1), 1);
+    let other = if receiver == 3 { 4 } else { 3 };
+    assert_eq!(fixture.replicas(0), ids(&[1, other]));
+}
+
+#[test]
+fn relief_that_waits_for_a_stopped_broker_is_reported() {
+    let mut fixture = Fixture::new(TestCluster::with_brokers(4), &[&[1, 2, 3]]);
+    fixture.cluster.fence(3);
+    fixture.set_sizes(&[500]);
+    fixture.cluster.report_space(1, SpaceLevel::Low);
+    fixture.set_spare(1, -150);
+    let notes = fixture.plan().notes;
+    assert!(
+        notes.iter().any(|note| note.remedy.ends_with("drain 3")),
+        "{notes:?}"
+    );
+}
+
+#[test]
 fn all_partitions_return_to_a_rack_without_a_cooldown() {
     let mut fixture = Fixture::new(
         TestCluster::in_racks(&["a", "a", "b", "c"]),

@@ -158,6 +158,7 @@ impl<'a> Round<'a> {
                     && directory.space > SpaceLevel::Sufficient
                     && *spare < 0
                 {
+                    self.redirect_copies(*broker, directory);
                     self.relieve(
                         *broker,
                         load,
@@ -168,6 +169,38 @@ impl<'a> Round<'a> {
                 }
             }
         }
+    }
+
+    /// Gives other destinations to the unfinished copies in a nearly full directory, which may never complete there.
+    fn redirect_copies(&mut self, broker: BrokerId, directory: &LogDirectory) {
+        let is_arriving = |partition: &&PartitionRef<'_>| {
+            let state = partition.state;
+            state.adding_replicas.contains(&broker)
+                && !state.isr.contains(&broker)
+                && state.directory_of(broker) == Some(directory.id)
+        };
+        let arriving: BTreeSet<_> = self
+            .running
+            .iter()
+            .filter(is_arriving)
+            .map(|partition| partition.id())
+            .collect();
+        if directory.space < SpaceLevel::Critical || arriving.is_empty() {
+            return;
+        }
+        let mut layout = self.layout(CONCURRENT_MOVES_MAX, |partition| {
+            arriving.contains(&partition.id())
+        });
+        layout.drain(broker, RackPolicy::Preserve, |partition| {
+            arriving.contains(&partition)
+        });
+        self.accept(
+            layout,
+            format!(
+                "{} on broker {broker} has filled during the copy",
+                directory.path
+            ),
+        );
     }
 
     fn relieve(
@@ -218,6 +251,14 @@ impl<'a> Round<'a> {
         self.run_step(&mut layout, &format!("relieve {subject}"), |layout| {
             layout.free_space(broker, bytes, is_inside)
         });
+        if bytes > 0 && layout.moves().next().is_none() {
+            let inside = view
+                .partitions_hosted_on(broker)
+                .filter(|partition| is_inside(partition.id()));
+            self.plan
+                .notes
+                .extend(stopped_replica_note(view, &subject, inside));
+        }
         self.accept(layout, format!("{subject} is short of space"));
     }
 
@@ -258,6 +299,24 @@ impl<'a> Round<'a> {
                 .push(note(kinds::PLACEMENT, summary, cause, remedy));
         }
     }
+}
+
+/// Explains why a directory gets no relief, if some of its `partitions` cannot complete a move.
+fn stopped_replica_note<'a>(
+    view: &MetadataImage,
+    directory: &str,
+    partitions: impl Iterator<Item = PartitionRef<'a>>,
+) -> Option<Problem> {
+    let mut replicas = partitions.flat_map(|partition| partition.state.target_replicas());
+    let stopped = replicas.find(|broker| !view.brokers.is_active(*broker))?;
+    Some(note(
+        kinds::SELF_HEALING,
+        format!("self-healing waits to relieve {directory}"),
+        format!(
+            "its partitions cannot move while their replicas on broker {stopped} are out of service"
+        ),
+        format!("start broker {stopped}, or replace its replicas: trimaran broker drain {stopped}"),
+    ))
 }
 
 fn waits_for_space(observed: &Observations, partition: PartitionRef<'_>) -> bool {

@@ -10,6 +10,7 @@ use trimaran_types::{BrokerId, KafkaError, Timestamp, TopicId, TopicName};
 use super::deletion::{Deletion, delete_topic, undelete_topic};
 use super::purging::{DeletionAges, SizeReport, early_purge_in, purge_due};
 use crate::decide::Decision;
+use crate::decide::brokers::unregister;
 use crate::decide::test_cluster::{TestCluster, expect_error, leader_and_isr};
 
 const NOW: Timestamp = Timestamp(1_000);
@@ -248,4 +249,31 @@ fn deletion_is_permanent_below_metadata_version_8() {
     let mut cluster = TestCluster::at_level(MetadataVersion::V7, 1);
     create_and_delete(&mut cluster, &[1], &[]);
     assert!(cluster.image.deleted_topics.is_empty());
+}
+
+#[test]
+fn replicas_that_restarted_during_the_deletion_are_compared_before_they_rejoin() {
+    for (restarted, leader, uncompared) in [(&[1][..], 2, 1), (&[1, 2], 1, 2)] {
+        let mut cluster = TestCluster::with_brokers(2);
+        create_and_delete(&mut cluster, &[1, 2], &[]);
+        for broker in restarted {
+            cluster.fence(*broker);
+            cluster.start(*broker);
+        }
+        undelete(&mut cluster, None, false).unwrap();
+        let state = cluster.state("t", 0);
+        assert_eq!(leader_and_isr(state), (Some(leader), vec![leader]));
+        assert_eq!(state.history.uncompared, [BrokerId(uncompared)]);
+    }
+}
+
+#[test]
+fn broker_with_the_last_copy_of_a_restorable_topic_stays_registered() {
+    let mut cluster = TestCluster::with_brokers(2);
+    create_and_delete(&mut cluster, &[1, 2], &[]);
+    cluster.fence(1);
+    cluster.fence(2);
+    cluster.commit(unregister(&cluster.image, BrokerId(1)).unwrap());
+    let error = expect_error(unregister(&cluster.image, BrokerId(2)));
+    assert!(error.message.contains("deleted topic 't'"), "{error:?}");
 }

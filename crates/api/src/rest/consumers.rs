@@ -26,6 +26,7 @@ pub struct CreateConsumerBody {
     #[serde(
         rename = "key.format",
         alias = "key_format",
+        alias = "keyFormat",
         skip_serializing_if = "Option::is_none"
     )]
     pub key_format: Option<String>,
@@ -34,6 +35,8 @@ pub struct CreateConsumerBody {
         rename = "max.poll.records",
         alias = "max_poll_records",
         alias = "max_records",
+        alias = "maxPollRecords",
+        alias = "maxRecords",
         deserialize_with = "lenient::optional_integer",
         skip_serializing_if = "Option::is_none"
     )]
@@ -43,17 +46,27 @@ pub struct CreateConsumerBody {
     #[serde(
         rename = "max.poll.interval.ms",
         alias = "max_poll_interval_ms",
+        alias = "maxPollIntervalMs",
         deserialize_with = "lenient::optional_integer",
         skip_serializing_if = "Option::is_none"
     )]
     pub hand_over_timeout_ms: Option<i64>,
     /// Where to start if there is no committed offset: `latest` (the default) or `earliest`.
-    #[serde(rename = "auto.offset.reset", skip_serializing_if = "Option::is_none")]
+    #[serde(
+        rename = "auto.offset.reset",
+        alias = "auto_offset_reset",
+        alias = "autoOffsetReset",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub offset_reset: Option<String>,
     /// Whether offsets are committed automatically. Defaults to true.
     #[serde(
         rename = "auto.commit.enable",
         alias = "enable.auto.commit",
+        alias = "enable_auto_commit",
+        alias = "enableAutoCommit",
+        alias = "auto_commit_enable",
+        alias = "autoCommitEnable",
         deserialize_with = "lenient::setting_value",
         skip_serializing_if = "Option::is_none"
     )]

@@ -214,6 +214,17 @@ impl ConsumerProgress {
         let _ = self.start(NO_READ);
     }
 
+    /// Supersedes a waiting poll without a token, which would count records as received by a process that has died.
+    pub fn end_poll(&mut self) {
+        if let Some(reader) = self
+            .reader
+            .as_mut()
+            .filter(|reader| reader.kind.needs_verdict())
+        {
+            reader.id = DeliveryId::START;
+        }
+    }
+
     /// Checks that a read may continue. Polls with tokens do not supersede each other, because any of them
     /// may be the one that the client waits for.
     ///

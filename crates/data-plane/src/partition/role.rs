@@ -47,6 +47,8 @@ pub struct Assignment {
     pub may_lack_records: bool,
     /// What justifies a follower's truncation of committed records.
     pub evidence: TruncationEvidence,
+    /// The replicas that may have committed records which the leader lacks.
+    pub uncompared: Vec<BrokerId>,
     /// The transaction markers that the partition missed while its topic was deleted.
     pub deferred_markers: Vec<DeferredMarker>,
     /// The truncation with which the partition became the mirror of another cluster.
@@ -92,6 +94,7 @@ impl Assignment {
                 is_compacted: settings.log.compacted,
                 is_recovering: state.history.is_recovering,
             },
+            uncompared: state.history.uncompared.clone(),
             state: CommittedState {
                 replicas: state.replicas.clone(),
                 removing_replicas: state.removing_replicas.clone(),

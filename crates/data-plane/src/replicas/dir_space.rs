@@ -95,6 +95,14 @@ impl SpaceHistory {
     }
 }
 
+/// Returns the bytes that a disk can take while it stays clear of the level at which deleted topics are
+/// purged early, or `None` if it has reached that level already.
+fn bytes_before_purge(total_bytes: u64, free_bytes: u64, min_free_percent: u8) -> Option<i64> {
+    let threshold = total_bytes / 100 * u64::from(min_free_percent);
+    let above_critical = i64::try_from(free_bytes.checked_sub(threshold / 2)?).ok()?;
+    Some(above_critical.saturating_sub_unsigned(threshold / 10))
+}
+
 impl DataDir {
     /// Returns the absolute path, by which clients identify the directory.
     pub fn absolute_path(&self) -> String {
@@ -123,6 +131,7 @@ impl Replicas {
                 .table
                 .open_where(|replica| replica.directory_id() == dir.id());
             let log_bytes = replicas.iter().map(|replica| replica.size().bytes).sum();
+            let has_restorable_logs = self.has_restorable_logs(dir);
             let disk = Arc::clone(&dir.dir.context().disk);
             let path = dir.dir.data_dir().to_owned();
             let pending_reserve = if dir.has_reserve.load(Ordering::Acquire) {
@@ -136,15 +145,15 @@ impl Replicas {
                     let _guard = guard;
                     disk.usable_space(&path)
                 });
-                let headroom = match space.await.ok()? {
-                    Some((total, free)) => Headroom::new(
-                        total,
-                        free.saturating_sub(pending_reserve),
-                        log_bytes,
-                        percent,
-                    ),
-                    None => Headroom::UNLIMITED,
+                let Some((total, free)) = space.await.ok()? else {
+                    return Some((dir.id(), Headroom::UNLIMITED));
                 };
+                let free = free.saturating_sub(pending_reserve);
+                let mut headroom = Headroom::new(total, free, log_bytes, percent);
+                if has_restorable_logs && let Some(bytes) = bytes_before_purge(total, free, percent)
+                {
+                    headroom.narrow = headroom.narrow.min(bytes);
+                }
                 Some((dir.id(), headroom))
             }));
         }
@@ -253,5 +262,11 @@ mod tests {
         assert!(!spaces[5].needs_attention);
         assert_eq!(spaces[16].time_left, Some(Duration::from_secs(40 * 60)));
         assert!(spaces[16].needs_attention);
+    }
+
+    #[test]
+    fn copies_stop_before_the_level_that_purges_deleted_topics() {
+        let bytes = [300, 55, 49].map(|free| bytes_before_purge(1_000, free, 10));
+        assert_eq!(bytes, [Some(240), Some(-5), None]);
     }
 }

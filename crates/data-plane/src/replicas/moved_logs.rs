@@ -128,7 +128,7 @@ impl Replicas {
                 .removed
                 .contains(&self.context.broker_id);
         query.await.map_or(is_unexplained, |record| {
-            record != LeaderRecord::InEpoch(epoch)
+            record != LeaderRecord::InEpoch(epoch) && record != LeaderRecord::Removed
         })
     }
 
@@ -146,7 +146,11 @@ impl Replicas {
         let read = trimaran_runtime::spawn_blocking(move || {
             let dir = &replicas.dirs.get(directory)?.dir;
             let is_same_topic = dir.stored_topic_id(&name) == Some(id.topic_id);
-            let high_watermark = dir.high_watermark(&name).filter(|_| is_same_topic)?;
+            let when_parked = replicas.closed_high_watermarks.lock().remove(&id);
+            let high_watermark = dir
+                .high_watermark(&name)
+                .max(when_parked)
+                .filter(|_| is_same_topic)?;
             let (log, _) = open_log(dir, &name, id, &settings, LogOrigin::FromLastRun).ok()?;
             let last = high_watermark.min(log.log_end()).plus(-1);
             let epoch = log.epochs().epoch_at(last)?;

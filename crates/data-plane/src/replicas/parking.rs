@@ -14,6 +14,7 @@ use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::heartbeat::SpaceLevel;
 use trimaran_types::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicPartition};
 
+use super::startup_scan::has_moved;
 use super::table::Replica;
 use super::{DataDir, Replicas};
 use crate::partition::{CloseMode, PartitionHandle};
@@ -165,6 +166,21 @@ impl Replicas {
         Ok(())
     }
 
+    /// Returns whether a directory has a parked log of a topic that can still be restored.
+    pub(super) fn has_restorable_logs(&self, dir: &DataDir) -> bool {
+        let image = self.context.current_image();
+        image.deleted_topics.iter().any(|deleted| {
+            let topic_id = deleted.topic.topic_id;
+            let mut partitions = deleted.topic.partitions();
+            partitions.any(|(partition, _)| {
+                dir.dir.is_registered(&parked_name(TopicIdPartition {
+                    topic_id,
+                    partition,
+                }))
+            })
+        })
+    }
+
     /// Measures what purging each deleted topic would free in a directory. Returns `None` unless the
     /// directory is nearly full and can be read. Blocks.
     pub fn deleted_logs(&self, data_dir: &DataDir) -> Option<ReclaimableSpace> {
@@ -278,7 +294,10 @@ impl Replicas {
     pub(super) fn reconcile_parked(&self, image: &MetadataImage) -> Result<(), LogDirError> {
         let mut found = Vec::new();
         for dir in self.dirs.working() {
-            match dir.dir.partitions() {
+            match self
+                .unpark_moved(dir, image)
+                .and_then(|()| dir.dir.partitions())
+            {
                 Ok(logs) => found.push((dir, logs)),
                 Err(error) => self.fail_directory(dir, error)?,
             }
@@ -294,6 +313,36 @@ impl Replicas {
             match self.reconcile_parked_in(dir, logs, &in_use, image) {
                 Ok(()) => self.load_parked_high_watermarks(dir, logs, image),
                 Err(error) => self.fail_directory(dir, error)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns their names to the parked logs whose replicas have moved to other brokers, so that the scan
+    /// requires the same evidence as for any moved log. A log whose name is taken is set aside.
+    fn unpark_moved(&self, dir: &DataDir, image: &MetadataImage) -> Result<(), LogDirError> {
+        let local_id = self.context.broker_id;
+        for parked in dir.dir.registered_logs() {
+            let moved =
+                parked_id(image, &parked).filter(|id| hosted_state(image, *id, local_id).is_none());
+            let Some((id, topic)) =
+                moved.and_then(|id| Some((id, image.live_or_deleted_topic(id.topic_id)?)))
+            else {
+                continue;
+            };
+            let name = TopicPartition {
+                topic: topic.name.clone(),
+                partition: id.partition,
+            };
+            if has_moved(image, id.topic_id, &name, local_id) || !dir.dir.has_segments(&parked)? {
+                continue;
+            }
+            if dir.dir.is_registered(&name) || dir.dir.has_segments(&name)? {
+                dir.dir.retire_logs(&[parked], RetireReason::Stray)?;
+            } else {
+                // The checkpoint entries of the parked name end with it.
+                self.load_high_watermark(dir, &parked, id);
+                dir.dir.unpark_log(id, &name)?;
             }
         }
         Ok(())

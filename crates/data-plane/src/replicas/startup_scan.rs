@@ -368,18 +368,18 @@ pub(super) fn classify_unassigned(
 /// Returns whether a reassignment has removed this broker's replica, and enough other replicas are
 /// in sync now. Absence from the replicas proves nothing, because a recovered quorum may have lost
 /// the move that added this one.
-fn has_moved(
+pub(super) fn has_moved(
     image: &MetadataImage,
     topic_id: TopicId,
     name: &TopicPartition,
     local_id: BrokerId,
 ) -> bool {
-    let topic = image.topics.get(topic_id);
+    let topic = image.live_or_deleted_topic(topic_id);
     let topic = topic.filter(|topic| topic.name == name.topic);
     let state = topic.and_then(|topic| topic.partition(name.partition));
     state.is_some_and(|state| {
         state.history.removed.contains(&local_id)
-            && state.leader.is_some()
+            && (state.leader.is_some() || image.deleted_topics.get(topic_id).is_some())
             && state.isr.len() >= image.min_insync_replicas(&name.topic, state)
     })
 }

@@ -37,7 +37,9 @@ def _environment() -> dict[str, str]:
 class Cluster:
     """A running cluster. It is deleted by `close`, at the end of a `with` block, or when this process ends."""
 
-    def __init__(self, *, brokers: int = 1, controllers: int = 1, settings: Mapping[str, str | int | bool] | None = None) -> None:
+    def __init__(
+        self, *, brokers: int = 1, controllers: int = 1, settings: Mapping[str, str | int | bool] | None = None
+    ) -> None:
         """Starts the nodes and waits until they are ready. `settings` apply to every broker."""
         command = [str(executable()), "dev", "--ephemeral", f"--brokers={brokers}", f"--controllers={controllers}"]
         for key, value in (settings or {}).items():
@@ -45,7 +47,12 @@ class Cluster:
         with tempfile.TemporaryFile("w+", errors="replace") as errors:
             # In its own session, the cluster survives a Ctrl-C until the fixtures that use it have ended.
             self._process = subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, env=_environment(), start_new_session=True
+                command,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=errors,
+                env=_environment(),
+                start_new_session=True,
             )
             assert self._process.stdout
             line = self._process.stdout.readline()

@@ -1,12 +1,13 @@
 //! [`HttpConsumer`]: the state of one consumer that a client uses over HTTP.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::sync::watch;
 use trimaran_coordinator::{
-    ConsumerProgress, DeliveryId, DeliveryRanges, MemberEpoch, Subscription, TopicPattern,
+    ConsumerProgress, DeliveryId, DeliveryRanges, DeliveryVerdict, MemberEpoch, Subscription,
+    TopicPattern,
 };
-use trimaran_types::{MonotonicTime, TopicIdPartition};
+use trimaran_types::{MonotonicTime, Offset, TopicIdPartition};
 
 use super::hand_over::HandOver;
 use super::settings::ConsumerSettings;
@@ -45,6 +46,10 @@ pub(super) struct HttpConsumer {
     pub(super) is_settled: bool,
     pub(super) progress: ConsumerProgress,
     pub(super) hand_over: Option<HandOver>,
+    /// Whether the worker has restarted after a stream, and has not read since.
+    pub(super) is_restart_pending: bool,
+    /// The log start offsets of the partitions whose positions are being reset.
+    pub(super) log_starts: BTreeMap<TopicIdPartition, Offset>,
     /// The last partition of the latest delivery. The next read begins after it.
     pub(super) last_served: Option<TopicIdPartition>,
     /// The last delivery whose verdict a request has waited for, and when the first one began to wait.
@@ -71,6 +76,8 @@ impl HttpConsumer {
             owner,
             progress: ConsumerProgress::new(!settings.auto_commit),
             hand_over: None,
+            is_restart_pending: false,
+            log_starts: BTreeMap::new(),
             last_served: None,
             awaited: None,
             checkpoint_at: None,
@@ -121,6 +128,23 @@ impl HttpConsumer {
         let served = ranges.keys().copied();
         let last = served.max_by_key(|id| (Some(*id) <= previous, *id));
         self.last_served = last.or(previous);
+    }
+
+    /// Prepares for a new process of the worker.
+    pub(super) fn restart(&mut self) {
+        if self.progress.is_streaming() {
+            // Only the next read shows whether the worker resumes its stream after an event.
+            self.is_restart_pending = true;
+            return;
+        }
+        if !self.settings.auto_commit
+            && let Some(id) = self.progress.pending_verdict()
+        {
+            self.progress.judge(id, DeliveryVerdict::Lost);
+        }
+        self.progress.end_poll();
+        self.progress.restart();
+        self.notify_changed();
     }
 
     pub(super) fn notify_changed(&self) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tokio::sync::watch;
-use trimaran_coordinator::{CheckpointDue, DeliveryVerdict, Subscription};
+use trimaran_coordinator::{CheckpointDue, Subscription};
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
 use super::consumer::{ConsumerSubscription, HttpConsumer};
@@ -38,14 +38,9 @@ impl Shard {
     ) -> Result<(), CoordinationError> {
         self.reject_share_group(&name.group)?;
         if let Some(existing) = self.consumers.get_mut(name) {
-            // Without tokens, only this request shows that the worker has restarted. A stream restarts when it opens.
-            if existing.owner.principal == owner.principal && !existing.progress.is_streaming() {
-                let unconfirmed = existing.progress.pending_verdict();
-                if let Some(id) = unconfirmed.filter(|_| !existing.settings.auto_commit) {
-                    existing.progress.judge(id, DeliveryVerdict::Lost);
-                }
-                existing.progress.restart();
-                existing.notify_changed();
+            // Without tokens, only this request shows that the worker has restarted.
+            if existing.owner.principal == owner.principal {
+                existing.restart();
             }
             return Err(CoordinationError::InstanceExists {
                 group: name.group.to_string(),

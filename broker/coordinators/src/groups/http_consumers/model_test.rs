@@ -18,7 +18,7 @@ use trimaran_coordinator::{
 use trimaran_test_replicas::image;
 use trimaran_types::{KafkaError, MonotonicTime, Offset, Timestamp, TopicIdPartition, TopicName};
 
-use super::requests::{ConsumerAction, Deliver};
+use super::requests::{ConsumerAction, Deliver, Update};
 use super::{ConsumerName, ConsumerSettings, OffsetReset, PositionToCommit, ReadPlan};
 use crate::groups::{ClientIdentity, GroupsConfig, Shard};
 use crate::runtime::{CoordinatedState, LogRecord, PendingWrite};
@@ -707,10 +707,7 @@ fn histories_with_both_kinds_of_consumer_match_the_model() {
 
 #[test]
 fn commit_of_a_member_writes_idle_partitions_only_now_and_then() {
-    let mut world = World::new(1, Some(false));
-    world.join(0);
-    world.follow_assignments();
-    world.poll(0);
+    let mut world = member_with_uncommitted_records();
     world.commit_all(0);
     let id = *world.committed.keys().next().unwrap();
     let commit_at = |world: &mut World, offset| {
@@ -729,4 +726,61 @@ fn commit_of_a_member_writes_idle_partitions_only_now_and_then() {
     assert_eq!(commit_at(&mut world, 500), 1);
     world.wait(30_000);
     assert_eq!(commit_at(&mut world, 501), CONSUMERS);
+}
+
+/// Returns a member with manual commits, which has committed once and has polled further records since.
+fn member_with_uncommitted_records() -> World {
+    let mut world = World::new(1, Some(false));
+    world.join(0);
+    world.follow_assignments();
+    world.poll(0);
+    world.commit_all(0);
+    for _ in 0..5 {
+        world.poll(0);
+    }
+    world
+}
+
+#[test]
+fn uncommitted_records_go_to_the_restarted_worker_and_not_to_its_earlier_read() {
+    for kind in [ReadKind::Plain, ReadKind::Stream] {
+        let mut world = member_with_uncommitted_records();
+        let settings = world.start_read(0, kind).settings;
+        world
+            .shard
+            .create_consumer(&name(0), settings, ClientIdentity::default())
+            .unwrap_err();
+        let earlier = world.shard.plan_read(&name(0), world.attempt);
+        assert_eq!(earlier.is_err(), kind == ReadKind::Plain);
+        for position in world.start_read(0, ReadKind::Plain).positions {
+            assert_eq!(
+                position.next_offset,
+                Some(Offset(world.committed[&position.id]))
+            );
+        }
+    }
+}
+
+#[test]
+fn reset_to_the_end_replaces_a_manual_commit_below_the_log_start() {
+    let mut world = member_with_uncommitted_records();
+    world
+        .shard
+        .consumers
+        .get_mut(&name(0))
+        .unwrap()
+        .settings
+        .reset = OffsetReset::Latest;
+    let position = world.start_read(0, ReadKind::Plain).positions.remove(0);
+    let reset = Update::ResetPosition {
+        id: position.id,
+        offset: position.next_offset.unwrap(),
+        log_start: Offset(900),
+    };
+    reset.apply(&mut world.shard, &name(0)).unwrap();
+    world
+        .shard
+        .set_start_offsets(&name(0), &[(position.id, Offset(950))])
+        .unwrap();
+    assert_eq!(world.group_offsets()[&position.id], 950);
 }

@@ -1,11 +1,13 @@
 //! Plans the reads of HTTP consumers, and records their deliveries.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use trimaran_coordinator::{CheckpointDue, DeliveryId, DeliveryVerdict, ReadAttempt, ReadError};
+use trimaran_coordinator::{
+    CheckpointDue, DeliveryId, DeliveryVerdict, ReadAttempt, ReadError, ReadKind,
+};
 use trimaran_types::{Offset, TopicIdPartition, TopicName, TopicPartition};
 
 use super::ConsumerName;
@@ -70,6 +72,9 @@ impl Shard {
         attempt: ReadAttempt,
     ) -> Result<ReadPlan, CoordinationError> {
         let consumer = self.touch_consumer(name)?;
+        if std::mem::take(&mut consumer.is_restart_pending) && attempt.kind != ReadKind::Stream {
+            consumer.progress.restart();
+        }
         consumer.progress.start(attempt)?;
         consumer.notify_changed();
         self.finish_hand_over(name);
@@ -219,10 +224,18 @@ impl Shard {
         let mut started = starts.to_vec();
         started.retain(|(id, start)| consumer.progress.resolve_start(*id, *start) && commits_start);
         consumer.notify_changed();
+        let log_starts: BTreeMap<_, _> = starts
+            .iter()
+            .filter_map(|(id, _)| consumer.log_starts.remove_entry(id))
+            .collect();
         if !consumer.settings.auto_commit && !started.is_empty() {
-            // Only the client may replace its commits.
+            // Only the client may replace its commits, unless the log no longer contains them.
             let committed = self.committed_by_id(&name.group);
-            started.retain(|(id, _)| !committed.contains_key(id));
+            started.retain(|(id, _)| {
+                committed
+                    .get(id)
+                    .is_none_or(|offset| Some(&offset.next_offset) < log_starts.get(id))
+            });
         }
         let mut to_commit: Vec<_> = started
             .into_iter()

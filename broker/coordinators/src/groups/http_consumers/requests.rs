@@ -80,7 +80,11 @@ pub enum Update {
     /// `Shard::set_start_offsets`.
     SetStartOffsets(Vec<(TopicIdPartition, Offset)>),
     /// [`trimaran_coordinator::ConsumerProgress::reset`].
-    ResetPosition(TopicIdPartition, Offset),
+    ResetPosition {
+        id: TopicIdPartition,
+        offset: Offset,
+        log_start: Offset,
+    },
     /// `Shard::commit_delivered`.
     CommitDelivered(Option<u64>, Option<DeliveryId>),
     /// `Shard::commit_positions`.
@@ -109,9 +113,14 @@ impl ConsumerAction for Update {
             Self::Assign(partitions) => shard.assign(name, partitions),
             Self::Seek(positions) => shard.seek(name, &positions),
             Self::SetStartOffsets(starts) => shard.set_start_offsets(name, &starts),
-            Self::ResetPosition(id, offset) => shard
-                .touch_consumer(name)
-                .map(|it| it.progress.reset(id, offset)),
+            Self::ResetPosition {
+                id,
+                offset,
+                log_start,
+            } => shard.touch_consumer(name).map(|consumer| {
+                consumer.progress.reset(id, offset);
+                consumer.log_starts.insert(id, log_start);
+            }),
             Self::CommitDelivered(id, token) => shard.commit_delivered(name, id, token),
             Self::CommitPositions(positions) => shard.commit_positions(name, &positions),
             Self::Skip(ranges) => shard

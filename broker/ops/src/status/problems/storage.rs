@@ -162,7 +162,7 @@ fn of_kept_records(replicas: &Replicas) -> impl Iterator<Item = Problem> {
     let handles = replicas.keeping_committed_records();
     let (recovered, others) = handles.into_iter().partition(is_recovering);
     let discard = "a recovery has already elected another log; if this one is the better, recover \
-                   again; otherwise save its records with `trimaran log dump` on this broker, then: trimaran elect --discard";
+                   again; otherwise save its records with `trimaran log dump --records --json` on this broker, then: trimaran elect --discard";
     let recoverable = describe_kept_records(others, "trimaran elect --recover");
     recoverable
         .into_iter()
@@ -176,7 +176,7 @@ fn of_committed_strays(replicas: &Replicas) -> Option<Problem> {
         severity: Severity::Critical,
         summary: format!("logs with committed records were set aside as logs/*_committed-stray: {count}"),
         cause: "their partitions were moved away from this broker and the leader lacked these records or did not respond".to_owned(),
-        remedy: "read the records with `trimaran log dump`, produce the missing ones again, and delete the directories".to_owned(),
+        remedy: "read the records with `trimaran log dump --records --json`, produce the missing ones again, and delete the directories".to_owned(),
         partitions: usize::try_from(count).unwrap_or(usize::MAX),
     })
 }

@@ -60,9 +60,15 @@ pub(crate) async fn commit(
     let to_commit = if offsets.is_none() && partitions.is_none() {
         // A misspelled field must not turn a commit of specific offsets into a commit of everything.
         parse::<CommitAllBody>(&body)?;
-        if ["topic", "partition", "offset", "last_event_id"]
-            .into_iter()
-            .any(|name| query.text(name).is_some())
+        let offset = query.text_among(&[
+            "offset",
+            "offsets",
+            "next_offset",
+            "position",
+            "positions",
+            "last_event_id",
+        ]);
+        if offset.or(query.topic()).or(query.partition()).is_some()
             || headers.contains_key("last-event-id")
         {
             let message = "a commit names its offsets in the body, as in {\"offsets\": [{\"topic\": \"t\", \"partition\": 0, \"offset\": 7}]}";
@@ -133,7 +139,7 @@ pub(crate) async fn committed(
     OptionalBody(body): OptionalBody<ConsumerPartitions>,
 ) -> HttpResult {
     let mut requested = listed_partitions(body);
-    if let (Some(topic), Some(partition)) = (query.text("topic"), query.text("partition")) {
+    if let (Some(topic), Some(partition)) = (query.topic(), query.partition()) {
         requested.push(TopicPartition {
             topic: topic_name(topic)?,
             partition: partition_index(partition)?,

@@ -53,6 +53,10 @@ async fn consume(
 ) -> HttpResult {
     let options = poll_options(query, headers)?;
     let (is_v1, framing) = (single_topic.is_some(), StreamFormat::from_accept(headers));
+    if framing.is_some() && options.records_max.is_some() {
+        let message = "a stream has no limit on its records; omit 'max_records', or poll";
+        return Err(ApiError::new(40002, message).into());
+    }
     let request = Consume {
         name,
         single_topic,

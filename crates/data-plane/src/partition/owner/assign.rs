@@ -37,6 +37,7 @@ impl Owner {
             is_new,
             may_lack_records,
             evidence,
+            uncompared,
             deferred_markers,
             cut,
             remote,
@@ -92,7 +93,7 @@ impl Owner {
         }
         self.replication.on_state_applied(state.partition_epoch);
         let may_be_short = may_lack_records || self.log.log_end() == Offset::ZERO;
-        self.assign_remote(remote, cut, is_new_epoch && may_be_short);
+        self.assign_remote(remote, cut, uncompared, is_new_epoch && may_be_short);
         self.execute_actions(actions);
         self.deferred_markers = deferred_markers;
         self.resume_in_role(settings_unchanged);

@@ -32,11 +32,15 @@ impl Owner {
         let mut actions = Vec::new();
         let own_epoch = self.replication.role().leader_epoch();
         let mut is_in_isr = false;
-        let decision = match self.replication.role_mut() {
-            Role::Leader(leader) => {
+        let remote_end = self.remote_epoch_end(&fetch);
+        let decision = match (self.replication.role_mut(), remote_end) {
+            (_, Err(error)) => FetchDecision::Rejected(error),
+            (Role::Leader(leader), Ok(remote_end)) => {
                 let (epochs, log_end) = (self.log.epochs(), self.log.log_end());
                 let epoch = leader.leader_epoch();
-                let lookup = |requested| end_offset_for_epoch(epochs, log_end, epoch, requested);
+                let lookup = |requested| {
+                    remote_end.or_else(|| end_offset_for_epoch(epochs, log_end, epoch, requested))
+                };
                 let decision = leader.on_fetch(now, &fetch, lookup, &mut actions);
                 is_in_isr = leader.isr().contains(&fetch.replica);
                 if let FetchDecision::Read { from, before } = decision {
@@ -49,18 +53,23 @@ impl Owner {
                 }
                 decision
             }
-            Role::Failed => FetchDecision::Rejected(KafkaError::KafkaStorageError),
+            (Role::Failed, _) => FetchDecision::Rejected(KafkaError::KafkaStorageError),
             // The follower knows a newer leader epoch than this broker.
-            Role::Idle(_) | Role::Follower(_) if Some(fetch.leader_epoch) > own_epoch => {
+            (Role::Idle(_) | Role::Follower(_), _) if Some(fetch.leader_epoch) > own_epoch => {
                 FetchDecision::Rejected(KafkaError::UnknownLeaderEpoch)
             }
-            Role::Idle(_) | Role::Follower(_) => {
+            (Role::Idle(_) | Role::Follower(_), _) => {
                 FetchDecision::Rejected(KafkaError::NotLeaderOrFollower)
             }
         };
         self.execute_actions(actions);
         self.complete_deletions();
-        let (high_watermark, log_start) = (self.replication.high_watermark(), self.log.log_start());
+        let high_watermark = self.replication.high_watermark();
+        let mut log_start = self.log.log_start();
+        if let (FetchDecision::Diverging { .. }, Ok(Some(_))) = (&decision, remote_end) {
+            // With a divergence, this offset tells the follower from where the leader knows the epochs.
+            log_start = self.visible_start().unwrap_or(log_start);
+        }
         let _ = reply.send(FetchReply {
             decision,
             is_in_isr,

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use trimaran_metadata::record::{MirrorCut, RemoteState};
 use trimaran_metadata::settings::RemoteMode;
-use trimaran_remote_log::{Manifest, ManifestKind};
-use trimaran_types::{KafkaError, Offset};
+use trimaran_remote_log::{EpochStart, Manifest, ManifestKind};
+use trimaran_replication::leader::FollowerFetch;
+use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset};
 
 use super::Owner;
 use crate::partition::remote::{RemoteEvent, RemoteLink, RemoteRequest};
@@ -24,6 +25,8 @@ pub(super) struct RemoteView {
     manifest: Option<Arc<Manifest>>,
     /// Whether the bucket may have records beyond this leader's log, which appends would overwrite.
     is_held: bool,
+    /// The followers that may have other committed records than the bucket.
+    uncompared: Vec<BrokerId>,
 }
 
 impl RemoteView {
@@ -33,6 +36,7 @@ impl RemoteView {
             state: None,
             manifest: None,
             is_held: false,
+            uncompared: Vec::new(),
         }
     }
 
@@ -73,6 +77,31 @@ impl Owner {
             None if self.remote.state.is_some() && local > Offset::ZERO => None,
             None => Some(local),
         }
+    }
+
+    /// Looks up a follower's last epoch in the manifest, if the local log begins after it and the follower may
+    /// have records that the partition lacks. The follower would otherwise take them for uploaded, and delete them.
+    ///
+    /// # Errors
+    /// The follower must retry, because this leader has not read the manifest yet.
+    pub(super) fn remote_epoch_end(
+        &self,
+        fetch: &FollowerFetch,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, KafkaError> {
+        let first_local = self.log.epochs().entries().first();
+        let needs_manifest = |epoch: &LeaderEpoch| {
+            self.remote.uncompared.contains(&fetch.replica)
+                && first_local.is_none_or(|first| *epoch < first.epoch)
+        };
+        let Some(epoch) = fetch.last_fetched_epoch.filter(needs_manifest) else {
+            return Ok(None);
+        };
+        self.visible_start()
+            .ok_or(KafkaError::NotLeaderOrFollower)?;
+        let local_start = first_local.map_or(self.log.log_end(), |first| first.start);
+        Ok(self
+            .tiered_manifest()
+            .and_then(|manifest| epoch_end(&manifest.epochs, epoch, local_start)))
     }
 
     /// Returns the offset below which retention may delete local segments (P-TIER). A follower deletes
@@ -131,6 +160,7 @@ impl Owner {
         &mut self,
         state: Option<RemoteState>,
         cut: Option<MirrorCut>,
+        uncompared: Vec<BrokerId>,
         may_be_short: bool,
     ) {
         let (settings, link) = (self.settings.remote, &self.remote.link);
@@ -139,6 +169,7 @@ impl Owner {
             (shared.settings, shared.cut) = (settings, cut);
         }
         self.remote.state = state;
+        self.remote.uncompared = uncompared;
         let has_records = settings.mode != RemoteMode::Local && state.is_some();
         self.remote.is_held &= has_records;
         let leads = matches!(self.replication.role(), Role::Leader(_));
@@ -198,4 +229,17 @@ impl Owner {
         });
         let _ = reply.send(snapshot.into());
     }
+}
+
+/// Returns the latest of `epochs` that is not above `epoch`, and where it ends. An epoch before all of them ends
+/// where the first begins, and the last one where the local epochs begin.
+fn epoch_end(
+    epochs: &[EpochStart],
+    epoch: LeaderEpoch,
+    local_start: Offset,
+) -> Option<(LeaderEpoch, Offset)> {
+    let (earlier, later) = epochs.split_at(epochs.partition_point(|entry| entry.epoch <= epoch));
+    let found = earlier.last().map_or(epoch, |entry| entry.epoch);
+    let end = later.first().map_or(local_start, |entry| entry.start);
+    (!epochs.is_empty()).then_some((found, end))
 }

@@ -267,3 +267,29 @@ async fn first_member_of_the_isr_reports_that_it_started_without_its_log() {
     pair.restart(TWO).await;
     assert_eq!(pair.broker(TWO).replicas.started_empty(), ["newer-0"]);
 }
+
+#[tokio::test]
+async fn returning_broker_keeps_a_parked_log_that_was_moved_after_its_restoration() {
+    let (mut pair, id) = leader_without_a_committed_record().await;
+    assert!(pair.stop(ONE).await);
+    pair.quorum.change(&[soft_deletion(id).into()]);
+    pair.restart(ONE).await;
+    assert!(pair.stop(ONE).await);
+    let topic_id = id.topic_id;
+    let election = only_broker_two(id, ChangeReason::Elected);
+    pair.quorum
+        .change(&[RestoreTopic { topic_id }.into(), election.into()]);
+    move_to_broker_two(&pair, id);
+    pair.restart(ONE).await;
+    assert_eq!(pair.broker(ONE).replicas.dirs().committed_strays_kept(), 1);
+}
+
+#[tokio::test]
+async fn returning_broker_deletes_a_log_that_was_moved_before_its_topic_was_deleted() {
+    let (mut pair, id) = replicated_record().await;
+    assert!(pair.stop(ONE).await);
+    move_to_broker_two(&pair, id);
+    pair.quorum.change(&[soft_deletion(id).into()]);
+    let report = pair.restart(ONE).await;
+    assert_eq!((report.ended, report.strays), (1, 0));
+}
