@@ -194,12 +194,13 @@ impl ConsumerPoll<'_> {
     async fn reset_positions(&self, positions: Vec<(TopicIdPartition, Offset)>) -> OpResult<()> {
         for (id, next) in positions {
             let bounds = self.consumer.ops.router.offsets(id, None).await?;
-            if next < bounds.log_start || next > bounds.high_watermark {
+            let valid = bounds.log_start..=bounds.high_watermark;
+            if !valid.contains(&next) {
                 tracing::info!(partition = %id, offset = %next, "a consumer's offset is out of range; resetting its position");
                 let reset = Update::ResetPosition {
                     id,
                     offset: next,
-                    log_start: bounds.log_start,
+                    valid,
                 };
                 self.consumer.send(reset).await?;
             }

@@ -1,6 +1,7 @@
 //! [`HttpConsumer`]: the state of one consumer that a client uses over HTTP.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use tokio::sync::watch;
 use trimaran_coordinator::{
@@ -46,10 +47,8 @@ pub(super) struct HttpConsumer {
     pub(super) is_settled: bool,
     pub(super) progress: ConsumerProgress,
     pub(super) hand_over: Option<HandOver>,
-    /// Whether the worker has restarted after a stream, and has not read since.
-    pub(super) is_restart_pending: bool,
-    /// The log start offsets of the partitions whose positions are being reset.
-    pub(super) log_starts: BTreeMap<TopicIdPartition, Offset>,
+    /// The offsets that the logs had when the positions in these partitions were found to be out of range.
+    pub(super) valid_offsets: BTreeMap<TopicIdPartition, RangeInclusive<Offset>>,
     /// The last partition of the latest delivery. The next read begins after it.
     pub(super) last_served: Option<TopicIdPartition>,
     /// The last delivery whose verdict a request has waited for, and when the first one began to wait.
@@ -62,6 +61,8 @@ pub(super) struct HttpConsumer {
     pub(super) last_heartbeat_at: MonotonicTime,
     /// When the periodic automatic commit and checkpoint last ran.
     pub(super) persisted_at: MonotonicTime,
+    /// When the automatic commits of idle partitions were last repeated.
+    pub(super) renewed_at: MonotonicTime,
     /// Incremented when the assignment or the positions change, to notify a poll in progress.
     pub(super) changes: watch::Sender<u64>,
 }
@@ -76,8 +77,7 @@ impl HttpConsumer {
             owner,
             progress: ConsumerProgress::new(!settings.auto_commit),
             hand_over: None,
-            is_restart_pending: false,
-            log_starts: BTreeMap::new(),
+            valid_offsets: BTreeMap::new(),
             last_served: None,
             awaited: None,
             checkpoint_at: None,
@@ -88,6 +88,7 @@ impl HttpConsumer {
             used_at: now,
             last_heartbeat_at: now,
             persisted_at: now,
+            renewed_at: now,
             changes: watch::Sender::new(0),
         }
     }
@@ -130,11 +131,9 @@ impl HttpConsumer {
         self.last_served = last.or(previous);
     }
 
-    /// Prepares for a new process of the worker.
+    /// Prepares for a new process of the worker, which can still resume a stream after its last event.
     pub(super) fn restart(&mut self) {
-        if self.progress.is_streaming() {
-            // Only the next read shows whether the worker resumes its stream after an event.
-            self.is_restart_pending = true;
+        if self.progress.is_streaming() && self.settings.auto_commit {
             return;
         }
         if !self.settings.auto_commit

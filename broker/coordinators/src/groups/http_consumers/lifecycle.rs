@@ -37,9 +37,10 @@ impl Shard {
         owner: ClientIdentity,
     ) -> Result<(), CoordinationError> {
         self.reject_share_group(&name.group)?;
+        let is_open_to_all = !self.enforces_acls();
         if let Some(existing) = self.consumers.get_mut(name) {
             // Without tokens, only this request shows that the worker has restarted.
-            if existing.owner.principal == owner.principal {
+            if is_open_to_all || existing.owner.principal == owner.principal {
                 existing.restart();
             }
             return Err(CoordinationError::InstanceExists {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use trimaran_coordinator::{
     Client, GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch, MemberId,
 };
-use trimaran_types::TopicIdPartition;
+use trimaran_types::{Timestamp, TopicIdPartition};
 
 use super::ConsumerName;
 use super::consumer::{ConsumerSubscription, HttpConsumer};
@@ -173,10 +173,19 @@ impl Shard {
             false => self.committed_by_id(&name.group),
         };
         if let Some(consumer) = self.consumers.get_mut(name) {
+            // Others may commit the partitions of a manual assignment, so a newer commit must not replace its checkpoint.
+            let is_member = consumer.is_member();
             consumer.progress.assign(partitions, |id| {
-                committed
-                    .get(&id)
-                    .map(|it| (it.next_offset, it.committed_at))
+                committed.get(&id).map(|offset| {
+                    (
+                        offset.next_offset,
+                        if is_member {
+                            offset.committed_at
+                        } else {
+                            Timestamp(0)
+                        },
+                    )
+                })
             });
             consumer.notify_changed();
         }

@@ -746,12 +746,18 @@ fn uncommitted_records_go_to_the_restarted_worker_and_not_to_its_earlier_read() 
     for kind in [ReadKind::Plain, ReadKind::Stream] {
         let mut world = member_with_uncommitted_records();
         let settings = world.start_read(0, kind).settings;
+        // Without enforced ACLs, any principal may take the consumer over.
+        let successor = ClientIdentity {
+            principal: trimaran_security::Principal::user("bob"),
+            address: None,
+        };
         world
             .shard
-            .create_consumer(&name(0), settings, ClientIdentity::default())
+            .create_consumer(&name(0), settings, successor)
             .unwrap_err();
         let earlier = world.shard.plan_read(&name(0), world.attempt);
-        assert_eq!(earlier.is_err(), kind == ReadKind::Plain);
+        assert!(earlier.is_err());
+        world.failover();
         for position in world.start_read(0, ReadKind::Plain).positions {
             assert_eq!(
                 position.next_offset,
@@ -775,7 +781,7 @@ fn reset_to_the_end_replaces_a_manual_commit_below_the_log_start() {
     let reset = Update::ResetPosition {
         id: position.id,
         offset: position.next_offset.unwrap(),
-        log_start: Offset(900),
+        valid: Offset(900)..=Offset(950),
     };
     reset.apply(&mut world.shard, &name(0)).unwrap();
     world
@@ -783,4 +789,44 @@ fn reset_to_the_end_replaces_a_manual_commit_below_the_log_start() {
         .set_start_offsets(&name(0), &[(position.id, Offset(950))])
         .unwrap();
     assert_eq!(world.group_offsets()[&position.id], 950);
+}
+
+#[test]
+fn automatic_commits_of_idle_partitions_are_renewed() {
+    let mut world = World::new(1, Some(true));
+    world.join(0);
+    world.follow_assignments();
+    world.poll(0);
+    for ms in [AUTO_COMMIT_INTERVAL_MS, 30_000] {
+        world.wait(ms);
+        world.start_read(0, ReadKind::Plain);
+        world.committed = world.group_offsets();
+    }
+    let committed = world.shard.committed_by_id(&name(0).group);
+    let times: Vec<_> = committed
+        .values()
+        .map(|offset| offset.committed_at)
+        .collect();
+    assert_eq!(times, [world.wall(); CONSUMERS]);
+}
+
+#[test]
+fn manual_assignment_keeps_its_position_through_a_failover_after_a_commit_of_another_consumer() {
+    let mut world = World::new(0, Some(false));
+    world.join(0);
+    world.join(1);
+    let id = world.start_read(0, ReadKind::Plain).positions[0].id;
+    world
+        .shard
+        .set_start_offsets(&name(0), &[(id, Offset(5))])
+        .unwrap();
+    world.shard.assign(&name(1), [id].into()).unwrap();
+    world.append_to_log();
+    world.wait(1);
+    let other = world.shard.position_to_commit(id, Offset(20)).unwrap();
+    world.shard.commit_positions(&name(1), &[other]).unwrap();
+    world.committed.insert(id, 20);
+    world.failover();
+    let plan = world.start_read(0, ReadKind::Plain);
+    assert_eq!(plan.positions[0].next_offset, Some(Offset(5)));
 }

@@ -262,6 +262,38 @@ impl Shard {
         }
     }
 
+    /// Repeats the automatic commits of a member's idle partitions, so that they do not expire as soon as it leaves.
+    pub(super) fn renew_idle_commits(&mut self, name: &ConsumerName) {
+        let consumer = self.consumers.get(name);
+        let Some(member) =
+            consumer.filter(|consumer| consumer.is_member() && consumer.settings.auto_commit)
+        else {
+            return;
+        };
+        let is_due = self.now.ms_since(member.renewed_at) >= IDLE_COMMIT_INTERVAL_MS.unsigned_abs();
+        if !is_due {
+            return;
+        }
+        let mut committed = self.committed_by_id(&name.group);
+        let renewed = member.progress.idle_partitions().filter_map(|(id, next)| {
+            let metadata = committed
+                .remove(&id)
+                .filter(|offset| offset.next_offset == next)?
+                .metadata;
+            Some(PositionToCommit {
+                metadata,
+                ..self.position_to_commit(id, next)?
+            })
+        });
+        let mut renewed: Vec<_> = renewed.collect();
+        self.retain_committable(name, &mut renewed);
+        if self.commit(name, &renewed).is_ok()
+            && let Some(member) = self.consumers.get_mut(name)
+        {
+            member.renewed_at = self.now;
+        }
+    }
+
     /// An offset without metadata; `None` if the topic was deleted.
     pub(super) fn position_to_commit(
         &self,

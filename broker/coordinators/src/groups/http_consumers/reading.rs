@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use trimaran_coordinator::{
-    CheckpointDue, DeliveryId, DeliveryVerdict, ReadAttempt, ReadError, ReadKind,
-};
+use trimaran_coordinator::{CheckpointDue, DeliveryId, DeliveryVerdict, ReadAttempt, ReadError};
 use trimaran_types::{Offset, TopicIdPartition, TopicName, TopicPartition};
 
 use super::ConsumerName;
@@ -72,9 +70,6 @@ impl Shard {
         attempt: ReadAttempt,
     ) -> Result<ReadPlan, CoordinationError> {
         let consumer = self.touch_consumer(name)?;
-        if std::mem::take(&mut consumer.is_restart_pending) && attempt.kind != ReadKind::Stream {
-            consumer.progress.restart();
-        }
         consumer.progress.start(attempt)?;
         consumer.notify_changed();
         self.finish_hand_over(name);
@@ -100,6 +95,7 @@ impl Shard {
             consumer.persisted_at = now;
             self.forget_expired_commits(name);
             self.auto_commit(name, &|_| true);
+            self.renew_idle_commits(name);
             if self.touch_consumer(name)?.progress.checkpoint_due() != CheckpointDue::Never {
                 self.checkpoint(name);
             }
@@ -224,17 +220,19 @@ impl Shard {
         let mut started = starts.to_vec();
         started.retain(|(id, start)| consumer.progress.resolve_start(*id, *start) && commits_start);
         consumer.notify_changed();
-        let log_starts: BTreeMap<_, _> = starts
+        let valid_offsets: BTreeMap<_, _> = starts
             .iter()
-            .filter_map(|(id, _)| consumer.log_starts.remove_entry(id))
+            .filter_map(|(id, _)| consumer.valid_offsets.remove_entry(id))
             .collect();
         if !consumer.settings.auto_commit && !started.is_empty() {
             // Only the client may replace its commits, unless the log no longer contains them.
             let committed = self.committed_by_id(&name.group);
             started.retain(|(id, _)| {
-                committed
-                    .get(id)
-                    .is_none_or(|offset| Some(&offset.next_offset) < log_starts.get(id))
+                committed.get(id).is_none_or(|offset| {
+                    valid_offsets
+                        .get(id)
+                        .is_some_and(|valid| !valid.contains(&offset.next_offset))
+                })
             });
         }
         let mut to_commit: Vec<_> = started

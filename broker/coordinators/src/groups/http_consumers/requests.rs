@@ -3,6 +3,7 @@
 //! Each request names the method that it applies, which documents its rules and errors.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -83,7 +84,7 @@ pub enum Update {
     ResetPosition {
         id: TopicIdPartition,
         offset: Offset,
-        log_start: Offset,
+        valid: RangeInclusive<Offset>,
     },
     /// `Shard::commit_delivered`.
     CommitDelivered(Option<u64>, Option<DeliveryId>),
@@ -113,14 +114,12 @@ impl ConsumerAction for Update {
             Self::Assign(partitions) => shard.assign(name, partitions),
             Self::Seek(positions) => shard.seek(name, &positions),
             Self::SetStartOffsets(starts) => shard.set_start_offsets(name, &starts),
-            Self::ResetPosition {
-                id,
-                offset,
-                log_start,
-            } => shard.touch_consumer(name).map(|consumer| {
-                consumer.progress.reset(id, offset);
-                consumer.log_starts.insert(id, log_start);
-            }),
+            Self::ResetPosition { id, offset, valid } => {
+                shard.touch_consumer(name).map(|consumer| {
+                    consumer.progress.reset(id, offset);
+                    consumer.valid_offsets.insert(id, valid);
+                })
+            }
             Self::CommitDelivered(id, token) => shard.commit_delivered(name, id, token),
             Self::CommitPositions(positions) => shard.commit_positions(name, &positions),
             Self::Skip(ranges) => shard
