@@ -137,7 +137,10 @@ fn moved_log_whose_offsets_the_leader_has_deleted_is_an_ordinary_stray_log() {
             .await?;
         write_until(&admin, TOPIC, Offset(2)).await?;
         stop(cluster, &admin, 2).await?;
-        stop(cluster, &admin, 1).await?;
+        cluster
+            .node_mut(NodeName::Broker(1))?
+            .terminate(TIMEOUT)
+            .await?;
         cluster.restart(NodeName::Broker(1)).await?;
         let end = write_until(&admin, TOPIC, Offset(3)).await?;
         move_to(&admin, TOPIC, 0, &[1]).await?;
