@@ -18,9 +18,10 @@ use trimaran_types::Offset;
 
 use super::{Failing, Leadership, LogTiering, RETRY_PAUSE_MAX};
 use crate::partition::{
-    Clock, Event, PartitionError, PartitionHandle, PartitionRole, RemoteEvent, RemoteSettings,
-    remote_error,
+    Clock, Deposed, Event, PartitionError, PartitionHandle, PartitionRole, RemoteEvent,
+    RemoteSettings, remote_error,
 };
+use crate::replicas::leads_in;
 
 /// How often a leader looks for objects that a deposed one has uploaded late.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
@@ -38,6 +39,8 @@ pub(super) enum StepError {
     Remote(#[from] RemoteError),
     #[error(transparent)]
     Local(#[from] PartitionError),
+    #[error(transparent)]
+    Deposed(#[from] Deposed),
     #[error("{0}")]
     Other(String),
 }
@@ -246,7 +249,7 @@ impl LeaderTask {
             let object = self.bucket.manifest_url(id);
             return Err(RemoteError::Missing { object }.into());
         }
-        let local = self.local_log();
+        let local = self.local_log()?;
         let mut manifest = current.unwrap_or_else(|| self.empty_manifest(kind));
         if let Some(cut) = self.handle().remote().state.lock().cut
             && manifest
@@ -257,7 +260,7 @@ impl LeaderTask {
             manifest.truncate(cut.offset);
         }
         let is_ahead = manifest.end > local.offsets.end && !manifest.segments.is_empty();
-        if is_ahead && self.handle().notify_owner(RemoteEvent::Hold, epoch).await {
+        if is_ahead && self.handle().notify_owner(RemoteEvent::Hold, epoch).await? {
             let writer = self.claim(stored.as_ref(), manifest).await?;
             writer.abort_open_transactions(Clock::wall()).await?;
             let end = writer.manifest().end;
@@ -294,7 +297,8 @@ impl LeaderTask {
         self.show_manifest().await.map(|()| true)
     }
 
-    fn local_log(&self) -> LocalLog {
+    /// Describes the log of this leadership. That of a later role is no evidence against the bucket.
+    fn local_log(&self) -> Result<LocalLog, Deposed> {
         let reader = self.handle().reader();
         let offsets = reader.log_start()..reader.log_end();
         let epochs = reader.epochs();
@@ -303,7 +307,10 @@ impl LeaderTask {
             start: it.start,
         });
         let epochs = epochs.collect();
-        LocalLog { offsets, epochs }
+        if !leads_in(self.handle(), self.leadership.epoch) {
+            return Err(Deposed);
+        }
+        Ok(LocalLog { offsets, epochs })
     }
 
     pub(super) fn empty_manifest(&self, kind: ManifestKind) -> Manifest {
@@ -322,14 +329,10 @@ impl LeaderTask {
     /// Gives the owner the manifest that was last written.
     pub(super) async fn show_manifest(&self) -> Result<(), StepError> {
         let event = RemoteEvent::Written(Some(self.manifest()?));
-        match self
-            .handle()
+        self.handle()
             .notify_owner(event, self.leadership.epoch)
-            .await
-        {
-            true => Ok(()),
-            false => Err(StepError::Other("the leadership has ended".to_owned())),
-        }
+            .await?;
+        Ok(())
     }
 
     /// Writes the manifest, shows it to the owner, and deletes the segments that it no longer lists.
@@ -404,7 +407,9 @@ impl LeaderTask {
     /// fence against earlier leaders.
     async fn leave_bucket(&mut self) -> Result<Next, StepError> {
         let (handle, epoch) = (self.handle().clone(), self.leadership.epoch);
-        handle.notify_owner(RemoteEvent::Written(None), epoch).await;
+        handle
+            .notify_owner(RemoteEvent::Written(None), epoch)
+            .await?;
         // Segments may remain even if the manifest is lost.
         let stored = self.bucket.manifest(handle.id()).await?;
         let kind = (stored.as_ref()).map_or(ManifestKind::Tiered, |it| it.value.kind);

@@ -18,7 +18,7 @@ use trimaran_types::replica::Isolation;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use super::leader::{LeaderTask, Next, StepError};
-use crate::partition::{Clock, LocalReplicaStatus, RemoteSettings, to_ranges};
+use crate::partition::{Clock, Deposed, LocalReplicaStatus, RemoteSettings, to_ranges};
 use crate::replicas::leads_in;
 
 /// The most segments of a partition that are uploaded at once, and recorded with one write.
@@ -150,7 +150,7 @@ impl LeaderTask {
         let built = built.map_err(|error| StepError::Other(error.to_string()))?;
         // A role change is published before any truncation.
         if !leads_in(self.handle(), epoch) {
-            return Err(StepError::Other("the leadership has ended".to_owned()));
+            return Err(Deposed.into());
         }
         match built {
             Ok(upload) => Ok(upload.map(|upload| {

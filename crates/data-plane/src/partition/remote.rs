@@ -179,6 +179,11 @@ pub(crate) enum RemoteEvent {
     Hold,
 }
 
+/// The leadership that an upload task belongs to has ended.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the leadership has ended")]
+pub(crate) struct Deposed;
+
 /// A [`RemoteEvent`], the sender's leader epoch, and the channel for whether it was applied.
 pub(crate) type RemoteRequest = (RemoteEvent, LeaderEpoch, oneshot::Sender<bool>);
 
@@ -192,11 +197,19 @@ impl PartitionHandle {
         })
     }
 
-    pub(crate) async fn notify_owner(&self, event: RemoteEvent, epoch: LeaderEpoch) -> bool {
+    /// Returns whether the owner has applied the event.
+    ///
+    /// # Errors
+    /// The replica does not lead in `epoch`, so what the caller has seen of its log may be outdated.
+    pub(crate) async fn notify_owner(
+        &self,
+        event: RemoteEvent,
+        epoch: LeaderEpoch,
+    ) -> Result<bool, Deposed> {
         let (reply, applied) = oneshot::channel();
         self.send(Event::Remote(Box::new((event, epoch, reply))))
             .await;
-        applied.await.unwrap_or(false)
+        applied.await.map_err(|_| Deposed)
     }
 
     /// Returns the producers at the local start offset, if that is still `local_start`.

@@ -192,7 +192,10 @@ impl Owner {
             _ => return,
         };
         match event {
-            RemoteEvent::Hold if self.log.log_end() > epoch_start => return,
+            RemoteEvent::Hold if self.log.log_end() > epoch_start => {
+                let _ = reply.send(false);
+                return;
+            }
             RemoteEvent::Hold => self.remote.is_held = true,
             RemoteEvent::Written(manifest) => self.use_manifest(manifest),
         }

@@ -2,10 +2,10 @@
 
 use trimaran_replication::leader::FetchDecision;
 use trimaran_types::replica::RequiredAcks;
-use trimaran_types::{KafkaError, Offset};
+use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::fixture::{Fixture, LOCAL, PEER, assignment, code_and_outcome, fixture};
-use crate::partition::{AssignedRole, CloseMode, PartitionRole};
+use crate::partition::{AssignedRole, CloseMode, Deposed, PartitionRole, RemoteEvent};
 
 #[tokio::test]
 async fn pending_append_survives_reelection_of_the_same_replica() {
@@ -102,4 +102,21 @@ async fn closing_an_idle_owner_fails_pending_appends() {
     let (appended, ()) = tokio::join!(append, lose_and_close);
     let unknown = (Some(KafkaError::NotLeaderOrFollower), Some("unknown"));
     assert_eq!(code_and_outcome(&appended.unwrap_err()), unknown);
+}
+
+/// A refused hold makes the upload task delete the bucket's records beyond the log.
+#[tokio::test]
+async fn hold_is_refused_only_by_a_current_leader_that_has_appended() {
+    let fixture = fixture();
+    let hold = |epoch| {
+        fixture
+            .handle
+            .notify_owner(RemoteEvent::Hold, LeaderEpoch(epoch))
+    };
+    fixture.lead(&[LOCAL], 2, 1).await;
+    assert_eq!(hold(2).await, Ok(true));
+    fixture.lead(&[LOCAL], 3, 1).await;
+    assert_eq!(hold(2).await, Err(Deposed));
+    fixture.append(&["a"], RequiredAcks::All).await.unwrap();
+    assert_eq!(hold(3).await, Ok(false));
 }
