@@ -209,3 +209,45 @@ async fn restarted_worker_receives_the_events_that_it_has_acknowledged_but_not_c
     let mut restarted = Stream::open(&broker, &consumer, EVENTS).await;
     assert_eq!(restarted.event().await.1, 0);
 }
+
+#[tokio::test]
+async fn event_of_an_earlier_consumer_is_rejected_if_the_new_one_would_start_at_the_end() {
+    let broker = TestBroker::coordinating().await;
+    broker.produce_values(0, 0..4).await;
+    let earlier = broker.create_consumer("a", Value::Null).await;
+    let (event, _) = Stream::open(&broker, &earlier, EVENTS).await.event().await;
+    broker
+        .send(Method::POST, "/consumers/other", json!({ "name": "a" }))
+        .await;
+    let consumer = "/consumers/other/instances/a";
+    let partitions = json!({ "partitions": [{ "topic": "t", "partition": 0 }] });
+    broker
+        .send(Method::POST, &format!("{consumer}/assignments"), partitions)
+        .await;
+    let request = Request::get(format!("{consumer}/records"))
+        .header("accept", EVENTS)
+        .header("last-event-id", event);
+    let response = broker
+        .client_routes()
+        .oneshot(request.body(Body::empty()).unwrap())
+        .await;
+    assert_eq!(response.unwrap().status(), StatusCode::CONFLICT);
+}
+
+#[tokio::test]
+async fn repeated_creation_returns_the_last_response_only_to_a_worker_that_polls_in_a_loop() {
+    let broker = TestBroker::coordinating().await;
+    let consumer = broker
+        .create_consumer("a", json!({ "auto.commit.enable": true }))
+        .await;
+    let group = consumer.strip_suffix("/instances/a").unwrap();
+    assert!(broker.poll_values(&consumer).await.is_empty());
+    broker.produce_values(0, 0..2).await;
+    assert_eq!(broker.poll_values(&consumer).await, [0, 1]);
+    for expected in [&[0, 1][..], &[]] {
+        broker
+            .send(Method::POST, group, json!({ "name": "a" }))
+            .await;
+        assert_eq!(broker.poll_values(&consumer).await, expected);
+    }
+}

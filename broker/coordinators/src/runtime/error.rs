@@ -112,6 +112,12 @@ pub enum CoordinationError {
         /// The number of the rejected poll.
         number: u64,
     },
+    /// A stream's event id comes from an earlier consumer, whose positions are lost.
+    #[error(
+        "the stream cannot continue after this event, because the consumer is new and its group lacks \
+         committed offsets; seek to the records that you need, and open the stream without an event id"
+    )]
+    CannotResume,
     /// The partition is not assigned to the consumer.
     #[error(
         "No current assignment for partition {partition}: another member of the group has it, or it \
@@ -165,6 +171,7 @@ impl CoordinationError {
             | Self::ReaderReplaced
             | Self::VerdictPending
             | Self::OutdatedPoll { .. }
+            | Self::CannotResume
             | Self::NotAssigned { .. } => KafkaError::InvalidRequest,
             Self::OffsetRejected { error, .. } => *error,
         }

@@ -232,6 +232,7 @@ impl From<CoordinationError> for OpError {
             | E::ReaderReplaced
             | E::UnknownDeliveries(_)
             | E::OutdatedPoll { .. }
+            | E::CannotResume
             | E::NotAssigned { .. }
             | E::OffsetRejected {
                 error: KafkaError::IllegalGeneration,

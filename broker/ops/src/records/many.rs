@@ -70,9 +70,9 @@ pub(crate) type PartitionRanges = BTreeMap<TopicIdPartition, Range<Offset>>;
 pub(crate) struct CollectedRecords {
     /// JSON arrays of records, in the order in which they were read.
     pub(crate) pages: Vec<(TopicIdPartition, Vec<u8>)>,
-    /// For each partition in `pages`, the offsets from its cursor to the end of its last record.
+    /// For each partition in `pages`, all offsets that the read has passed.
     pub(crate) ranges: PartitionRanges,
-    /// For the other partitions, the offsets that the read has passed because they have no visible record.
+    /// The offsets without a visible record that the read has passed after the last record, if there was one.
     pub(crate) skipped: PartitionRanges,
     /// The partitions that cannot be read at their cursors, each with its offset. Errors that a retry
     /// resolves are not listed.
@@ -348,17 +348,7 @@ impl CollectedRecords {
         };
         self.storage_errors.remove(&cursor.id);
         if page.count == 0 {
-            // Markers and batches emptied by compaction contain no visible records; skip them.
-            if let Some(end) = page.end.filter(|end| *end > cursor.offset) {
-                if !self.ranges.contains_key(&cursor.id) {
-                    self.skipped
-                        .entry(cursor.id)
-                        .or_insert(cursor.offset..end)
-                        .end = end;
-                }
-                cursor.offset = end;
-            }
-            return;
+            return self.skip_to(cursor, page.end);
         }
         let bytes = self.bytes + page.encoded.len();
         let count = self.count + page.count;
@@ -373,6 +363,25 @@ impl CollectedRecords {
         self.ranges.entry(cursor.id).or_insert(first..page.next).end = page.next;
         cursor.offset = page.next;
         self.pages.push((cursor.id, page.encoded));
+        if page.is_complete {
+            self.skip_to(cursor, page.end.min(Some(page.high_watermark)));
+        }
+    }
+
+    /// Passes markers, aborted records and batches that compaction has emptied. A commit must cover those
+    /// after the last record, or it is out of range once retention has deleted them.
+    fn skip_to(&mut self, cursor: &mut PartitionCursor, end: Option<Offset>) {
+        let Some(end) = end.filter(|end| *end > cursor.offset) else {
+            return;
+        };
+        self.skipped
+            .entry(cursor.id)
+            .or_insert(cursor.offset..end)
+            .end = end;
+        if let Some(range) = self.ranges.get_mut(&cursor.id) {
+            range.end = end;
+        }
+        cursor.offset = end;
     }
 
     fn add_error(&mut self, cursor: &PartitionCursor, error: OpError) {

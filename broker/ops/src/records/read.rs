@@ -96,6 +96,8 @@ pub struct RecordPage {
     pub next: Offset,
     /// The offset after the last batch that was read.
     pub end: Option<Offset>,
+    /// Whether no visible record lies between `next` and `end`.
+    pub is_complete: bool,
     /// The partition's high watermark.
     pub high_watermark: Offset,
 }
@@ -251,6 +253,7 @@ impl RecordOps {
             encoded,
             count: written.count,
             next: written.next,
+            is_complete: written.is_complete,
             end,
             high_watermark,
         })

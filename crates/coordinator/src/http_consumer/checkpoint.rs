@@ -59,6 +59,8 @@ pub struct Checkpoint {
     revoked: Stored<Offset>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reported: Option<(u64, TopicId, PartitionIndex)>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_lost_topic: bool,
 }
 
 fn encode<T>(entries: impl IntoIterator<Item = (TopicIdPartition, T)>) -> Stored<T> {
@@ -135,6 +137,7 @@ impl ConsumerProgress {
             unconfirmed: deliveries
                 .map(|it| (it.id, it.needs_verdict, encode(it.ranges.clone())))
                 .collect(),
+            has_lost_topic: self.has_lost_topic,
             revoked: encode(self.uncovered.clone()),
             reported: self
                 .reported
@@ -167,6 +170,7 @@ impl ConsumerProgress {
                     },
                 )
             }),
+            has_lost_topic: checkpoint.has_lost_topic,
             restored: Some((checkpoint, written_at)),
             ..Self::default()
         }

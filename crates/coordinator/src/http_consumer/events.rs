@@ -25,9 +25,25 @@ struct SentRange {
     /// Whether the partition's position no longer follows from this range. Its events still show which
     /// records of other partitions the client has.
     is_outdated: bool,
+    /// Whether the client has resumed a stream after this range.
+    is_acknowledged: bool,
 }
 
-/// The latest ranges of the current stream, in the order in which they were sent.
+impl SentRange {
+    fn contains(&self, delivery: DeliveryId, offset: Offset) -> bool {
+        self.delivery == delivery && (self.offsets.first..self.offsets.end).contains(&offset)
+    }
+}
+
+/// Where the partitions in the history stood after an event.
+#[derive(Debug)]
+struct ResumePoint {
+    positions: OffsetsByPartition,
+    /// Whether the client has already resumed after a later event.
+    is_behind: bool,
+}
+
+/// The latest ranges of the current stream and of those that it continues, in the order in which they were sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct StreamHistory {
     ranges: VecDeque<SentRange>,
@@ -52,6 +68,7 @@ impl StreamHistory {
                 partition: *partition,
                 offsets: *offsets,
                 is_outdated: false,
+                is_acknowledged: false,
             }));
     }
 
@@ -65,34 +82,51 @@ impl StreamHistory {
     /// Begins the history of a read that starts at `positions`. If none of its events arrives, the client
     /// resumes after the same event again.
     pub(super) fn begin(&mut self, positions: impl Iterator<Item = (TopicIdPartition, Offset)>) {
-        let Some(last_event) = std::mem::take(self).last_event else {
+        let Self { ranges, last_event } = std::mem::take(self);
+        let Some(last_event) = last_event else {
             return;
         };
+        for mut sent in ranges
+            .into_iter()
+            .filter(|sent| sent.offsets.first < sent.offsets.end)
+        {
+            sent.is_acknowledged = true;
+            if sent.partition == last_event.partition
+                && sent.contains(last_event.delivery, last_event.offsets.first)
+            {
+                sent.offsets.end = last_event.offsets.end;
+                self.ranges.push_back(sent);
+                break;
+            }
+            self.ranges.push_back(sent);
+        }
         self.ranges
             .extend(positions.map(|(partition, offset)| SentRange {
                 delivery: last_event.delivery,
                 partition,
                 offsets: OffsetRange::new(offset, offset),
                 is_outdated: false,
+                is_acknowledged: false,
             }));
         self.ranges.push_back(last_event);
     }
 
-    /// Returns where the partitions in the history stood after the record at `offset`, if that is in it.
+    /// Returns the point after the record at `offset`, if that is in the history.
     fn resume_after(
         &mut self,
         delivery: DeliveryId,
         is_partition: impl Fn(TopicIdPartition) -> bool,
         offset: Offset,
-    ) -> Option<OffsetsByPartition> {
-        let event = self.ranges.iter().position(|sent| {
-            sent.delivery == delivery
-                && (sent.offsets.first..sent.offsets.end).contains(&offset)
-                && is_partition(sent.partition)
-        })?;
+    ) -> Option<ResumePoint> {
+        let matches =
+            self.ranges.iter().enumerate().filter(|(_, sent)| {
+                sent.contains(delivery, offset) && is_partition(sent.partition)
+            });
+        let (event, _) = matches.min_by_key(|(_, sent)| sent.is_acknowledged)?;
         self.last_event = Some(SentRange {
             offsets: OffsetRange::new(offset, offset.next()),
             is_outdated: true,
+            is_acknowledged: false,
             ..self.ranges[event]
         });
         let mut positions = OffsetsByPartition::new();
@@ -111,7 +145,10 @@ impl StreamHistory {
                 Ordering::Greater => {}
             }
         }
-        Some(positions)
+        Some(ResumePoint {
+            positions,
+            is_behind: self.ranges[event].is_acknowledged,
+        })
     }
 }
 
@@ -125,12 +162,15 @@ impl ConsumerProgress {
         is_partition: impl Fn(TopicIdPartition) -> bool,
         offset: Offset,
     ) {
-        let Some(positions) = self.history.resume_after(delivery, is_partition, offset) else {
+        let Some(point) = self.history.resume_after(delivery, is_partition, offset) else {
             return self.restart();
         };
+        if point.is_behind && self.commits_manually {
+            return self.restart();
+        }
         for (id, position) in &mut self.positions {
-            let end = positions.get(id).copied().or(position.received);
-            if position.received.is_some() && end > position.processed {
+            let end = point.positions.get(id).copied().or(position.received);
+            if position.received.is_some() && (point.is_behind || end > position.processed) {
                 position.processed = end;
                 position.received = position.received.max(end);
                 position.has_uncommitted_records |= end > position.committed;
@@ -244,10 +284,11 @@ mod tests {
             let ranges = (0..300).map(|index| (partition(index), offsets)).collect();
             history.record(DeliveryId(delivery.unsigned_abs()), &ranges, 300);
         }
-        let positions = history.resume_after(DeliveryId(0), |id| id == partition(299), Offset(0));
+        let point = history.resume_after(DeliveryId(0), |id| id == partition(299), Offset(0));
         assert!(
-            positions
+            point
                 .unwrap()
+                .positions
                 .values()
                 .all(|position| *position == Offset(1))
         );
@@ -259,5 +300,16 @@ mod tests {
         progress.commits_manually = true;
         resume(&mut progress, 3, 1, 6);
         assert_eq!(resume(&mut progress, 1, 0, 2), [0, 0, 0]);
+    }
+
+    #[test]
+    fn event_from_before_the_last_reconnection_undoes_automatic_acknowledgements() {
+        let mut progress = streamed();
+        resume(&mut progress, 3, 1, 6);
+        let remembered = progress.history.ranges.len();
+        assert_eq!(resume(&mut progress, 3, 1, 6), [9, 7, 6]);
+        assert_eq!(progress.history.ranges.len(), remembered);
+        assert_eq!(resume(&mut progress, 2, 1, 1), [8, 2, 3]);
+        assert_eq!(resume(&mut progress, 1, 0, 2), [3, 0, 0]);
     }
 }

@@ -22,6 +22,8 @@ mod events;
 mod interleavings_test;
 mod numbers;
 mod progress;
+#[cfg(test)]
+mod progress_test;
 
 use std::collections::BTreeMap;
 use std::fmt;

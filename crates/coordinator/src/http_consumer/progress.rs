@@ -101,6 +101,8 @@ pub struct ConsumerProgress {
     pub(super) reported: Option<(u64, TopicIdPartition)>,
     /// Whether automatic commits are off, or the client has sent a commit without offsets.
     pub(super) commits_manually: bool,
+    /// Whether a topic was deleted while the client was processing its records.
+    pub(super) has_lost_topic: bool,
     /// The loaded checkpoint and its time, until the first assignment restores the positions.
     pub(super) restored: Option<(Checkpoint, Timestamp)>,
     pub(super) due: CheckpointDue,
@@ -142,6 +144,15 @@ impl ConsumerProgress {
             false => position.processed,
         };
         position.is_uncertain || unconfirmed.map(|range| range.end).max().max(received) > finished
+    }
+
+    /// Returns whether the consumer has not read yet, and lacks a committed offset in a partition.
+    pub fn has_no_history(&self) -> bool {
+        self.reader == Some(NO_READ)
+            && self
+                .positions
+                .values()
+                .any(|position| position.committed.is_none())
     }
 
     /// Returns whether the latest read is a stream.
@@ -453,7 +464,8 @@ impl ConsumerProgress {
         }
     }
 
-    fn rewind(&mut self) {
+    /// Returns to the records that the client has not acknowledged.
+    pub fn rewind(&mut self) {
         let mut has_changed = false;
         for (id, position) in &mut self.positions {
             has_changed |= std::mem::take(&mut position.is_uncertain)
@@ -542,6 +554,27 @@ impl ConsumerProgress {
         (self.restored, self.due) = (None, CheckpointDue::Now);
     }
 
+    /// Forgets the partitions of deleted topics.
+    pub fn retain_existing(&mut self, exists: impl Fn(&TopicIdPartition) -> bool) {
+        let is_affected = self
+            .partitions()
+            .any(|id| !exists(&id) && self.is_processing(id));
+        self.has_lost_topic |= is_affected;
+        self.retain(exists);
+    }
+
+    /// Returns whether the client may commit `offset`. A commit names its topic, so after a deletion, an offset
+    /// that the consumer has not reached may belong to an earlier topic of that name.
+    pub fn may_commit(&self, id: TopicIdPartition, offset: Offset) -> bool {
+        let unconfirmed = self
+            .deliveries
+            .iter()
+            .filter_map(|delivery| delivery.ranges.get(&id));
+        let sent = unconfirmed.map(|range| range.end).max();
+        let received = self.positions.get(&id).and_then(Position::end);
+        !self.has_lost_topic || Some(offset) <= sent.max(received)
+    }
+
     /// Makes the next automatic commit repeat the offsets that the group no longer has.
     pub fn forget_commits(&mut self, is_gone: impl Fn(&TopicIdPartition) -> bool) {
         for (_, position) in self.positions.iter_mut().filter(|(id, _)| is_gone(id)) {
@@ -601,17 +634,19 @@ impl ConsumerProgress {
         let Some(position) = self.positions.get_mut(&id) else {
             return;
         };
+        let markers = position
+            .skipped
+            .filter(|skipped| (skipped.first..skipped.end).contains(&offset));
+        let finished = markers.map_or(offset, |skipped| skipped.end);
         let received = position.received.get_or_insert(offset);
         let mut ranges = self.deliveries.iter().filter_map(|it| it.ranges.get(&id));
         if ranges.any(|it| it.first <= *received && offset <= it.end) {
-            *received = offset.max(*received);
+            *received = finished.max(*received);
         }
-        let is_rest_skipped = position
-            .skipped
-            .is_some_and(|skipped| skipped.first <= offset && *received <= skipped.end);
-        position.has_uncommitted_records = offset < *received && !is_rest_skipped;
-        (position.committed, position.processed) = (Some(offset), Some(offset));
-        position.restart_at = Some(offset);
+        position.has_uncommitted_records = finished < *received;
+        position.committed = Some(offset);
+        position.processed = Some(finished);
+        position.restart_at = Some(finished);
         self.due = CheckpointDue::Now;
     }
 
@@ -639,119 +674,4 @@ impl ConsumerProgress {
 pub(super) fn raise(offsets: &mut OffsetsByPartition, id: TopicIdPartition, end: Offset) {
     let known = offsets.entry(id).or_insert(end);
     *known = end.max(*known);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::CheckpointScope;
-    use crate::http_consumer::interleavings_test::partition;
-
-    #[test]
-    fn restarted_client_receives_what_follows_its_last_commit_or_seek() {
-        let id = partition();
-        for (is_manual, has_failed_over, expected) in
-            [(true, false, 3), (true, true, 3), (false, false, 23)]
-        {
-            let mut progress = ConsumerProgress::new(is_manual);
-            progress.assign(&[id].into(), |_| None);
-            progress.seek(id, Offset(3));
-            let mut token = DeliveryId::START;
-            for first in [3, 13, 23] {
-                let attempt = ReadAttempt {
-                    id: token.next(),
-                    kind: ReadKind::Token(token),
-                };
-                progress.start(attempt).unwrap();
-                let range = OffsetRange::new(Offset(first), Offset(first + 10));
-                let delivered = progress.deliver(attempt, attempt.id, [(id, range)].into());
-                token = delivered.unwrap().unwrap();
-            }
-            if has_failed_over {
-                progress = ConsumerProgress::restore(
-                    true,
-                    progress.take_checkpoint(CheckpointScope::AllPositions),
-                    Timestamp(1),
-                );
-                progress.assign(&[id].into(), |_| None);
-            }
-            let restarted = ReadAttempt {
-                id: DeliveryId(9),
-                kind: ReadKind::Token(DeliveryId::START),
-            };
-            progress.start(restarted).unwrap();
-            let (_, start, _) = progress.read_bounds().next().unwrap();
-            assert_eq!(start, Some(Offset(expected)));
-        }
-    }
-
-    #[test]
-    fn delayed_poll_of_a_dead_process_acknowledges_nothing_for_its_successor() {
-        let (mut progress, id) = (ConsumerProgress::new(true), partition());
-        progress.assign(&[id].into(), |_| Some((Offset(0), Timestamp(0))));
-        let mut poll = |number, token, end| {
-            let attempt = ReadAttempt {
-                id: DeliveryId(number),
-                kind: ReadKind::Token(token),
-            };
-            progress.start(attempt).unwrap();
-            let first = progress.read_bounds().next().unwrap().1.unwrap();
-            let ranges = [(id, OffsetRange::new(first, Offset(end)))].into();
-            progress.deliver(attempt, attempt.id, ranges).unwrap();
-            first.0
-        };
-        poll(1, DeliveryId::START, 10);
-        poll(2, DeliveryId::START, 3);
-        assert_eq!(poll(3, DeliveryId(1), 20), 10);
-        assert_eq!(poll(4, DeliveryId(2), 20), 0);
-    }
-
-    #[test]
-    fn commit_of_the_last_record_covers_the_markers_after_it() {
-        let (mut progress, id) = (ConsumerProgress::new(true), partition());
-        let range = |first, end| [(id, OffsetRange::new(Offset(first), Offset(end)))].into();
-        progress.assign(&[id].into(), |_| Some((Offset(0), Timestamp(0))));
-        let stream = ReadAttempt {
-            id: DeliveryId(1),
-            kind: ReadKind::Stream,
-        };
-        progress.start(stream).unwrap();
-        progress.deliver(stream, stream.id, range(0, 2)).unwrap();
-        progress.judge(stream.id, DeliveryVerdict::Written);
-        progress.skip(&range(2, 3));
-        progress.skip(&range(3, 4));
-        progress.record_commit(id, Offset(1));
-        assert!(progress.is_processing(id));
-        progress.record_commit(id, Offset(2));
-        assert!(!progress.is_processing(id));
-    }
-
-    #[test]
-    fn commit_sets_the_position_only_if_it_is_unknown() {
-        let (mut progress, id) = (ConsumerProgress::new(true), partition());
-        let attempt = ReadAttempt {
-            id: DeliveryId(1),
-            kind: ReadKind::Plain,
-        };
-        let poll = |progress: &mut ConsumerProgress| {
-            progress.start(attempt).unwrap();
-            progress.read_bounds().next().unwrap().1
-        };
-        progress.assign(&[id].into(), |_| None);
-        assert_eq!(poll(&mut progress), None);
-        progress.record_commit(id, Offset(5));
-        assert_eq!(poll(&mut progress), Some(Offset(5)));
-        progress
-            .deliver(
-                attempt,
-                attempt.id,
-                [(id, OffsetRange::new(Offset(5), Offset(9)))].into(),
-            )
-            .unwrap();
-        progress.judge(attempt.id, DeliveryVerdict::Written);
-        for committed in [7, 20] {
-            progress.record_commit(id, Offset(committed));
-            assert_eq!(poll(&mut progress), Some(Offset(9)));
-        }
-    }
 }

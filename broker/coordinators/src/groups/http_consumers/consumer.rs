@@ -49,6 +49,8 @@ pub(super) struct HttpConsumer {
     pub(super) hand_over: Option<HandOver>,
     /// The offsets that the logs had when the positions in these partitions were found to be out of range.
     pub(super) valid_offsets: BTreeMap<TopicIdPartition, RangeInclusive<Offset>>,
+    /// The polls and streams since a client last requested the consumer's creation.
+    pub(super) reads_since_creation: u64,
     /// The last partition of the latest delivery. The next read begins after it.
     pub(super) last_served: Option<TopicIdPartition>,
     /// The last delivery whose verdict a request has waited for, and when the first one began to wait.
@@ -78,6 +80,7 @@ impl HttpConsumer {
             progress: ConsumerProgress::new(!settings.auto_commit),
             hand_over: None,
             valid_offsets: BTreeMap::new(),
+            reads_since_creation: 0,
             last_served: None,
             awaited: None,
             checkpoint_at: None,
@@ -136,13 +139,18 @@ impl HttpConsumer {
         if self.progress.is_streaming() && self.settings.auto_commit {
             return;
         }
-        if !self.settings.auto_commit
+        // A script that requests the creation before every poll would never pass a repeated response.
+        let has_poll_loop = std::mem::take(&mut self.reads_since_creation) > 1;
+        if (has_poll_loop || !self.settings.auto_commit)
             && let Some(id) = self.progress.pending_verdict()
         {
             self.progress.judge(id, DeliveryVerdict::Lost);
         }
         self.progress.end_poll();
         self.progress.restart();
+        if has_poll_loop && self.settings.auto_commit {
+            self.progress.rewind();
+        }
         self.notify_changed();
     }
 

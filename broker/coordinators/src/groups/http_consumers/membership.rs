@@ -150,12 +150,12 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        partitions
-            .iter()
-            .for_each(|id| consumer.progress.revoke(*id));
         consumer
             .progress
-            .retain(|id| self.image.topics.get(id.topic_id).is_some());
+            .retain_existing(|id| self.image.topics.get(id.topic_id).is_some());
+        for id in partitions {
+            consumer.progress.revoke(*id);
+        }
         consumer.notify_changed();
         self.checkpoint(name);
     }

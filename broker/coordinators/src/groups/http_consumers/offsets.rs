@@ -20,6 +20,10 @@ const UNCOVERED: &str = "a rebalance revoked the partition or a broker's failure
     uncommitted records will be delivered again; the positions in the assigned partitions were \
     committed";
 
+/// Why an offset that may belong to a deleted topic is rejected.
+const NOT_REACHED: &str = "the consumer has not reached this offset, which may belong to a deleted topic of the \
+    same name; poll again, or seek to the offset first";
+
 /// How often a member's commits repeat an unchanged offset. Its retention counts from the last commit if the
 /// group unsubscribes from the topic.
 const IDLE_COMMIT_INTERVAL_MS: i64 = 30_000;
@@ -146,7 +150,18 @@ impl Shard {
         // An empty list must still fail for an unknown consumer.
         self.touch_consumer(name)?;
         for position in positions {
-            self.assigned_partition_id(name, &position.partition)?;
+            let id = self.assigned_partition_id(name, &position.partition)?;
+            if !self
+                .touch_consumer(name)?
+                .progress
+                .may_commit(id, position.next_offset)
+            {
+                return Err(CoordinationError::OffsetRejected {
+                    partition: position.partition.clone(),
+                    error: KafkaError::IllegalGeneration,
+                    message: NOT_REACHED.to_owned(),
+                });
+            }
         }
         self.commit(name, positions)
     }

@@ -71,6 +71,7 @@ impl Shard {
     ) -> Result<ReadPlan, CoordinationError> {
         let consumer = self.touch_consumer(name)?;
         consumer.progress.start(attempt)?;
+        consumer.reads_since_creation += 1;
         consumer.notify_changed();
         self.finish_hand_over(name);
         self.plan_read(name, attempt)
@@ -175,8 +176,15 @@ impl Shard {
             id.partition == event.partition.partition
                 && topic.is_none_or(|topic| topic.name == event.partition.topic)
         };
-        let progress = &mut self.touch_consumer(name)?.progress;
-        progress.acknowledge_event(event.delivery, is_partition, event.offset);
+        let consumer = self.touch_consumer(name)?;
+        // Unlike a member, a manual assignment does not commit the end at which it has started.
+        let starts_at_end = !consumer.is_member() && consumer.settings.reset == OffsetReset::Latest;
+        if starts_at_end && consumer.progress.has_no_history() {
+            return Err(CoordinationError::CannotResume);
+        }
+        consumer
+            .progress
+            .acknowledge_event(event.delivery, is_partition, event.offset);
         Ok(())
     }
 

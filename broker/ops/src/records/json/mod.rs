@@ -152,6 +152,8 @@ pub(super) struct EncodedRecords {
     pub(super) count: usize,
     /// The offset after the last encoded record, or the start offset if there is none.
     pub(super) next: Offset,
+    /// Whether the batches have no further visible record.
+    pub(super) is_complete: bool,
 }
 
 /// Encodes the requested records as a JSON array.
@@ -177,7 +179,7 @@ fn write_records(
     for batch in split(records.bytes.clone()) {
         let batch = match batch {
             Ok(batch) => batch,
-            Err(_) if array.count > 0 => break,
+            Err(_) if array.count > 0 => return Ok(array.finish()),
             Err(error) => return Err(array.corruption_error(&error)),
         };
         if batch.header().attributes.is_control() || aborted.contains(batch.header()) {
@@ -185,7 +187,7 @@ fn write_records(
         }
         let decompressed = match decompress(&batch, &limits) {
             Ok(decompressed) => decompressed,
-            Err(_) if array.count > 0 => break,
+            Err(_) if array.count > 0 => return Ok(array.finish()),
             Err(error @ DecompressError::TooLarge { .. }) => {
                 return Err(array.unreadable_batch_error(
                     &batch,
@@ -219,7 +221,10 @@ fn write_records(
             }
         }
     }
-    Ok(array.finish())
+    Ok(EncodedRecords {
+        is_complete: true,
+        ..array.finish()
+    })
 }
 
 struct ArrayWriter<'a> {
@@ -253,6 +258,7 @@ impl<'a> ArrayWriter<'a> {
         EncodedRecords {
             count: self.count,
             next: self.next,
+            is_complete: false,
         }
     }
 
