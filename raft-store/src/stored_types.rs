@@ -1,7 +1,7 @@
 //! [`StoredTypes`]: the openraft type configs that this store supports.
 
 use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
-use openraft::{Entry, EntryPayload, LogId, RaftTypeConfig, SnapshotMeta, Vote};
+use openraft::{Entry, EntryPayload, LogId, Membership, RaftTypeConfig, SnapshotMeta, Vote};
 
 /// A stored log id. Each term has one leader, so the term identifies the leader.
 pub type StoredLogId = LogId<CommittedLeaderId<u64>>;
@@ -12,15 +12,18 @@ pub type StoredVote = Vote<LeaderId<u64, u64>>;
 /// A log entry for the type config `C`.
 pub type StoredEntry<C> = Entry<
     CommittedLeaderId<u64>,
-    EntryPayload<<C as RaftTypeConfig>::D, u64, <C as RaftTypeConfig>::Node>,
+    EntryPayload<<C as RaftTypeConfig>::D, Membership<u64, <C as RaftTypeConfig>::Node>>,
 >;
 
 /// A membership with the log id of the entry that set it.
-pub type StoredMembership<C> =
-    openraft::StoredMembership<CommittedLeaderId<u64>, u64, <C as RaftTypeConfig>::Node>;
+pub type StoredMembership<C> = openraft::StoredMembership<
+    CommittedLeaderId<u64>,
+    Membership<u64, <C as RaftTypeConfig>::Node>,
+>;
 
 /// The last log id and membership that a snapshot covers.
-pub type StoredMeta<C> = SnapshotMeta<CommittedLeaderId<u64>, u64, <C as RaftTypeConfig>::Node>;
+pub type StoredMeta<C> =
+    SnapshotMeta<CommittedLeaderId<u64>, Membership<u64, <C as RaftTypeConfig>::Node>>;
 
 /// A Raft type config with numeric node ids and terms, one leader per term, and openraft's default
 /// entry type. Implemented for every such config.
@@ -31,7 +34,11 @@ pub trait StoredTypes:
         Term = u64,
         LeaderId = LeaderId<u64, u64>,
         Vote = StoredVote,
-        Payload = EntryPayload<<Self as RaftTypeConfig>::D, u64, <Self as RaftTypeConfig>::Node>,
+        Membership = Membership<u64, <Self as RaftTypeConfig>::Node>,
+        Payload = EntryPayload<
+            <Self as RaftTypeConfig>::D,
+            Membership<u64, <Self as RaftTypeConfig>::Node>,
+        >,
         Entry = StoredEntry<Self>,
     >
 {
@@ -44,7 +51,11 @@ impl<C> StoredTypes for C where
             Term = u64,
             LeaderId = LeaderId<u64, u64>,
             Vote = StoredVote,
-            Payload = EntryPayload<<C as RaftTypeConfig>::D, u64, <C as RaftTypeConfig>::Node>,
+            Membership = Membership<u64, <C as RaftTypeConfig>::Node>,
+            Payload = EntryPayload<
+                <C as RaftTypeConfig>::D,
+                Membership<u64, <C as RaftTypeConfig>::Node>,
+            >,
             Entry = StoredEntry<C>,
         >
 {

@@ -1,8 +1,7 @@
-"""A rolling upgrade under the chaos test's load, from the release that `build-previous` names to one with mirrors."""
+"""A rolling upgrade under the chaos test's load, from a release without mirrors to one with them."""
 
 import logging
 import random
-import subprocess
 import threading
 from contextlib import closing
 from pathlib import Path
@@ -19,15 +18,16 @@ from chaos.workloads import Workloads, running
 from launcher import CommandError, bin_directory
 
 from migration.kafka import KafkaCluster
-from migration.trimaran import MIRROR, TrimaranCluster, run_trimaran
+from migration.trimaran import MIRROR, TrimaranCluster, build_previous, run_trimaran
 
+RELEASE = "128e2f41fcfbc030f7b4c3b1cfe2881fabebb9d6"
 MIRRORED = "mirrored"
 
 log = logging.getLogger(__name__)
 
 
 def test_rolling_upgrade_under_load_enables_mirrors(tmp_path: Path) -> None:
-    previous = Path(subprocess.check_output([Path(__file__).with_name("build-previous")], text=True).strip())
+    previous = build_previous(RELEASE, "trimaran-broker", "trimaran-controller")
     history, rng = History(tmp_path / "history.jsonl"), random.Random(1)
 
     def client(endpoints: Endpoints) -> Client:

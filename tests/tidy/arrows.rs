@@ -154,11 +154,6 @@ const RULES: &[Rule] = &[
         ]),
     },
     Rule {
-        name: "base2histogram",
-        internal: &[],
-        external: ExternalCrates::Only(&[]),
-    },
-    Rule {
         name: "raft-store",
         internal: &["runtime"],
         external: ExternalCrates::AnyExcept(&["axum", "reqwest", "hyper"]),

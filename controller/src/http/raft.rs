@@ -11,10 +11,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::stream;
 use openraft::errors::RaftError;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest,
-};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use openraft::storage::Snapshot as RaftSnapshot;
 use openraft::type_config::alias::VoteOf;
 use serde::de::DeserializeOwned;
@@ -27,6 +24,7 @@ use super::app::App;
 use super::codec::{HandlerResult, HttpError, msgpack_response};
 use super::rollout;
 use crate::config::controller_name;
+use crate::raft::messages::{self, AppendResponse};
 use crate::raft::{
     APPEND_PATH, BoundsError, ImageSnapshot, PRE_VOTE_PATH, Raft, RaftNode, SNAPSHOT_PATH,
     TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, is_heartbeat, read_image,
@@ -88,6 +86,12 @@ async fn decode_request<T: DeserializeOwned + Send + 'static>(
     })
 }
 
+async fn decode_vote_request(node: &RaftNode, request: Body) -> Result<VoteRequest<C>, HttpError> {
+    let request: messages::VoteRequest = decode_request(request, VOTE_BYTES_MAX).await?;
+    let current = node.handle().with_raft_state(|state| *state.vote_ref());
+    Ok(request.for_voter(current.await.map_err(raft_stopped_error)?))
+}
+
 /// Logs an out-of-bounds message, which must not reach Raft, and returns the error response.
 fn bounds_error(error: BoundsError) -> HttpError {
     tracing::error!(
@@ -113,7 +117,8 @@ pub(super) async fn append(
     request: Body,
 ) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
-    let rpc: AppendEntriesRequest<C> = decode_request(request, APPEND_BYTES_MAX).await?;
+    let request: messages::AppendRequest = decode_request(request, APPEND_BYTES_MAX).await?;
+    let rpc = AppendEntriesRequest::<C>::from(request);
     require_own_vote(&app, &peer, APPEND_PATH, &rpc.vote)?;
     node.message_bounds()
         .check_append_request(&rpc)
@@ -127,10 +132,10 @@ pub(super) async fn append(
     let response = if rpc.entries.is_empty() && is_heartbeat(&headers) {
         handle_heartbeat(node.handle(), rpc).await
     } else {
-        node.handle().append_entries(rpc).await
+        node.handle().append_entries(rpc).await.map(Into::into)
     };
     let response = response.map_err(raft_stopped_error)?;
-    if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+    if !matches!(response, AppendResponse::HigherVote(_)) {
         node.record_leader_contact();
         app.catch_up().record_leader_commit(commit_end);
     }
@@ -144,13 +149,13 @@ pub(super) async fn vote(
     request: Body,
 ) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
-    let rpc: VoteRequest<C> = decode_request(request, VOTE_BYTES_MAX).await?;
+    let rpc = decode_vote_request(&node, request).await?;
     require_own_vote(&app, &peer, VOTE_PATH, &rpc.vote)?;
     node.message_bounds()
         .check_vote_request(&rpc)
         .map_err(bounds_error)?;
     let response = node.handle().vote(rpc).await.map_err(raft_stopped_error)?;
-    msgpack_response(&response)
+    msgpack_response(&messages::VoteResponse::from(response))
 }
 
 pub(super) async fn pre_vote(
@@ -160,7 +165,7 @@ pub(super) async fn pre_vote(
     request: Body,
 ) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
-    let rpc: VoteRequest<C> = decode_request(request, VOTE_BYTES_MAX).await?;
+    let rpc = decode_vote_request(&node, request).await?;
     require_own_vote(&app, &peer, PRE_VOTE_PATH, &rpc.vote)?;
     node.message_bounds()
         .check_vote_request(&rpc)
@@ -170,7 +175,7 @@ pub(super) async fn pre_vote(
         .pre_vote(rpc)
         .await
         .map_err(raft_stopped_error)?;
-    msgpack_response(&response)
+    msgpack_response(&messages::VoteResponse::from(response))
 }
 
 pub(super) async fn transfer_leader(
@@ -180,7 +185,8 @@ pub(super) async fn transfer_leader(
     request: Body,
 ) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
-    let rpc: TransferLeaderRequest<C> = decode_request(request, VOTE_BYTES_MAX).await?;
+    let request: messages::TransferRequest = decode_request(request, VOTE_BYTES_MAX).await?;
+    let rpc = TransferLeaderRequest::<C>::from(request);
     require_own_vote(&app, &peer, TRANSFER_LEADER_PATH, rpc.from_leader())?;
     node.message_bounds()
         .check_transfer_request(&rpc)
@@ -190,7 +196,7 @@ pub(super) async fn transfer_leader(
         .handle_transfer_leader(rpc)
         .await
         .map_err(raft_stopped_error)?;
-    msgpack_response(&response)
+    msgpack_response(&response.map_err(messages::TransferRejection::from))
 }
 
 /// Receives, verifies and decodes a snapshot before passing it to Raft, for which an unreadable
@@ -241,12 +247,14 @@ pub(super) async fn snapshot(
         meta: head.meta,
         snapshot: data,
     };
-    let response: SnapshotResponse<C> = node
+    let response = node
         .handle()
         .install_full_snapshot(head.vote, snapshot)
         .await
         .map_err(raft_stopped_error)?;
-    msgpack_response(&response)
+    msgpack_response(&messages::SnapshotResponse {
+        vote: response.vote.into(),
+    })
 }
 
 /// Streams keep-alives until this node stops. A follower holds this stream open to its leader.
@@ -279,7 +287,7 @@ pub(super) async fn presence(State(app): State<Arc<App>>, headers: HeaderMap) ->
 async fn handle_heartbeat(
     raft: &Raft,
     heartbeat: AppendEntriesRequest<TypeConfig>,
-) -> Result<AppendEntriesResponse<TypeConfig>, RaftError<TypeConfig>> {
+) -> Result<AppendResponse, RaftError<TypeConfig>> {
     let leader = heartbeat.vote;
     let response = raft.append_entries(heartbeat);
     // Raft handles requests in order and rejects immediately, so an append that is still pending
@@ -297,7 +305,7 @@ async fn handle_heartbeat(
     };
     tokio::select! {
         biased;
-        response = response => response,
-        () = seen => Ok(AppendEntriesResponse::Success),
+        response = response => response.map(Into::into),
+        () = seen => Ok(AppendResponse::Success),
     }
 }

@@ -4,13 +4,13 @@
 //! range would prevent all later elections, so such messages never reach Raft.
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{LogIdOf, VoteOf};
 use trimaran_raft_store::{INDEX_MAX, TERM_MAX};
 
-use super::snapshot_frame::SnapshotHeader;
+use super::messages::SnapshotHeader;
 use super::types::TypeConfig;
 
 /// The maximum number of elections that a controller can have missed: one per second for 136 years.
@@ -170,10 +170,10 @@ impl MessageBounds {
     /// Fails if the follower's term is out of bounds.
     pub(crate) fn check_append_response(
         self,
-        response: &AppendEntriesResponse<C>,
+        response: &AppendResult<C>,
     ) -> Result<(), BoundsError> {
         match response {
-            AppendEntriesResponse::HigherVote(vote) => self.check_term(vote.leader_id.term),
+            Err(AppendError::HigherVote(vote)) => self.check_term(vote.leader_id.term),
             _ => Ok(()),
         }
     }

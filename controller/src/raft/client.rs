@@ -9,7 +9,7 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
@@ -26,7 +26,8 @@ use super::envelope::{
     APPEND_PATH, Identity, PRE_VOTE_PATH, SNAPSHOT_PATH, TRANSFER_LEADER_PATH, VOTE_PATH,
     mark_heartbeat,
 };
-use super::snapshot_frame::{SnapshotHeader, encode_snapshot};
+use super::messages::{self, SnapshotHeader};
+use super::snapshot_frame::encode_snapshot;
 use super::state_machine::ImageSnapshot;
 use super::types::{ControllerNode, TypeConfig};
 
@@ -138,6 +139,20 @@ impl RaftClient {
         call.await.map_err(|error| self.rpc_error(&error))
     }
 
+    async fn request_vote(
+        &self,
+        path: &str,
+        rpc: VoteRequest<C>,
+        timeout: Duration,
+    ) -> Result<VoteResponse<C>, RPCError<C>> {
+        let bounds = MessageBounds::for_request(&rpc.vote, rpc.last_log_id.as_ref());
+        let request = messages::VoteRequest::from(rpc);
+        let response: messages::VoteResponse = self.post(path, &request, timeout).await?;
+        let response = VoteResponse::from(response);
+        let validation = bounds.check_vote_response(&response);
+        self.accept_if_valid(response, validation)
+    }
+
     /// Returns the response if it passed the bounds check.
     fn accept_if_valid<A>(
         &self,
@@ -223,15 +238,20 @@ impl RaftNetworkV2<C> for RaftClient {
         &mut self,
         rpc: AppendEntriesRequest<C>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+    ) -> Result<AppendResult<C>, RPCError<C>> {
         let timeout = match self.purpose {
             Purpose::Heartbeat => option.hard_ttl(),
             Purpose::Replication => APPEND_TIMEOUT,
         };
-        let response = self.post(APPEND_PATH, &rpc, timeout).await?;
-        let validation = MessageBounds::for_request(&rpc.vote, rpc.prev_log_id.as_ref())
-            .check_append_response(&response);
-        self.accept_if_valid(response, validation)
+        let bounds = MessageBounds::for_request(&rpc.vote, rpc.prev_log_id.as_ref());
+        let request = messages::AppendRequest::from(rpc);
+        let response: messages::AppendResponse = self.post(APPEND_PATH, &request, timeout).await?;
+        let Some(result) = response.result_of(&request) else {
+            let cause = "the follower has reported a conflict at the start of the log";
+            return Err(RPCError::Unreachable(Unreachable::from_string(cause)));
+        };
+        let validation = bounds.check_append_response(&result);
+        self.accept_if_valid(result, validation)
     }
 
     async fn vote(
@@ -239,10 +259,7 @@ impl RaftNetworkV2<C> for RaftClient {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        let response = self.post(VOTE_PATH, &rpc, option.hard_ttl()).await?;
-        let validation = MessageBounds::for_request(&rpc.vote, rpc.last_log_id.as_ref())
-            .check_vote_response(&response);
-        self.accept_if_valid(response, validation)
+        self.request_vote(VOTE_PATH, rpc, option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -250,10 +267,8 @@ impl RaftNetworkV2<C> for RaftClient {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        let response = self.post(PRE_VOTE_PATH, &rpc, option.hard_ttl()).await?;
-        let validation = MessageBounds::for_request(&rpc.vote, rpc.last_log_id.as_ref())
-            .check_vote_response(&response);
-        self.accept_if_valid(response, validation)
+        self.request_vote(PRE_VOTE_PATH, rpc, option.hard_ttl())
+            .await
     }
 
     async fn full_snapshot(
@@ -285,7 +300,8 @@ impl RaftNetworkV2<C> for RaftClient {
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             response = response => {
-                let response = response.map_err(|error| self.rpc_error(&error))?;
+                let messages::SnapshotResponse { vote } = response.map_err(|error| self.rpc_error(&error))?;
+                let response = SnapshotResponse::<C>::new(vote.into());
                 let validation = bounds.check_snapshot_response(&response);
                 Ok(self.accept_if_valid(response, validation)?)
             }
@@ -297,8 +313,11 @@ impl RaftNetworkV2<C> for RaftClient {
         rpc: TransferLeaderRequest<C>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
-        self.post(TRANSFER_LEADER_PATH, &rpc, option.hard_ttl())
-            .await
+        let request = messages::TransferRequest::from(rpc);
+        let response: messages::TransferResponse = self
+            .post(TRANSFER_LEADER_PATH, &request, option.hard_ttl())
+            .await?;
+        Ok(response.map_err(Into::into))
     }
 }
 

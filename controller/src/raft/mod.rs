@@ -6,7 +6,7 @@
 //!   the committed log.
 //! - `membership`, `handover` and `failover` change the voters and the leader.
 //! - `downgrade` purges entries that an earlier release cannot read.
-//! - `client`, `envelope`, `bounds` and `snapshot_frame` send and validate Raft messages. Their
+//! - `client`, `envelope`, `bounds` and `snapshot_frame` send and validate the Raft `messages`. Their
 //!   HTTP handlers are in the `http` layer.
 //! - `clock` and `probe` provide the time and detect dead processes, for the higher layers too.
 
@@ -19,6 +19,7 @@ mod failover;
 mod feed;
 mod handover;
 mod membership;
+pub(crate) mod messages;
 mod node;
 mod probe;
 mod published;

@@ -36,7 +36,7 @@ pub(crate) enum RaftStartError {
     Config(#[from] openraft::ConfigError),
     /// openraft could not load its state from the store.
     #[error(transparent)]
-    Load(#[from] openraft::errors::Fatal<TypeConfig>),
+    Load(#[from] openraft::errors::RaftError<TypeConfig, openraft::ConfigError>),
 }
 
 /// This controller as a member of the Raft group.
@@ -377,7 +377,7 @@ fn openraft_config(config: &ControllerConfig) -> Result<Arc<Config>, openraft::C
         purge_batch_size: (config.snapshot_every_entries / 4).clamp(1, 1_000),
         // Snapshots are streamed, so this timeout covers the whole transfer.
         install_snapshot_timeout: 120_000,
-        backoff: "50ms 100ms 200ms ...500ms".to_owned(),
+        backoff: Some("50ms 100ms 200ms ...500ms".to_owned()),
         ..Config::default()
     };
     Ok(Arc::new(raft.validate()?))

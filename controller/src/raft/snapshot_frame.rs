@@ -7,11 +7,10 @@
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt as _};
-use openraft::type_config::alias::{SnapshotMetaOf, VoteOf};
-use serde::{Deserialize, Serialize};
 use trimaran_api::body::{BodyError, from_msgpack, to_msgpack};
 use trimaran_raft_store::{SnapshotBody, SnapshotReadError, SnapshotStore};
 
+use super::messages::SnapshotHeader;
 use super::store::StoredCodec;
 use super::types::TypeConfig;
 
@@ -20,16 +19,6 @@ const HEADER_BYTES_MAX: usize = 1024 * 1024;
 
 /// The largest accepted snapshot, 4 GiB. The image of a larger one would not fit in memory.
 const SNAPSHOT_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
-
-/// The sender's vote and the snapshot's metadata, length and checksum.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(bound = "")]
-pub(crate) struct SnapshotHeader {
-    pub(crate) vote: VoteOf<TypeConfig>,
-    pub(crate) meta: SnapshotMetaOf<TypeConfig>,
-    pub(crate) length: u64,
-    pub(crate) checksum: u32,
-}
 
 /// The reason why a snapshot transfer failed.
 #[derive(Debug, thiserror::Error)]

@@ -13,7 +13,7 @@ use futures_util::{Stream, StreamExt as _};
 use openraft::storage::{
     EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot as RaftSnapshot,
 };
-use openraft::vote::leader_id_std::CommittedLeaderId;
+use openraft::type_config::alias::SnapshotOf;
 use openraft::{EntryPayload, OptionalSend};
 use trimaran_metadata::{ApplyOutcome, MetadataImage, Snapshot};
 use trimaran_raft_store::{
@@ -22,7 +22,7 @@ use trimaran_raft_store::{
 
 use super::published::{AppliedEntry, Published};
 use super::store::StoredCodec;
-use super::types::{ControllerNode, EntryOutcome, TypeConfig};
+use super::types::{EntryOutcome, TypeConfig};
 
 /// The maximum number of entries that are published together.
 const PUBLISH_BATCH_ENTRIES_MAX: usize = 64;
@@ -40,7 +40,7 @@ pub(crate) struct ImageSnapshot {
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 type SnapshotMeta = StoredMeta<TypeConfig>;
-type ImageRaftSnapshot = RaftSnapshot<CommittedLeaderId<u64>, u64, ControllerNode, ImageSnapshot>;
+type ImageRaftSnapshot = SnapshotOf<TypeConfig, ImageSnapshot>;
 
 /// The Raft state machine, which builds the image from the log. Owned by openraft.
 pub(crate) struct StateMachine {

@@ -1,6 +1,6 @@
 //! The application types for openraft: log entries, apply outcomes and nodes.
 //!
-//! Their serde forms are used only on the wire between controllers of the same version.
+//! Their serde forms are part of the `messages` between controllers.
 //! `StoredCodec` defines the on-disk encoding.
 
 use std::fmt;
@@ -93,14 +93,13 @@ impl<'de> Deserialize<'de> for LogData {
 }
 
 /// The result of applying an entry.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum EntryOutcome {
     /// The entry carries no records.
     NoRecords,
     /// The entry's records were applied to the image.
     Applied,
     /// The guard or replay rejected the entry; none of its records are in the image.
-    #[serde(rename = "Refused")]
     Rejected {
         /// The reason, for logging.
         cause: String,

@@ -57,7 +57,7 @@ fn membership() -> Membership<u64, String> {
 fn entry(
     term: u64,
     index: u64,
-    payload: EntryPayload<String, u64, String>,
+    payload: EntryPayload<String, Membership<u64, String>>,
 ) -> StoredEntry<TypeConfig> {
     Entry {
         log_id: log_id(term, index),

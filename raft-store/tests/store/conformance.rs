@@ -34,8 +34,7 @@ impl StateMachine {
 
 type BodySnapshot = Snapshot<
     openraft::vote::leader_id_std::CommittedLeaderId<u64>,
-    u64,
-    openraft::impls::BasicNode,
+    openraft::Membership<u64, openraft::impls::BasicNode>,
     SnapshotBody,
 >;
 

@@ -1,6 +1,7 @@
 """`TrimaranCluster`: controllers and brokers on loopback, and the state of their mirrors."""
 
 import contextlib
+import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -39,6 +40,12 @@ class TrimaranCluster(LoopbackCluster):
             return any(it["partition"] == partition and (it["mirrored_end"] or 0) >= end for it in partitions)
 
         self.wait_for_mirror(f"the copy of {topic}-{partition} to reach offset {end}", is_copied, name)
+
+
+def build_previous(commit: str, *programs: str) -> Path:
+    """Returns the directory with the programs of an earlier commit, which the first call compiles."""
+    script = Path(__file__).parents[1] / "build-previous"
+    return Path(subprocess.check_output([script, commit, *programs], text=True).strip())
 
 
 @contextlib.contextmanager

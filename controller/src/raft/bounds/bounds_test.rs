@@ -122,14 +122,10 @@ fn transfers_and_responses_are_bounded() {
     );
     assert!(
         bounds
-            .check_append_response(&AppendEntriesResponse::HigherVote(out_of_bounds))
+            .check_append_response(&Err(AppendError::HigherVote(out_of_bounds)))
             .is_err()
     );
-    assert!(
-        bounds
-            .check_append_response(&AppendEntriesResponse::Success)
-            .is_ok()
-    );
+    assert!(bounds.check_append_response(&Ok(None)).is_ok());
     assert!(
         bounds
             .check_snapshot_response(&SnapshotResponse::new(out_of_bounds))
