@@ -1,4 +1,5 @@
 # run            run the failover demo on six processes; ARGS=--once exits when it is done
+# build-programs build the unoptimised program, which takes less than half as long
 # build          build the optimised program, with links for its other names
 # test           install the build tools, build, and run the Rust tests; ONLY=name selects tests by a part of their name, and SKIP=name omits them
 # test-all       run every suite in its long form, as root, on the optimised programs or on those in PROGRAMS=DIR
@@ -19,6 +20,7 @@
 # bench-peers    compare with Apache Kafka and NATS JetStream on this machine; ARGS=--help lists the options
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
 # dist           build that archive, a Python wheel and an npm package, with checksums
+# release        build those packages, check the dependencies, and test the packages and the image, as root; publishes nothing
 # image          build the container image with docker, podman or buildah; deploy/image/build lists its variables
 # fuzz           fuzz every decoder and recovery for SECONDS=60 each, and print executions per second
 # clean          remove the build directory and the development cluster's data
@@ -35,9 +37,10 @@ THREADS ?= $(shell echo $$((4 * $$(nproc))))
 profile_dir = $(CARGO_TARGET_DIR)/$(patsubst dev,debug,$(1))
 # $(call cargo,COMMAND,PROFILE) compiles only the crates whose contents differ from those in the build directory.
 cargo = .ci/cached-build "$(call profile_dir,$(2))" cargo $(1) --locked --profile $(2)
+link_roles = cd "$(RELEASE_DIR)" && for role in broker controller server; do ln -f trimaran trimaran-$$role; done
 
 .PHONY: run test test-all test-clients test-console test-deploy test-kafka test-migration test-tiering conformance sim sim-bugs chaos soak verify fix \
-	bench bench-peers package dist image fuzz clean tools build build-programs build-tests
+	bench bench-peers package dist release image fuzz clean tools build build-static build-programs build-tests
 
 tools:
 	@.ci/build-tools
@@ -45,7 +48,13 @@ tools:
 # Selecting the package leaves out the features that only tests enable, such as tokio's test clock.
 build: tools
 	$(call cargo,build,release) --package trimaran-client-cli
-	cd "$(RELEASE_DIR)" && for role in broker controller server; do ln -f trimaran trimaran-$$role; done
+	$(link_roles)
+
+# The program of the packages needs neither the system's OpenSSL nor its libstdc++. Only the last crate differs.
+build-static: tools
+	flags=$$(.ci/static-flags "$(RELEASE_DIR)/static") && \
+		$(call cargo,rustc,release) --package trimaran-client-cli --bin trimaran -- $$flags
+	$(link_roles)
 
 # Selecting the whole workspace gives the dependencies the same features in every target below, so all share one build.
 build-programs: tools
@@ -126,11 +135,16 @@ bench-peers: TRIMARAN_BIN_DIR = $(RELEASE_DIR)
 bench-peers: build
 	tests/peers/run $(ARGS)
 
-package: build
+package: build-static
 	@.ci/package "$(RELEASE_DIR)"
 
-dist: build
+dist: build-static
 	@.ci/dist "$(RELEASE_DIR)" "$(CARGO_TARGET_DIR)/dist"
+
+release: TRIMARAN_BIN_DIR = $(RELEASE_DIR)
+release: dist
+	.ci/check-dependencies
+	TRIMARAN_PACKAGES="$(abspath $(CARGO_TARGET_DIR))/dist" tests/deploy/check --short test_packages.py containers/test_image.py
 
 image:
 	@deploy/image/build

@@ -17,6 +17,9 @@ const _: &str = include_str!("compile-rocksdb");
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-env-changed=ROCKSDB_LIB_DIR");
     println!("cargo::rerun-if-env-changed=CXX");
+    if env::var("CARGO_CFG_TARGET_OS")? == "macos" {
+        return require_full_syncs();
+    }
     if env::var("ROCKSDB_LIB_DIR").as_deref() != Ok(DEFAULT_LIB_DIR) {
         return Ok(());
     }
@@ -37,4 +40,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rustc-link-search=native={directory}");
     println!("cargo::rerun-if-changed={directory}/librocksdb.a");
     Ok(())
+}
+
+/// Without `F_FULLFSYNC`, a sync on macOS ends in the drive's cache, and a power failure can undo a Raft vote.
+fn require_full_syncs() -> Result<(), Box<dyn Error>> {
+    println!("cargo::rerun-if-env-changed=CXXFLAGS");
+    println!("cargo::rerun-if-env-changed=ROCKSDB_COMPILE");
+    let has_flag = env::var("CXXFLAGS").is_ok_and(|flags| flags.contains("-DHAVE_FULLFSYNC"));
+    if has_flag && env::var("ROCKSDB_COMPILE").as_deref() == Ok("1") {
+        return Ok(());
+    }
+    Err("on macOS, set ROCKSDB_COMPILE=1 and CXXFLAGS=-DHAVE_FULLFSYNC, so that RocksDB's syncs reach the disk".into())
 }

@@ -70,10 +70,11 @@ jobs:
         run: |
           checks=(.ci/run)
           if [ -d "$RUNNER_TEMP/programs" ]; then
+              (cd "$RUNNER_TEMP/programs" && sha256sum trimaran-* >SHA256SUMS)
               tar -xzf "$RUNNER_TEMP"/programs/*.tar.gz -C "$RUNNER_TEMP/programs" --strip-components=1
               # The release workflow runs these tests in its job `crashes`.
               slow='every_crash:: maintenance::power_cut producers::producer_state_matches_batches'
-              checks=(make test-all PROGRAMS="$RUNNER_TEMP/programs" SKIP="$slow")
+              checks=(make test-all TRIMARAN_PACKAGES="$RUNNER_TEMP/programs" PROGRAMS="$RUNNER_TEMP/programs" SKIP="$slow")
           fi
           sudo env HOME="$HOME" PATH="$PATH" MAVEN_OPTS="-Duser.home=$HOME" "${checks[@]}" 2>&1 | tee "$RUNNER_TEMP/ci.log"
 

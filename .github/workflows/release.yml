@@ -60,6 +60,45 @@ jobs:
           make tools
           TRIMARAN_LONG=1 cargo test --locked --profile simulation --package trimaran-commit-log --test crash
 
+  dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - name: Check licences, sources and security advisories
+        run: |
+          rustup toolchain install
+          .ci/check-dependencies advisories
+
+  # The test suites need Linux, so the program for macOS is not published.
+  macos:
+    needs: names
+    runs-on: macos-15
+    timeout-minutes: 120
+    env:
+      ROCKSDB_COMPILE: "1"
+      CXXFLAGS: -DHAVE_FULLFSYNC
+      OPENSSL_STATIC: "1"
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: Build the program, and run the failover demo
+        run: |
+          rustup toolchain install
+          cargo build --locked --release --package trimaran-client-cli
+          target/release/trimaran demo --data tests/data/flights.ndjson --dir .trimaran-demo --once
+      - uses: actions/upload-artifact@v7
+        with:
+          name: program-macos
+          path: target/release/trimaran
+          if-no-files-found: error
+
   archive:
     needs: names
     strategy:
@@ -82,8 +121,8 @@ jobs:
           # The clone belongs to the runner's user. The archive takes its timestamps from git.
           git config --global --add safe.directory "$PWD"
           rustup toolchain install
-          make build
-          .ci/dist "$CARGO_TARGET_DIR/release" dist
+          make dist
+          mv "$CARGO_TARGET_DIR/dist" dist
           # The job `publish` writes one list for both architectures.
           rm dist/SHA256SUMS
       - uses: actions/upload-artifact@v7
@@ -93,7 +132,7 @@ jobs:
           if-no-files-found: error
 
   image:
-    needs: [names, check, crashes, archive]
+    needs: [names, check, crashes, dependencies, archive]
     strategy:
       matrix:
         include:

@@ -10,6 +10,7 @@ import json
 import os
 import re
 import stat
+import subprocess
 import tarfile
 import zipfile
 from pathlib import Path
@@ -41,9 +42,18 @@ def record_line(name: str, contents: bytes) -> str:
     return f"{name},sha256={digest},{len(contents)}\n"
 
 
+def wheel_platform(program: Path) -> str:
+    """Names the oldest glibc that runs the program, unless that needs a library which manylinux does not promise."""
+    headers = subprocess.check_output(["objdump", "-p", program], text=True)
+    libraries = re.findall(r"NEEDED\s+lib(\S+?)\.so", headers)
+    if not set(libraries) <= {"c", "dl", "gcc_s", "m", "pthread", "rt"}:
+        return "linux"
+    glibc = max(int(minor) for minor in re.findall(r"GLIBC_2\.(\d+)", headers))
+    return f"manylinux_2_{glibc}"
+
+
 def build_wheel(release: Path, version: str, processor: str, output: Path) -> None:
-    # The manylinux tags do not allow a dependency on the system's OpenSSL.
-    tag = f"py3-none-linux_{processor}"
+    tag = f"py3-none-{wheel_platform(release / 'trimaran')}_{processor}"
     information = f"trimaran-{version}.dist-info"
     descriptions = {
         "METADATA": f"Metadata-Version: 2.1\nName: trimaran\nVersion: {version}\nSummary: {SUMMARY}\n"

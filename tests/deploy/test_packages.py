@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import site
 import sys
 from pathlib import Path
@@ -10,22 +11,25 @@ import pytest
 from launcher import bin_directory
 
 from support.network import Network
-from support.programs import REPOSITORY, background, run
+from support.programs import REPOSITORY, background, code_blocks, run
+from support.readme import run_three_steps
 from support.wait import wait_until
 
 pytestmark = pytest.mark.short
 
 GUIDE = "docs/build/testing.md"
-
-
-def code_blocks(page: str, language: str) -> list[str]:
-    return re.findall(rf"```{language}\n(.*?)```", (REPOSITORY / page).read_text(), re.DOTALL)
+# `make release` tests the packages that it has built.
+RELEASE = os.environ.get("TRIMARAN_PACKAGES")
 
 
 @pytest.fixture(scope="module")
 def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     output = tmp_path_factory.mktemp("dist")
-    run(REPOSITORY / ".ci/dist", bin_directory(), output, env={"PACKAGE_GZIP_LEVEL": "1"}, timeout=600)
+    if RELEASE:
+        for name in ["SHA256SUMS", *Path(RELEASE, "SHA256SUMS").read_text().split()[1::2]]:
+            shutil.copy(Path(RELEASE, name), output)
+    else:
+        run(REPOSITORY / ".ci/dist", bin_directory(), output, env={"PACKAGE_GZIP_LEVEL": "1"}, timeout=600)
     assert run("sha256sum", "--check", "SHA256SUMS", cwd=output).count(": OK") == 3
     return output
 
@@ -57,15 +61,13 @@ def npm_programs(packages: Path) -> Path:
 
 @pytest.mark.parametrize("installation", ["unpacked", "wheel_programs", "npm_programs"])
 def test_three_steps_of_the_readme(installation: str, request: pytest.FixtureRequest, tmp_path: Path) -> None:
-    start, use, inspect = code_blocks("README.md", "sh")[:3]
-    path = f"PATH={request.getfixturevalue(installation)}:/usr/bin:/bin"
-    log = tmp_path / "dev.log"
-    with Network(tmp_path) as network:
-        shell = network.gateway.command("env", "-i", path, "sh", "-ec", cwd=tmp_path)
-        with background(*shell, f"exec {start}", log=log):
-            wait_until("the cluster is ready", lambda: "Ready in" in log.read_text())
-            assert "hello" in run(*shell, use)
-            assert "greetings" in run(*shell, inspect)
+    run_three_steps(request.getfixturevalue(installation), tmp_path)
+
+
+@pytest.mark.skipif(not RELEASE, reason="only `make dist` links the libraries statically")
+def test_release_needs_only_the_c_library(packages: Path, unpacked: Path) -> None:
+    assert not re.search("libssl|libcrypto|libstdc", run("ldd", unpacked / "trimaran"))
+    assert list(packages.glob("*-manylinux_2_*.whl"))
 
 
 def test_python_examples_pass(wheel_programs: Path, tmp_path: Path) -> None:

@@ -62,8 +62,10 @@ const OTHER_FILES: u64 = 4_096;
 /// connections on each client listener, because logs cannot roll when descriptors run out.
 pub(super) fn raise_open_file_limit(connections_max: usize, client_listeners: usize) {
     let before = getrlimit(Resource::Nofile);
+    // macOS has no hard limit, but may reject a soft limit above its `OPEN_MAX`.
+    let portable_max = before.current.map(|current| current.max(10_240));
     let raised = Rlimit {
-        current: before.maximum,
+        current: before.maximum.or(portable_max),
         maximum: before.maximum,
     };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {

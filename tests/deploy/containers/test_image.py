@@ -11,7 +11,7 @@ from launcher import program
 
 from containers.clients import JAVA, Client
 from containers.engine import CGROUP_PARENT, Container, Engine
-from support.programs import REPOSITORY, run
+from support.programs import REPOSITORY, code_blocks, run
 from support.wait import wait_until
 
 DATA = "/var/lib/kafka/data"
@@ -84,6 +84,15 @@ def test_without_variables_one_unprivileged_node_serves_as_process_1(engine: Eng
     assert "events" in node.execute("trimaran", "topic", "list")
     assert "events" in node.execute("curl", "-fsS", "localhost:8082/topics")
     assert "events" in node.execute("wget", "-qO-", "localhost:8082/topics")
+
+
+@pytest.mark.short
+def test_three_steps_of_the_readme(engine: Engine, image: str) -> None:
+    start, use, inspect = code_blocks("README.md", "sh")[:3]
+    cluster = engine.start(image, *start.split())
+    wait_until("the cluster is ready", lambda: "Ready in" in cluster.logs())
+    assert "hello" in cluster.execute("sh", "-ec", use)
+    assert "greetings" in cluster.execute("sh", "-ec", inspect)
 
 
 def test_sigterm_exits_with_0_and_the_volume_keeps_the_records(engine: Engine, image: str) -> None:

@@ -15,6 +15,10 @@
 //! [`disable_address_randomization`] makes the addresses repeatable.
 
 #![expect(unsafe_code, reason = "the module defines and calls C functions")]
+#![cfg_attr(
+    not(target_os = "linux"),
+    allow(unused, reason = "the simulator runs only on Linux")
+)]
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;
@@ -63,6 +67,7 @@ pub(super) fn process_clock() -> Option<Duration> {
 
 /// # Safety
 /// `time` must be valid for a write.
+#[cfg(target_os = "linux")]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     let now = match (IS_SIMULATED.get(), clock) {
@@ -84,6 +89,7 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
 
 /// # Safety
 /// `buffer` must be valid for a write of `length` bytes.
+#[cfg(target_os = "linux")]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
     if !IS_SIMULATED.get() {
@@ -105,7 +111,7 @@ pub(crate) fn cpu_time() -> Duration {
         tv_nsec: 0,
     };
     // SAFETY: `time` is valid for a write.
-    unsafe { clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
+    unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
@@ -113,12 +119,18 @@ pub(crate) fn cpu_time() -> Duration {
 ///
 /// # Errors
 /// Fails if the system forbids it, as Docker's default seccomp profile does.
+#[cfg(target_os = "linux")]
 pub(crate) fn disable_address_randomization() -> io::Result<()> {
     // SAFETY: The call only sets a flag of this thread.
     match unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as c_ulong) } {
         -1 => Err(io::Error::last_os_error()),
         _ => Ok(()),
     }
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn disable_address_randomization() -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Makes a stuck thread print its backtrace. The process must exit afterwards.

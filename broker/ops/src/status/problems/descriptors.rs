@@ -16,7 +16,12 @@ pub(super) fn problems() -> Vec<Problem> {
     let Some(limit) = getrlimit(Resource::Nofile).current else {
         return Vec::new();
     };
-    let open = match std::fs::read_dir("/proc/self/fd") {
+    let listing = if cfg!(target_os = "linux") {
+        "/proc/self/fd"
+    } else {
+        "/dev/fd"
+    };
+    let open = match std::fs::read_dir(listing) {
         Ok(entries) => entries.count() as u64,
         Err(error) if Errno::from_io_error(&error) == Some(Errno::MFILE) => limit,
         Err(_) => return Vec::new(),

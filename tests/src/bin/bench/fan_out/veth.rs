@@ -3,11 +3,9 @@
 
 use std::fs::File;
 use std::io::Read as _;
-use std::os::fd::AsFd as _;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 /// Creates the link. `$1` is the id of a process in the far namespace, whose own loopback stays down.
 const SET_UP: &str = r#"
@@ -64,10 +62,26 @@ impl VethPair {
     pub(super) fn enter_far_end(&self) -> Result<impl Fn() + Send + Sync + use<>> {
         let namespace = File::open(format!("/proc/{}/ns/net", self.holder.id()))?;
         Ok(move || {
-            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
-                .expect("the creator of a namespace may enter it");
+            enter_network(&namespace).expect("the creator of a namespace may enter it");
         })
     }
+}
+
+#[cfg(target_os = "linux")]
+fn enter_network(namespace: &File) -> Result<()> {
+    use std::os::fd::AsFd as _;
+
+    use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
+    Ok(move_into_link_name_space(
+        namespace.as_fd(),
+        Some(LinkNameSpaceType::Network),
+    )?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn enter_network(_namespace: &File) -> Result<()> {
+    anyhow::bail!("only Linux has network namespaces")
 }
 
 impl Drop for VethPair {
