@@ -11,7 +11,7 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 use trimaran_types::{Offset, PartitionIndex};
 
-use super::tiering::with_bucket;
+use super::tiering::{wait_for_backup, with_bucket};
 use super::transactions::{Identity, TOPIC, TransactionalProducer, committed_values};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -215,6 +215,40 @@ fn transactions_keep_their_outcomes_or_are_reported_as_hanging() {
     });
 }
 
+#[test]
+fn outdated_leader_does_not_abort_a_transaction_whose_marker_is_not_uploaded() {
+    with_bucket(3, async |cluster, _| {
+        let (_, admin) = cluster.clients()?;
+        let settings = [
+            ("min.insync.replicas", "1"),
+            ("retention.ms", "-1"),
+            ("remote.storage.enable", "true"),
+        ];
+        admin.create_topic(TOPIC, 1, 2, &settings).await?;
+        move_to(&admin, TOPIC, 0, &[1, 2]).await?;
+        stop_and_copy_disk(cluster, &admin).await?;
+        cluster.restart(OUTDATED).await?;
+        let committed = OpenTransaction::begin(cluster, "committed", 0).await?;
+        // Uploads stop at this transaction, and so before the marker of the other.
+        OpenTransaction::begin(cluster, "open", 0).await?;
+        committed.end(true).await?;
+        wait_for_backup(cluster, &[1]).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        lead_from_the_copy(cluster, &admin).await?;
+        cluster
+            .wait_for_health(3, "CRITICAL", &["in the bucket that its leader lacks"])
+            .await?;
+        cluster.restart(INTACT).await?;
+        cluster
+            .wait_for_health(3, "CRITICAL", &["broker 2: committed records"])
+            .await?;
+        cluster
+            .trimaran(&["elect", "--recover", "copied-0"])
+            .await?;
+        wait_for_values(cluster, 0, &["committed 0"]).await
+    });
+}
+
 /// The outdated coordinator may have aborted it in some partitions.
 #[test]
 fn transaction_that_is_ongoing_in_a_recovered_coordinator_cannot_commit() {
@@ -340,7 +374,7 @@ async fn move_to(admin: &Admin, topic: &str, partition: u32, brokers: &[u32]) ->
     Ok(())
 }
 
-async fn stop_and_copy_disk(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
+pub(super) async fn stop_and_copy_disk(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
     stop(cluster, admin, 1).await?;
     let data = cluster.node(OUTDATED)?.data_path();
     let copied = Command::new("cp")
@@ -354,6 +388,10 @@ async fn stop_and_copy_disk(cluster: &mut Cluster, admin: &Admin) -> Result<()> 
 /// Makes broker 1 the only in-sync replica, and restarts it from the copy of its disk.
 async fn lead_from_the_copy(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
     stop(cluster, admin, 2).await?;
+    restart_from_the_copy(cluster).await
+}
+
+pub(super) async fn restart_from_the_copy(cluster: &mut Cluster) -> Result<()> {
     cluster.kill(OUTDATED)?;
     let data = cluster.node(OUTDATED)?.data_path().to_owned();
     std::fs::remove_dir_all(&data)?;

@@ -9,6 +9,7 @@ use trimaran_tests::until;
 
 use super::full_disk::SmallDisk;
 use super::log_dir_moves::logs_in;
+use super::tiering::objects;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "orders";
@@ -144,6 +145,107 @@ fn partitions_spread_to_a_new_rack_as_far_as_it_has_space() {
         )
         .await?;
         cluster.wait_for_health(1, "HEALTHY", &[]).await?;
+        Ok(())
+    });
+}
+
+/// Gives broker 1 the partition `large-0` with 6 MB, and restarts broker `id` with a small disk. Broker 1 also keeps its own.
+async fn large_partition_and_small_disk(
+    cluster: &mut Cluster,
+    id: u32,
+) -> Result<Option<SmallDisk>> {
+    let (rest, admin) = cluster.clients()?;
+    admin
+        .create_topic("large", 1, 1, &[("compression.type", "uncompressed")])
+        .await?;
+    admin.reassign("large", 0, &[1]).await?;
+    admin.wait_for_replicas("large", 0, &[1], TIMEOUT).await?;
+    let body = json!({ "records": [{ "value": "x".repeat(400_000) }] });
+    for _ in 0..20 {
+        let response = rest.post("/topics/large", &body).await?;
+        ensure!(response.is_success(), "{response}");
+    }
+    let name = NodeName::Broker(id);
+    let own = cluster.node(name)?.data_path().to_owned();
+    let Some(small) = SmallDisk::mount(&own.with_extension("small"), 24)? else {
+        return Ok(None);
+    };
+    let kept = if id == 1 {
+        format!("{},", own.display())
+    } else {
+        String::new()
+    };
+    cluster.kill(name)?;
+    cluster
+        .node(name)?
+        .set("log.dirs", format!("{kept}{}", small.0.display()))?;
+    cluster.restart(name).await?;
+    Ok(Some(small))
+}
+
+#[test]
+fn move_between_directories_ends_when_its_remainder_no_longer_fits() {
+    scenario(&spec(1), async |cluster| {
+        let Some(small) = large_partition_and_small_disk(cluster, 1).await? else {
+            return Ok(());
+        };
+        let path = small.0.display().to_string();
+        cluster
+            .trimaran(&[
+                "config",
+                "set",
+                "replica.alter.log.dirs.io.max.bytes.per.second=10000",
+            ])
+            .await?;
+        cluster
+            .trimaran(&["broker", "move", "1", "large-0", &path, "--no-wait"])
+            .await?;
+        until("the start of the copy", TIMEOUT, async || {
+            Ok(objects(&small.0, ".log").pop())
+        })
+        .await?;
+        small.fill(4 << 20)?;
+        cluster
+            .wait_for_output("health", &["large-0", "has no space for"])
+            .await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn move_of_a_restored_topic_waits_for_space() {
+    scenario(&spec(2), async |cluster| {
+        let Some(small) = large_partition_and_small_disk(cluster, 2).await? else {
+            return Ok(());
+        };
+        let admin = cluster.clients()?.1;
+        cluster
+            .trimaran(&["config", "set", "follower.replication.throttled.rate=10000"])
+            .await?;
+        admin.reassign("large", 0, &[2]).await?;
+        until("the start of the copy", TIMEOUT, async || {
+            Ok(objects(&small.0, ".log").pop())
+        })
+        .await?;
+        cluster.trimaran(&["topic", "delete", "large"]).await?;
+        until("the parking of the log", TIMEOUT, async || {
+            Ok((!small.0.join("logs/large-0").exists()).then_some(()))
+        })
+        .await?;
+        small.fill(3 << 20)?;
+        cluster.trimaran(&["topic", "undelete", "large"]).await?;
+        cluster
+            .wait_for_output("health", &["large-0 is not copied yet", "has no space for"])
+            .await?;
+        std::fs::remove_file(small.0.join("filler"))?;
+        cluster
+            .trimaran(&[
+                "config",
+                "set",
+                "follower.replication.throttled.rate=100000000",
+            ])
+            .await?;
+        admin.wait_for_replicas("large", 0, &[2], TIMEOUT).await?;
         Ok(())
     });
 }

@@ -14,6 +14,8 @@ use trimaran_tests::client::{JsonResponse, KafkaConnection};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 
+use super::outdated_disk::{restart_from_the_copy, stop_and_copy_disk};
+
 const TIMEOUT: Duration = Duration::from_secs(90);
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const TOPIC: &str = "events";
@@ -34,6 +36,7 @@ pub(super) fn with_bucket(brokers: u32, test: impl AsyncFnOnce(&mut Cluster, &Pa
     let spec = ClusterSpec::new(1, brokers)
         .controller_setting("cluster.id", "same-after-a-disaster")
         .broker_setting("offsets.topic.num.partitions", 1)
+        .broker_setting("transaction.state.log.num.partitions", 1)
         .broker_setting("remote.log.storage.url", url_of(bucket.path()))
         .broker_setting("remote.log.manager.task.interval.ms", 100)
         .broker_setting("remote.log.upload.interval.ms", 200)
@@ -135,8 +138,8 @@ async fn expect_offset(cluster: &Cluster, timestamp: i64, expected: i64) -> Resu
     .await
 }
 
-/// Returns the files in the bucket whose names end with `suffix`, in order.
-fn objects(directory: &Path, suffix: &str) -> Vec<PathBuf> {
+/// Returns the files under a directory whose names end with `suffix`, in order.
+pub(super) fn objects(directory: &Path, suffix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         match entry.path() {
@@ -230,6 +233,34 @@ fn only_replica_that_lost_its_disk_continues_from_the_bucket() {
 }
 
 #[test]
+fn outdated_leader_replaces_uploaded_records_only_if_the_topic_accepts_their_loss() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        let admin = cluster.clients()?.1;
+        stop_and_copy_disk(cluster, &admin).await?;
+        cluster.restart(NodeName::Broker(1)).await?;
+        write(cluster, TOPIC, 100..150).await?;
+        expect_offset(cluster, EARLIEST_LOCAL, 150).await?;
+        let manifest = objects(bucket, "manifest").remove(0);
+        let uploaded = std::fs::read(&manifest)?;
+        std::fs::remove_file(&manifest)?;
+        restart_from_the_copy(cluster).await?;
+        write(cluster, TOPIC, 100..110).await?;
+        std::fs::write(&manifest, &uploaded)?;
+        cluster
+            .wait_for_health(1, "CRITICAL", &["between the offsets 100 and 150"])
+            .await?;
+        ensure!(std::fs::read(&manifest)? == uploaded);
+        run(
+            cluster,
+            "topic alter events --set unclean.leader.election.enable=true",
+        )
+        .await?;
+        expect_records(cluster, TOPIC, 0..110).await
+    });
+}
+
+#[test]
 fn missing_objects_are_errors_until_the_operator_gives_them_up() {
     with_bucket(1, async |cluster, bucket| {
         fill_bucket(cluster, 1).await?;
@@ -277,7 +308,7 @@ fn missing_objects_are_errors_until_the_operator_gives_them_up() {
 }
 
 /// Waits until the backup has topics that end at these offsets.
-async fn wait_for_backup(cluster: &Cluster, ends: &[i64]) -> Result<BackupStatus> {
+pub(super) async fn wait_for_backup(cluster: &Cluster, ends: &[i64]) -> Result<BackupStatus> {
     until("the backup", TIMEOUT, async || {
         let status: BackupStatus = cluster.clients()?.0.get("/v1/backup").await?.success()?;
         let saved = status.topics.iter().map(|it| it.partitions[0].end_offset.0);

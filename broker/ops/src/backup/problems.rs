@@ -14,6 +14,9 @@ use super::BackupOps;
 /// How long records may wait beyond the upload interval before uploads count as behind.
 const LAG_ALLOWANCE: Duration = Duration::from_secs(60);
 
+const OUTDATED_REMEDY: &str = "start the partition's other brokers and run 'trimaran elect --recover', or restore the \
+    leader's current disk; to give the records up, set unclean.leader.election.enable=true on the topic";
+
 fn problem(
     severity: Severity,
     summary: String,
@@ -171,6 +174,12 @@ fn partition_problems(tiering: &LogTiering) -> Vec<Problem> {
          a manifest, turn remote.storage.enable off",
         &|it| it.damage.first().cloned(),
     );
+    let outdated = group(
+        Severity::Critical,
+        "has committed records in the bucket that its leader lacks",
+        OUTDATED_REMEDY,
+        &|status| failure(status).filter(|_| status.is_outdated),
+    );
     let restoring = group(
         Severity::Degraded,
         "serves no clients until it has its records from the bucket",
@@ -188,8 +197,11 @@ fn partition_problems(tiering: &LogTiering) -> Vec<Problem> {
             let is_slow = it.lag_time > lag_max;
             let cause =
                 failure(it).or_else(|| is_slow.then(|| "the uploads are too slow".to_owned()));
-            cause.filter(|_| it.damage.is_empty() && !it.is_restoring)
+            cause.filter(|_| it.damage.is_empty() && !it.is_restoring && !it.is_outdated)
         },
     );
-    [damage, restoring, behind].into_iter().flatten().collect()
+    [damage, outdated, restoring, behind]
+        .into_iter()
+        .flatten()
+        .collect()
 }

@@ -3,7 +3,7 @@
 //! Each broker state change scans every partition, which takes milliseconds for 100,000 partitions.
 
 use trimaran_metadata::record::PartitionChange;
-use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
+use trimaran_metadata::{ChangeReason, MetadataImage, MetadataVersion, PartitionRef};
 use trimaran_types::{BrokerId, MetadataOffset, TopicIdPartition};
 
 use super::change_builder::{ChangeBuilder, rebase_change};
@@ -175,10 +175,16 @@ pub(in crate::decide) fn restoration_change(
             .get(broker)
             .is_none_or(|it| it.broker_epoch.0 >= deleted_at.0)
     };
-    let is_complete = |broker: &BrokerId| {
-        has_assigned_directory(&view.brokers, old, *broker)
-            && (view.acks_survive_crash(&partition.topic.name) || !has_restarted(*broker))
-    };
+    let has_directory = |broker: &BrokerId| has_assigned_directory(&view.brokers, old, *broker);
+    let members = old.isr.iter().chain(&old.eligible_leader_replicas);
+    let mut holders = members.copied().filter(has_directory);
+    // The alternative, an unclean election, would cut every log to the winner's. After a clean one, they are compared.
+    let needs_comparison = view.metadata_version() >= MetadataVersion::V11
+        && holders.clone().count() > 1
+        && holders.all(has_restarted);
+    let trusts_restarted = needs_comparison || view.acks_survive_crash(&partition.topic.name);
+    let is_complete =
+        |broker: &BrokerId| has_directory(broker) && (trusts_restarted || !has_restarted(*broker));
     let mut state = old.clone();
     state.isr.retain(is_complete);
     state.eligible_leader_replicas.retain(is_complete);

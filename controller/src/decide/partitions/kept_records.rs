@@ -12,6 +12,7 @@ use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition
 
 use super::change_builder::ChangeBuilder;
 use super::elect_leaders::ReplicaEnds;
+use super::election::is_usable;
 use crate::decide::{Decision, DecisionError};
 
 /// The number of markers that fit into a recovery's entry. Further transactions are reported as hanging.
@@ -160,10 +161,10 @@ pub(crate) fn recover_kept_records(
     })
 }
 
-/// Records an unclean election of the current leader, so that the replicas truncate their logs.
+/// Records an unclean election of the current leader, so that the running replicas truncate their logs.
 ///
 /// # Errors
-/// Fails if no replica keeps records, or if the partition has no leader.
+/// Fails if no replica keeps records, if the partition has no leader, or if a running replica has not reported.
 pub(crate) fn discard_kept_records(
     view: &MetadataImage,
     logs: &ReportedLogs,
@@ -176,6 +177,21 @@ pub(crate) fn discard_kept_records(
         );
         DecisionError::new(KafkaError::EligibleLeadersNotAvailable, message)
     })?;
+    let state = conflict.partition.state;
+    let is_silent = |broker: &&BrokerId| {
+        is_usable(&view.brokers, state, **broker)
+            && !logs.ends.contains_key(&(logs.partition, **broker))
+    };
+    if let Some(broker) = state.history.uncompared.iter().find(is_silent) {
+        let message = format!(
+            "broker {broker} has not reported its log of {}, which may have further records; try again, or stop that broker",
+            conflict.name
+        );
+        return Err(DecisionError::new(
+            KafkaError::EligibleLeadersNotAvailable,
+            message,
+        ));
+    }
     let change = conflict.elect(view, leader, ChangeReason::ElectedUncleanly);
     let loss = PossibleLoss {
         from_offset: Some(conflict.from),

@@ -277,3 +277,17 @@ fn broker_with_the_last_copy_of_a_restorable_topic_stays_registered() {
     let error = expect_error(unregister(&cluster.image, BrokerId(2)));
     assert!(error.message.contains("deleted topic 't'"), "{error:?}");
 }
+
+#[test]
+fn restoration_with_relaxed_syncs_justifies_no_truncation() {
+    let mut cluster = TestCluster::with_brokers(2);
+    create_and_delete(&mut cluster, &[1, 2], &[("flush.messages", "1000")]);
+    for broker in [1, 2] {
+        cluster.fence(broker);
+        cluster.start(broker);
+    }
+    undelete(&mut cluster, None, false).unwrap();
+    let state = cluster.state("t", 0);
+    assert_eq!(leader_and_isr(state), (Some(1), vec![1]));
+    assert_eq!(state.history.unclean_epoch, None);
+}

@@ -134,7 +134,9 @@ impl Assignments {
                 self.lifecycle.delete(name, id.topic_id, removal);
             }
         }
-        if delta.deleted_topics || !delta.topics_removed.is_empty() {
+        if self.applied.may_be_recovered_since(&previous) {
+            self.replicas.set_aside_parked();
+        } else if delta.deleted_topics || !delta.topics_removed.is_empty() {
             self.replicas.purge_parked();
         }
         self.replicas.count_isr_changes(&delta);

@@ -41,6 +41,10 @@ pub(super) enum StepError {
     Local(#[from] PartitionError),
     #[error(transparent)]
     Deposed(#[from] Deposed),
+    #[error(
+        "the leader lacks the uploaded records between the offsets {from} and {end}, and no unclean election explains that"
+    )]
+    Outdated { from: Offset, end: Offset },
     #[error("{0}")]
     Other(String),
 }
@@ -134,6 +138,7 @@ impl LeaderTask {
             Err(error) => error,
         };
         self.writer = None;
+        progress.is_outdated = matches!(error, StepError::Outdated { .. });
         progress.is_damaged = matches!(&error, StepError::Remote(it) if it.is_damage());
         if Failing::record(&mut progress.failing, error.to_string()) {
             tracing::warn!(partition = %handle.topic(), %error, "cannot update the bucket; trying again");
@@ -261,19 +266,9 @@ impl LeaderTask {
         }
         let is_ahead = manifest.end > local.offsets.end && !manifest.segments.is_empty();
         if is_ahead && self.handle().notify_owner(RemoteEvent::Hold, epoch).await? {
-            let writer = self.claim(stored.as_ref(), manifest).await?;
-            writer.abort_open_transactions(Clock::wall()).await?;
-            let end = writer.manifest().end;
-            self.writer = None;
-            tracing::warn!(
-                partition = %self.handle().topic(), log_end = %local.offsets.end, %end,
-                "the bucket has records that this leader has lost; continuing from the bucket"
-            );
-            let state = match kind {
-                ManifestKind::Tiered => RemoteState::RestoredAt(end),
-                ManifestKind::Copy => RemoteState::LoadingUntil(end),
-            };
-            return self.register(Some(state)).await.map(|()| false);
+            self.continue_from_bucket(stored.as_ref(), manifest, local.offsets.end)
+                .await?;
+            return Ok(false);
         }
         self.generation.take_if(|_| kind != ManifestKind::Copy);
         match (manifest.agreed_end(&local), kind) {
@@ -283,6 +278,7 @@ impl LeaderTask {
                 self.generation.get_or_insert(empty);
             }
             (agreed, ManifestKind::Tiered) => {
+                self.require_accepted_loss(&manifest, agreed)?;
                 tracing::warn!(
                     partition = %self.handle().topic(), from_offset = %agreed, end = %manifest.end,
                     "replacing uploaded records that an unclean election has overwritten"
@@ -295,6 +291,47 @@ impl LeaderTask {
             self.register(Some(RemoteState::Uploaded)).await?;
         }
         self.show_manifest().await.map(|()| true)
+    }
+
+    /// Ends the bucket's open transactions, and requests a leader epoch that begins after its records.
+    async fn continue_from_bucket(
+        &mut self,
+        stored: Option<&Stored<Manifest>>,
+        manifest: Manifest,
+        log_end: Offset,
+    ) -> Result<(), StepError> {
+        let image = self.tiering.replicas.context().current_image();
+        let state = image.partition(self.handle().id()).ok_or(Deposed)?;
+        // Another replica may have the markers that have committed those transactions.
+        if !manifest.open_transactions.is_empty() && !state.history.uncompared.is_empty() {
+            self.require_accepted_loss(&manifest, log_end)?;
+        }
+        let writer = self.claim(stored, manifest).await?;
+        writer.abort_open_transactions(Clock::wall()).await?;
+        let end = writer.manifest().end;
+        let state = match writer.manifest().kind {
+            ManifestKind::Tiered => RemoteState::RestoredAt(end),
+            ManifestKind::Copy => RemoteState::LoadingUntil(end),
+        };
+        self.writer = None;
+        tracing::warn!(
+            partition = %self.handle().topic(), %log_end, %end,
+            "the bucket has records that this leader has lost; continuing from the bucket"
+        );
+        self.register(Some(state)).await
+    }
+
+    /// Fails unless an unclean election has followed the manifest's last record, or the topic allows one (ADR 0060).
+    fn require_accepted_loss(&self, manifest: &Manifest, from: Offset) -> Result<(), StepError> {
+        let image = self.tiering.replicas.context().current_image();
+        let last_epoch = manifest.epochs.last().map(|entry| entry.epoch);
+        let is_accepted = manifest.segments.is_empty()
+            || self.handle().remote().state.lock().unclean_epoch > last_epoch
+            || image.unclean_leader_election_enabled(&self.handle().topic().topic);
+        is_accepted.then_some(()).ok_or(StepError::Outdated {
+            from,
+            end: manifest.end,
+        })
     }
 
     /// Describes the log of this leadership. That of a later role is no evidence against the bucket.

@@ -100,6 +100,8 @@ pub struct UploadStatus {
     pub is_restoring: bool,
     /// Why the task makes no progress.
     pub failing: Option<Failing>,
+    /// Whether `failing` says that the leader lacks uploaded records.
+    pub is_outdated: bool,
     /// The objects that are missing or corrupt.
     pub damage: Vec<String>,
 }
@@ -112,6 +114,8 @@ struct Progress {
     failing: Option<Failing>,
     /// Whether the failure is a missing or corrupt manifest.
     is_damaged: bool,
+    /// Whether the failure is that the leader lacks uploaded records.
+    is_outdated: bool,
 }
 
 /// The task of one leadership.
@@ -350,6 +354,7 @@ impl Leadership {
             remote_bytes: manifest.map_or(0, |it| it.bytes()),
             is_restoring: status.is_restoring,
             failing: progress.failing.clone(),
+            is_outdated: progress.is_outdated,
             damage,
         }
     }

@@ -85,12 +85,13 @@ impl Replicas {
         waiting
     }
 
-    /// Reserves space for a copy of the partition in its `assigned` directory.
+    /// Reserves space for a copy of the partition in its `assigned` directory. A copy that has begun stays there.
     pub(super) async fn admit(
         &self,
         image: &MetadataImage,
         partition: PartitionRef<'_>,
         assigned: DirectoryId,
+        copied_bytes: Option<u64>,
     ) -> Result<(), CreateError> {
         let name = || TopicPartition {
             topic: partition.topic.name.clone(),
@@ -129,7 +130,7 @@ impl Replicas {
                         Some(survey) => survey,
                         None => self.survey_with_dir_moves(image).await,
                     });
-                    self.reserve(survey, image, partition, assigned)
+                    self.reserve(survey, image, partition, assigned, copied_bytes)
                         .map_err(waiting)?
                 }
             };
@@ -161,12 +162,16 @@ impl Replicas {
         image: &MetadataImage,
         partition: PartitionRef<'_>,
         assigned: DirectoryId,
+        copied_bytes: Option<u64>,
     ) -> Result<(DirectoryId, u64), Obstacle> {
         let local_id = self.context.broker_id;
         if !survey.measured.is_measured_by_leader(partition) {
             return Err(Obstacle::UnknownSize);
         }
-        let bytes = survey.measured.needed_bytes(partition)?;
+        let bytes = survey
+            .measured
+            .needed_bytes(partition)?
+            .saturating_sub(copied_bytes.unwrap_or(0));
         let placement = &mut survey.placement;
         // A cordon keeps new replicas out, but does not prevent the repair of one that was there.
         let is_allowed = self.dirs.iter().len() + self.dirs.unusable().len() == 1
@@ -181,7 +186,9 @@ impl Replicas {
         };
         let directory = match checked {
             Ok(()) => assigned,
-            Err(obstacle) if image.metadata_version() < MetadataVersion::V8 => {
+            Err(obstacle)
+                if copied_bytes.is_some() || image.metadata_version() < MetadataVersion::V8 =>
+            {
                 return Err(obstacle);
             }
             Err(obstacle) => placement

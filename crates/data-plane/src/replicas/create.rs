@@ -314,7 +314,7 @@ impl Replicas {
     }
 
     /// Prepares a replica that must be copied: quarantines a damaged log, and runs
-    /// the placement check unless a log remains.
+    /// the placement check unless a log remains. A move that the restoration of its topic resumes is checked too.
     async fn prepare_copy(
         self: &Arc<Self>,
         image: &MetadataImage,
@@ -325,7 +325,7 @@ impl Replicas {
     ) -> Result<(), CreateError> {
         let replicas = Arc::clone(self);
         let name = topic.clone();
-        let has_log = trimaran_runtime::spawn_blocking(move || {
+        let found = trimaran_runtime::spawn_blocking(move || {
             if is_damaged {
                 // The corrupt log may be in a different directory from its replacement.
                 for dir in replicas.dirs.working() {
@@ -337,13 +337,23 @@ impl Replicas {
             }
             // If a directory cannot be read, the attempt to open the log reports that.
             let holds_log = |dir: &DataDir| dir.dir.holds(id, &name).unwrap_or(true);
-            Ok(replicas.dirs.working().any(holds_log))
+            let holder = replicas.dirs.working().find(|dir| holds_log(dir));
+            Ok(holder.map(|dir| (dir.id(), parked_bytes(&dir.dir, id))))
         });
-        let has_log = has_log.await.map_err(|_| CreateError::Panicked {
+        let found = found.await.map_err(|_| CreateError::Panicked {
             partition: topic.clone(),
         })??;
-        match image.partition_ref(id) {
-            Some(partition) if !has_log => self.admit(image, partition, assigned).await,
+        let Some(partition) = image.partition_ref(id) else {
+            return Ok(());
+        };
+        let state = partition.state;
+        let is_moving =
+            state.leader.is_some() && state.adding_replicas.contains(&self.context.broker_id);
+        match found {
+            None => self.admit(image, partition, assigned, None).await,
+            Some((holder, copied @ Some(_))) if is_moving => {
+                self.admit(image, partition, holder, copied).await
+            }
             _ => Ok(()),
         }
     }
@@ -489,6 +499,13 @@ pub(super) fn lacks_space(error: &CreateError) -> bool {
         cause = error.source();
     }
     false
+}
+
+/// Returns the size of a partition's parked log, if it has one. Blocks.
+fn parked_bytes(dir: &LogDir, id: TopicIdPartition) -> Option<u64> {
+    let path = dir.partition_dir(&parked_name(id));
+    let files = dir.context().disk.list(&path).ok()?;
+    Some(files.iter().map(|file| file.bytes).sum())
 }
 
 /// Reports the log as missing unless it has segments. Blocks.

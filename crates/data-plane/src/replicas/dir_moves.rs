@@ -29,6 +29,9 @@ const STEP_BYTES: u64 = 8 << 20;
 const STEP_BYTES_MIN: u64 = 4 << 10;
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How often a copy checks that producers have left enough space for its remainder.
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
 /// How long a complete copy waits for the controllers before it catches up again.
 const SWITCH_WAIT: Duration = Duration::from_secs(1);
 const ATTEMPTS_MAX: usize = 3;
@@ -240,9 +243,15 @@ impl Replicas {
             })
             .await?;
         let mut limit = RateLimit::default();
+        let mut checked_at = Instant::now();
         while self.is_moving_to(id, target) {
             if !self.table.has(replica) {
                 return Err(io::Error::other("the replica went out of service"));
+            }
+            if checked_at.elapsed() >= SPACE_CHECK_INTERVAL {
+                let left = replica.size().bytes.saturating_sub(copy.copied_bytes());
+                self.check_target_space(target, left).await?;
+                checked_at = Instant::now();
             }
             let image = self.context.current_image();
             let rate = image

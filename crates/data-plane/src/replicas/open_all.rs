@@ -97,7 +97,7 @@ impl Replicas {
         concurrency: usize,
         progress: &watch::Sender<OpenProgress>,
     ) -> Result<OpenReport, OpenAllError> {
-        self.reconcile_parked(image)?;
+        self.reconcile_parked(image, removed)?;
         let ScanResult {
             to_open,
             mut strays,

@@ -244,6 +244,20 @@ impl Replicas {
         }
     }
 
+    /// Sets aside the parked logs of the topics that a recovery of the quorum has just lost.
+    pub(crate) fn set_aside_parked(self: &Arc<Self>) {
+        let replicas = Arc::clone(self);
+        trimaran_runtime::spawn_blocking(move || {
+            let image = replicas.context.current_image();
+            for dir in replicas.dirs.working() {
+                if let Err(error) = set_aside_forgotten(dir, &image, &BTreeSet::new()) {
+                    tracing::error!(%error, "cannot set aside the logs of a deleted topic that the quorum has lost");
+                }
+            }
+            replicas.dirs.count_strays();
+        });
+    }
+
     fn purge_parked_in(self: &Arc<Self>, directory: DirectoryId) {
         let replicas = Arc::clone(self);
         trimaran_runtime::spawn_blocking(move || {
@@ -291,11 +305,16 @@ impl Replicas {
 
     /// At start-up, parks the logs of the topics that were deleted meanwhile, and those whose
     /// renaming was interrupted. Deletes the parked logs that are obsolete. Blocks.
-    pub(super) fn reconcile_parked(&self, image: &MetadataImage) -> Result<(), LogDirError> {
+    pub(super) fn reconcile_parked(
+        &self,
+        image: &MetadataImage,
+        removed: &BTreeSet<TopicId>,
+    ) -> Result<(), LogDirError> {
         let mut found = Vec::new();
         for dir in self.dirs.working() {
             match self
                 .unpark_moved(dir, image)
+                .and_then(|()| set_aside_forgotten(dir, image, removed))
                 .and_then(|()| dir.dir.partitions())
             {
                 Ok(logs) => found.push((dir, logs)),
@@ -338,7 +357,15 @@ impl Replicas {
                 continue;
             }
             if dir.dir.is_registered(&name) || dir.dir.has_segments(&name)? {
-                dir.dir.retire_logs(&[parked], RetireReason::Stray)?;
+                let is_unexplained = topic
+                    .partition(id.partition)
+                    .is_some_and(|state| self.is_move_unexplained(image, state));
+                let reason = if is_unexplained {
+                    RetireReason::CommittedStray
+                } else {
+                    RetireReason::Stray
+                };
+                dir.dir.retire_logs(&[parked], reason)?;
             } else {
                 // The checkpoint entries of the parked name end with it.
                 self.load_high_watermark(dir, &parked, id);
@@ -429,6 +456,24 @@ impl Replicas {
         }
         dir.dir.park_logs(&to_park)
     }
+}
+
+/// Sets aside the parked logs of unknown topics, if a recovery of the quorum may have lost those. The purges of the
+/// `removed` topics were replayed. Blocks.
+fn set_aside_forgotten(
+    dir: &DataDir,
+    image: &MetadataImage,
+    removed: &BTreeSet<TopicId>,
+) -> Result<(), LogDirError> {
+    let is_forgotten = |id: TopicIdPartition| {
+        image.live_or_deleted_topic(id.topic_id).is_none() && !removed.contains(&id.topic_id)
+    };
+    let mut names = dir.dir.registered_logs();
+    names.retain(|name| parked_id(image, name).is_some_and(is_forgotten));
+    if !names.is_empty() && image.may_be_recovered_since(&MetadataImage::default()) {
+        dir.dir.retire_logs(&names, RetireReason::Stray)?;
+    }
+    Ok(())
 }
 
 /// Returns the partition of a log that has the id and the name of a live or deleted topic.

@@ -101,9 +101,15 @@ impl Replicas {
                     && !state.adding_replicas.contains(&local_id)
                     && !state.history.never_in_sync.contains(&local_id)
             };
+            // Without a leader, the change of the setting causes the election at once.
+            let may_be_elected = |state: &&PartitionState| {
+                state.leader.is_none() || image.unclean_leader_election_enabled(&failure.name.topic)
+            };
             if failure.obstacle.is_some()
-                && image.unclean_leader_election_enabled(&failure.name.topic)
-                && image.partition(partition).is_some_and(seems_intact)
+                && image
+                    .partition(partition)
+                    .filter(may_be_elected)
+                    .is_some_and(seems_intact)
             {
                 damaged.push(DamagedReplica {
                     partition,

@@ -96,6 +96,7 @@ fn partition_with_history() -> MetadataRecord {
         unclean_epoch: Some(LeaderEpoch(0)),
         joined: brokers(&[2]),
         never_in_sync: Vec::new(),
+        exempt: Vec::new(),
         is_recovering: true,
         uncompared: brokers(&[1]),
         removed: brokers(&[3]),

@@ -12,6 +12,10 @@ pub struct ReplicaHistory {
     /// election, or by the reversal of a mirror. It is cleared when every replica has rejoined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unclean_epoch: Option<LeaderEpoch>,
+    /// The replicas for which `unclean_epoch` is no evidence: those that have been in sync since, and those
+    /// that were down when an operator discarded the records of others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exempt: Vec<BrokerId>,
     /// The replicas that a leader has added to the ISR. Unlike the first members, each of them has
     /// certainly created its log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -59,19 +59,14 @@ pub(super) fn after_change(
         .retain(|broker| replicas.contains(broker) && !isr.contains(broker));
     match change.reason {
         _ if is_admission => {
-            for member in isr.iter().filter(|member| !old.isr.contains(member)) {
-                if !history.joined.contains(member) {
-                    history.joined.push(*member);
+            let was_behind = |broker: &BrokerId| !old.isr.contains(broker);
+            for member in isr.iter().copied().filter(was_behind) {
+                if !history.joined.contains(&member) {
+                    history.joined.push(member);
                 }
             }
             // The last replica that was behind has joined, or was removed.
-            if isr.len() == replicas.len()
-                && old
-                    .replicas
-                    .iter()
-                    .chain(isr)
-                    .any(|broker| !old.isr.contains(broker))
-            {
+            if isr.len() == replicas.len() && old.replicas.iter().chain(isr).any(was_behind) {
                 history.unclean_epoch = None;
             }
         }
@@ -93,8 +88,39 @@ pub(super) fn after_change(
     if change.leader.is_some() && phase == Some(MirrorPhase::Reversing) {
         history.unclean_epoch = Some(leader_epoch);
     }
+    history.exempt = exempt_replicas(image, old, change, history.unclean_epoch);
     history.removed.shrink_to_fit();
     history
+}
+
+/// Returns the replicas whose committed records `unclean_epoch` gives no reason to truncate after `change`.
+fn exempt_replicas(
+    image: &MetadataImage,
+    old: &PartitionState,
+    change: &PartitionChange,
+    unclean_epoch: Option<LeaderEpoch>,
+) -> Vec<BrokerId> {
+    let isr = change.isr.as_ref().unwrap_or(&old.isr);
+    let is_election = matches!(
+        change.reason,
+        ChangeReason::ElectedUncleanly | ChangeReason::ElectedLastKnown
+    );
+    let is_discard =
+        change.reason == ChangeReason::ElectedUncleanly && change.leader == Some(old.leader);
+    let is_exempt = |broker: &BrokerId| {
+        if unclean_epoch.is_none() {
+            false
+        } else if unclean_epoch == old.history.unclean_epoch {
+            let has_joined =
+                old.leader.is_some() && isr.contains(broker) && !old.isr.contains(broker);
+            has_joined || old.history.exempt.contains(broker)
+        } else {
+            (is_election && isr.contains(broker))
+                || (is_discard && !image.brokers.is_active(*broker))
+        }
+    };
+    let replicas = change.replicas.as_ref().unwrap_or(&old.replicas);
+    replicas.iter().copied().filter(is_exempt).collect()
 }
 
 fn acks_survive_crash(image: &MetadataImage, change: &PartitionChange) -> bool {
@@ -116,6 +142,12 @@ pub(super) fn on_level_change(image: &mut MetadataImage, previous_level: Metadat
             let may_have_diverged = has_histories && state.isr.len() < state.replicas.len();
             let history = ReplicaHistory {
                 unclean_epoch: may_have_diverged.then_some(state.leader_epoch),
+                exempt: state
+                    .isr
+                    .iter()
+                    .copied()
+                    .filter(|_| may_have_diverged)
+                    .collect(),
                 ..ReplicaHistory::default()
             };
             if history != state.history

@@ -167,3 +167,18 @@ fn unclean_election_justifies_nothing_once_the_absent_replica_is_removed() {
     commit(&mut cluster, removal);
     assert_eq!(cluster.state("t", 0).history.unclean_epoch, None);
 }
+
+#[test]
+fn discarding_waits_for_a_silent_replica_and_spares_a_stopped_one() {
+    let mut cluster = cluster();
+    let logs = reports(&cluster, [(7, None), (8, Some(5)), (5, None)]);
+    cluster.commit(recover_kept_records(&cluster.image, &logs).unwrap());
+    let mut logs = reports(&cluster, [(7, Some(5)), (8, None), (5, None)]);
+    logs.ends.retain(|(_, broker), _| *broker != BrokerId(3));
+    assert!(discard_kept_records(&cluster.image, &logs).is_err());
+    cluster.fence(3);
+    cluster.commit(discard_kept_records(&cluster.image, &logs).unwrap());
+    assert_eq!(cluster.state("t", 0).history.exempt, ids(&[2, 3]));
+    cluster.set_isr("t", 0, &[2, 1]);
+    assert_eq!(cluster.state("t", 0).history.exempt, ids(&[1, 2, 3]));
+}

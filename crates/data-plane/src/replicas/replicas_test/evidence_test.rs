@@ -74,6 +74,17 @@ const fn soft_deletion(id: TopicIdPartition) -> SoftDeleteTopic {
     }
 }
 
+fn recover_quorum_without(pair: &Pair, id: TopicIdPartition) {
+    pair.quorum.image.send_modify(|image| {
+        let topic_id = id.topic_id;
+        let mut recovered = image
+            .replay_pending(&[RemoveTopic { topic_id }.into()])
+            .unwrap();
+        recovered.position.next_offset = image.position.next_offset.plus(RECOVERY_GAP.into());
+        *image = Arc::new(recovered);
+    });
+}
+
 async fn until(condition: impl Fn() -> bool) {
     let reached = async {
         while !condition() {
@@ -203,14 +214,7 @@ async fn parked_log_keeps_its_high_watermark_across_restarts() {
 #[tokio::test]
 async fn running_broker_sets_aside_a_topic_that_a_recovered_quorum_lacks() {
     let (pair, id) = replicated_record().await;
-    pair.quorum.image.send_modify(|image| {
-        let topic_id = id.topic_id;
-        let mut recovered = image
-            .replay_pending(&[RemoveTopic { topic_id }.into()])
-            .unwrap();
-        recovered.position.next_offset = image.position.next_offset.plus(RECOVERY_GAP.into());
-        *image = Arc::new(recovered);
-    });
+    recover_quorum_without(&pair, id);
     until_set_aside(&pair).await;
 }
 
@@ -292,4 +296,68 @@ async fn returning_broker_deletes_a_log_that_was_moved_before_its_topic_was_dele
     pair.quorum.change(&[soft_deletion(id).into()]);
     let report = pair.restart(ONE).await;
     assert_eq!((report.ended, report.strays), (1, 0));
+}
+
+#[tokio::test]
+async fn unclean_election_does_not_justify_a_later_truncation_of_its_winner() {
+    let (mut pair, id) = replicated_record().await;
+    assert!(pair.stop(TWO).await);
+    pair.shrink_isr(id, &[ONE]);
+    pair.append(ONE, id, "b").await.unwrap();
+    let unclean = PartitionChange {
+        leader: Some(Some(ONE)),
+        ..PartitionChange::new(id.topic_id, id.partition, ChangeReason::ElectedUncleanly)
+    };
+    pair.quorum.change(&[
+        unclean.into(),
+        only_broker_two(id, ChangeReason::Elected).into(),
+    ]);
+    pair.restart(TWO).await;
+    pair.until(ONE, id, |status| status.kept_from == Some(Offset(1)))
+        .await;
+}
+
+#[tokio::test]
+async fn returning_broker_keeps_a_moved_log_of_a_deleted_topic_that_the_leader_may_lack() {
+    let (mut pair, id) = leader_without_a_committed_record().await;
+    assert!(pair.stop(ONE).await);
+    move_to_broker_two(&pair, id);
+    pair.quorum.change(&[soft_deletion(id).into()]);
+    pair.restart(ONE).await;
+    assert_eq!(pair.broker(ONE).replicas.dirs().committed_strays_kept(), 1);
+}
+
+#[tokio::test]
+async fn parked_log_that_a_recovered_quorum_lacks_is_set_aside() {
+    let (mut pair, id) = replicated_record().await;
+    assert!(pair.stop(ONE).await);
+    pair.quorum.change(&[soft_deletion(id).into()]);
+    pair.restart(ONE).await;
+    assert!(pair.stop(ONE).await);
+    recover_quorum_without(&pair, id);
+    pair.restart(ONE).await;
+    until_set_aside(&pair).await;
+}
+
+#[tokio::test]
+async fn replica_without_a_log_is_reported_while_its_partition_has_no_leader() {
+    let mut pair = start_pair().await;
+    assert!(pair.stop(TWO).await);
+    let id = pair.create_without_waiting("t", &[ONE, TWO]);
+    let offline = PartitionChange {
+        leader: Some(None),
+        isr: Some(Vec::new()),
+        ..only_broker_two(id, ChangeReason::BrokerFenced)
+    };
+    pair.quorum.change(&[offline.into()]);
+    pair.restart(TWO).await;
+    let reports = pair.broker(TWO).replicas.reports();
+    until(|| {
+        reports
+            .borrow()
+            .damaged
+            .iter()
+            .any(|replica| replica.partition == id)
+    })
+    .await;
 }
