@@ -52,9 +52,12 @@ def transfer(cluster: TrimaranCluster, target: Node) -> None:
 
 
 def create_topic(cluster: TrimaranCluster) -> str:
-    name = uuid.uuid4().hex
-    retry("a new topic", RECOVERY_SECONDS, lambda: cluster.run("topic", "create", name, "--partitions", "1", "--if-not-exists"))
-    return name
+    def attempt() -> str:
+        name = uuid.uuid4().hex
+        cluster.run("topic", "create", name, "--partitions", "1")
+        return name
+
+    return retry("a new topic", RECOVERY_SECONDS, attempt)
 
 
 def test_transfer_takes_one_election_in_both_directions(cluster: TrimaranCluster) -> None:
@@ -92,4 +95,4 @@ def test_follower_installs_a_snapshot_of_the_other_release(cluster: TrimaranClus
         restart(follower)
         assert "received a snapshot" in follower.read_log()
         transfer(cluster, follower)
-        cluster.cli("topic", "delete", missed_topic, "--yes")
+        cluster.cli("topic", "delete", missed_topic)

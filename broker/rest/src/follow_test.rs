@@ -220,18 +220,23 @@ async fn event_of_an_earlier_consumer_is_rejected_if_the_new_one_would_start_at_
         .send(Method::POST, "/consumers/other", json!({ "name": "a" }))
         .await;
     let consumer = "/consumers/other/instances/a";
-    let partitions = json!({ "partitions": [{ "topic": "t", "partition": 0 }] });
-    broker
-        .send(Method::POST, &format!("{consumer}/assignments"), partitions)
-        .await;
-    let request = Request::get(format!("{consumer}/records"))
-        .header("accept", EVENTS)
-        .header("last-event-id", event);
-    let response = broker
-        .client_routes()
-        .oneshot(request.body(Body::empty()).unwrap())
-        .await;
-    assert_eq!(response.unwrap().status(), StatusCode::CONFLICT);
+    let resume = async || {
+        let request = Request::get(format!("{consumer}/records"))
+            .header("accept", EVENTS)
+            .header("last-event-id", &event);
+        let response = broker
+            .client_routes()
+            .oneshot(request.body(Body::empty()).unwrap());
+        response.await.unwrap().status()
+    };
+    for step in ["assignments", "positions/beginning"] {
+        assert_eq!(resume().await, StatusCode::CONFLICT);
+        let partitions = json!({ "partitions": [{ "topic": "t", "partition": 0 }] });
+        broker
+            .send(Method::POST, &format!("{consumer}/{step}"), partitions)
+            .await;
+    }
+    assert_eq!(resume().await, StatusCode::OK);
 }
 
 #[tokio::test]

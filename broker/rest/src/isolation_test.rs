@@ -90,13 +90,13 @@ async fn commit_covers_the_marker_after_the_last_record_but_no_further_record() 
     let broker = TestBroker::coordinating().await;
     broker
         .partitions
-        .append_in_transaction(partition(1, 0), &["0", "1", "2"])
+        .append_in_transaction(partition(1, 0), &["0", "1", "2", "3"])
         .await;
     broker.partitions.commit_transaction(partition(1, 0)).await;
     let settings = json!({ "isolation.level": "read_committed", "max.poll.records": 2 });
     let consumer = broker.create_consumer("a", settings).await;
     let offsets = format!("{consumer}/offsets");
-    for (values, committed) in [(&[0, 1][..], 2), (&[2], 4)] {
+    for (values, committed) in [([0, 1], 2), ([2, 3], 5)] {
         assert_eq!(broker.poll_values(&consumer).await, values);
         broker.send(Method::POST, &offsets, Value::Null).await;
         let stored = broker.get(&format!("{offsets}?topic=t&partition=0")).await;

@@ -159,6 +159,13 @@ async fn add_missing_markers(node: &Node, logs: &mut ReportedLogs) -> Result<(),
         return Ok(());
     };
     let broker = holder.broker_id;
+    let end_of = |broker| logs.ends.get(&(logs.partition, broker));
+    let leader_end = state.and_then(|state| end_of(state.leader?));
+    let kept_from = end_of(broker).and_then(|end| end.kept_from);
+    // Such a leader has no marker of its own, and serves no reads if it waits for records in the bucket.
+    if leader_end.is_some_and(|end| Some(end.log_end) <= kept_from) {
+        return Ok(());
+    }
     let markers = to_broker(node, broker, rpc::Request::post(paths::MISSING_MARKERS))
         .timeout(MARKERS_TIMEOUT)
         .json(&logs.partition)

@@ -265,6 +265,30 @@ impl Manifest {
         first_difference.unwrap_or(end)
     }
 
+    /// Returns whether `local` has records at uploaded offsets that are newer than all uploaded ones. Unlike an
+    /// older tail, they may have been acknowledged.
+    pub fn is_overwritten_by(&self, local: &LocalLog) -> bool {
+        let end = self.end.min(local.offsets.end);
+        self.epochs.last().is_some_and(|last| {
+            local
+                .epochs
+                .iter()
+                .any(|entry| entry.epoch > last.epoch && entry.start < end)
+        })
+    }
+
+    /// Returns whether the unclean election in `unclean_epoch` can explain why the leader in `leader_epoch` lacks
+    /// uploaded records.
+    pub fn is_affected_by(&self, unclean_epoch: LeaderEpoch, leader_epoch: LeaderEpoch) -> bool {
+        let has_later_records = self
+            .epochs
+            .last()
+            .is_some_and(|last| last.epoch >= unclean_epoch);
+        // A leader cuts a tiered manifest when it claims it, but replaces a copy only later.
+        let was_cut = self.kind == ManifestKind::Tiered && self.leader_epoch >= unclean_epoch;
+        unclean_epoch == leader_epoch || !(has_later_records || was_cut)
+    }
+
     /// Drops the records from `end` on.
     pub fn truncate(&mut self, end: Offset) {
         self.start = self.start.min(end);

@@ -363,3 +363,20 @@ fn manifest_agrees_with_a_log_up_to_its_first_other_epoch() {
         assert_eq!(manifest.agreed_end(&local), Offset(agreed), "{local:?}");
     }
 }
+
+#[test]
+fn unclean_election_explains_a_loss_only_until_the_manifest_is_claimed() {
+    let cluster = ClusterIdentity::new("OxG8cuWzb9Pq9FZJ-PGbJg".parse().unwrap(), Timestamp(0));
+    let mut manifest = Manifest::empty(cluster, ManifestKind::Tiered, Offset(0));
+    manifest.epochs = vec![EpochStart {
+        epoch: LeaderEpoch(1),
+        start: Offset(0),
+    }];
+    for (claimed, leader, expected) in [(2, 5, true), (3, 3, true), (3, 5, false)] {
+        manifest.leader_epoch = LeaderEpoch(claimed);
+        assert_eq!(
+            manifest.is_affected_by(LeaderEpoch(3), LeaderEpoch(leader)),
+            expected
+        );
+    }
+}

@@ -374,8 +374,12 @@ async fn move_to(admin: &Admin, topic: &str, partition: u32, brokers: &[u32]) ->
     Ok(())
 }
 
-pub(super) async fn stop_and_copy_disk(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
+async fn stop_and_copy_disk(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
     stop(cluster, admin, 1).await?;
+    copy_disk(cluster)
+}
+
+pub(super) fn copy_disk(cluster: &Cluster) -> Result<()> {
     let data = cluster.node(OUTDATED)?.data_path();
     let copied = Command::new("cp")
         .arg("-a")

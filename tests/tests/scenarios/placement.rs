@@ -149,7 +149,7 @@ fn partitions_spread_to_a_new_rack_as_far_as_it_has_space() {
     });
 }
 
-/// Gives broker 1 the partition `large-0` with 6 MB, and restarts broker `id` with a small disk. Broker 1 also keeps its own.
+/// Gives broker 1 the partition `large-0` with 18 MB, and restarts broker `id` with a small disk. Broker 1 also keeps its own.
 async fn large_partition_and_small_disk(
     cluster: &mut Cluster,
     id: u32,
@@ -160,14 +160,14 @@ async fn large_partition_and_small_disk(
         .await?;
     admin.reassign("large", 0, &[1]).await?;
     admin.wait_for_replicas("large", 0, &[1], TIMEOUT).await?;
-    let body = json!({ "records": [{ "value": "x".repeat(400_000) }] });
+    let body = json!({ "records": [{ "value": "x".repeat(1_200_000) }] });
     for _ in 0..20 {
         let response = rest.post("/topics/large", &body).await?;
         ensure!(response.is_success(), "{response}");
     }
     let name = NodeName::Broker(id);
     let own = cluster.node(name)?.data_path().to_owned();
-    let Some(small) = SmallDisk::mount(&own.with_extension("small"), 24)? else {
+    let Some(small) = SmallDisk::mount(&own.with_extension("small"), 48)? else {
         return Ok(None);
     };
     let kept = if id == 1 {
@@ -204,7 +204,7 @@ fn move_between_directories_ends_when_its_remainder_no_longer_fits() {
             Ok(objects(&small.0, ".log").pop())
         })
         .await?;
-        small.fill(4 << 20)?;
+        small.fill(6 << 20)?;
         cluster
             .wait_for_output("health", &["large-0", "has no space for"])
             .await?;
@@ -232,7 +232,7 @@ fn move_of_a_restored_topic_waits_for_space() {
             Ok((!small.0.join("logs/large-0").exists()).then_some(()))
         })
         .await?;
-        small.fill(3 << 20)?;
+        small.fill(6 << 20)?;
         cluster.trimaran(&["topic", "undelete", "large"]).await?;
         cluster
             .wait_for_output("health", &["large-0 is not copied yet", "has no space for"])

@@ -14,7 +14,7 @@ use trimaran_tests::client::{JsonResponse, KafkaConnection};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 
-use super::outdated_disk::{restart_from_the_copy, stop_and_copy_disk};
+use super::outdated_disk::{copy_disk, restart_from_the_copy};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -236,8 +236,8 @@ fn only_replica_that_lost_its_disk_continues_from_the_bucket() {
 fn outdated_leader_replaces_uploaded_records_only_if_the_topic_accepts_their_loss() {
     with_bucket(1, async |cluster, bucket| {
         fill_bucket(cluster, 1).await?;
-        let admin = cluster.clients()?.1;
-        stop_and_copy_disk(cluster, &admin).await?;
+        cluster.kill(NodeName::Broker(1))?;
+        copy_disk(cluster)?;
         cluster.restart(NodeName::Broker(1)).await?;
         write(cluster, TOPIC, 100..150).await?;
         expect_offset(cluster, EARLIEST_LOCAL, 150).await?;
@@ -246,7 +246,10 @@ fn outdated_leader_replaces_uploaded_records_only_if_the_topic_accepts_their_los
         std::fs::remove_file(&manifest)?;
         restart_from_the_copy(cluster).await?;
         write(cluster, TOPIC, 100..110).await?;
+        // The next leader epoch has no record of its own, and must still keep those of this one.
+        cluster.kill(NodeName::Broker(1))?;
         std::fs::write(&manifest, &uploaded)?;
+        cluster.restart(NodeName::Broker(1)).await?;
         cluster
             .wait_for_health(1, "CRITICAL", &["between the offsets 100 and 150"])
             .await?;

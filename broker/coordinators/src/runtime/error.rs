@@ -95,7 +95,9 @@ pub enum CoordinationError {
     )]
     NotSubscribed,
     /// A newer poll or stream has taken over the consumer.
-    #[error("another request took over this consumer; a consumer has one reader at a time")]
+    #[error(
+        "another request took over this consumer, or one of its topics was deleted; a consumer has one reader at a time"
+    )]
     ReaderReplaced,
     /// A broker has not yet reported whether it wrote the consumer's previous response.
     #[error("the consumer's previous response is still being sent")]
@@ -115,7 +117,7 @@ pub enum CoordinationError {
     /// A stream's event id comes from an earlier consumer, whose positions are lost.
     #[error(
         "the stream cannot continue after this event, because the consumer is new and its group lacks \
-         committed offsets; seek to the records that you need, and open the stream without an event id"
+         committed offsets; seek in every partition, or open the stream without an event id"
     )]
     CannotResume,
     /// The partition is not assigned to the consumer.

@@ -14,8 +14,9 @@ use super::BackupOps;
 /// How long records may wait beyond the upload interval before uploads count as behind.
 const LAG_ALLOWANCE: Duration = Duration::from_secs(60);
 
-const OUTDATED_REMEDY: &str = "start the partition's other brokers and run 'trimaran elect --recover', or restore the \
-    leader's current disk; to give the records up, set unclean.leader.election.enable=true on the topic";
+const OUTDATED_REMEDY: &str = "stop the producers, and save the leader's newer records with 'trimaran log dump --records --json'; \
+    then start the other replicas and follow their advice, or restore the leader's current disk; to give up the bucket's records \
+    instead, set unclean.leader.election.enable=true on the topic until this problem ends";
 
 fn problem(
     severity: Severity,

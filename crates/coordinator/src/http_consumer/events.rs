@@ -84,6 +84,8 @@ impl StreamHistory {
     pub(super) fn begin(&mut self, positions: impl Iterator<Item = (TopicIdPartition, Offset)>) {
         let Self { ranges, last_event } = std::mem::take(self);
         let Some(last_event) = last_event else {
+            self.ranges = ranges;
+            self.ranges.retain(|sent| sent.is_acknowledged);
             return;
         };
         for mut sent in ranges
@@ -129,12 +131,13 @@ impl StreamHistory {
             is_acknowledged: false,
             ..self.ranges[event]
         });
+        let is_behind = self.ranges[event].is_acknowledged;
         let mut positions = OffsetsByPartition::new();
         for (index, sent) in self
             .ranges
             .iter()
             .enumerate()
-            .filter(|(_, sent)| !sent.is_outdated)
+            .filter(|(_, sent)| !sent.is_outdated && (is_behind || !sent.is_acknowledged))
         {
             let position = positions
                 .entry(sent.partition)
@@ -147,7 +150,7 @@ impl StreamHistory {
         }
         Some(ResumePoint {
             positions,
-            is_behind: self.ranges[event].is_acknowledged,
+            is_behind,
         })
     }
 }
@@ -170,7 +173,12 @@ impl ConsumerProgress {
         }
         for (id, position) in &mut self.positions {
             let end = point.positions.get(id).copied().or(position.received);
-            if position.received.is_some() && (point.is_behind || end > position.processed) {
+            let direction = if point.is_behind {
+                Ordering::Less
+            } else {
+                Ordering::Greater
+            };
+            if position.received.is_some() && end.cmp(&position.processed) == direction {
                 position.processed = end;
                 position.received = position.received.max(end);
                 position.has_uncommitted_records |= end > position.committed;
@@ -310,6 +318,17 @@ mod tests {
         assert_eq!(resume(&mut progress, 3, 1, 6), [9, 7, 6]);
         assert_eq!(progress.history.ranges.len(), remembered);
         assert_eq!(resume(&mut progress, 2, 1, 1), [8, 2, 3]);
+        progress.start(stream(101)).unwrap();
         assert_eq!(resume(&mut progress, 1, 0, 2), [3, 0, 0]);
+    }
+
+    #[test]
+    fn stream_with_manual_commits_ends_when_a_topic_with_uncommitted_records_is_deleted() {
+        let mut progress = streamed();
+        progress.commits_manually = true;
+        progress.retain_existing(|_| true);
+        assert!(progress.check_reader(stream(1)).is_ok());
+        progress.retain_existing(|_| false);
+        assert!(progress.check_reader(stream(1)).is_err());
     }
 }

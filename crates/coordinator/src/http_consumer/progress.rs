@@ -146,13 +146,13 @@ impl ConsumerProgress {
         position.is_uncertain || unconfirmed.map(|range| range.end).max().max(received) > finished
     }
 
-    /// Returns whether the consumer has not read yet, and lacks a committed offset in a partition.
-    pub fn has_no_history(&self) -> bool {
-        self.reader == Some(NO_READ)
-            && self
-                .positions
-                .values()
-                .any(|position| position.committed.is_none())
+    /// Returns the partitions without a committed offset, if the consumer has not read yet.
+    pub fn partitions_without_history(&self) -> impl Iterator<Item = &TopicIdPartition> {
+        let is_new = self.reader == Some(NO_READ);
+        self.positions
+            .iter()
+            .filter(move |(_, position)| is_new && position.committed.is_none())
+            .map(|(id, _)| id)
     }
 
     /// Returns whether the latest read is a stream.
@@ -560,6 +560,10 @@ impl ConsumerProgress {
             .partitions()
             .any(|id| !exists(&id) && self.is_processing(id));
         self.has_lost_topic |= is_affected;
+        // The stream would go on with a new topic of that name, while its client still commits the old one's offsets.
+        if is_affected && self.commits_manually && self.is_streaming() {
+            self.end_poll();
+        }
         self.retain(exists);
     }
 

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::RemoteState;
 use trimaran_metadata::settings::RemoteMode;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_remote_log::{
     Bucket, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter, RemoteError, Stored,
 };
@@ -265,7 +265,11 @@ impl LeaderTask {
             manifest.truncate(cut.offset);
         }
         let is_ahead = manifest.end > local.offsets.end && !manifest.segments.is_empty();
-        if is_ahead && self.handle().notify_owner(RemoteEvent::Hold, epoch).await? {
+        let is_overwritten = manifest.is_overwritten_by(&local);
+        if is_ahead
+            && !is_overwritten
+            && self.handle().notify_owner(RemoteEvent::Hold, epoch).await?
+        {
             self.continue_from_bucket(stored.as_ref(), manifest, local.offsets.end)
                 .await?;
             return Ok(false);
@@ -273,7 +277,11 @@ impl LeaderTask {
         self.generation.take_if(|_| kind != ManifestKind::Copy);
         match (manifest.agreed_end(&local), kind) {
             (agreed, _) if agreed >= manifest.end => {}
-            (_, ManifestKind::Copy) => {
+            (agreed, ManifestKind::Copy) => {
+                // Any other difference may come from the epochs that compaction has removed.
+                if is_ahead || is_overwritten {
+                    self.require_accepted_loss(&manifest, agreed)?;
+                }
                 let empty = self.empty_manifest(kind);
                 self.generation.get_or_insert(empty);
             }
@@ -321,12 +329,14 @@ impl LeaderTask {
         self.register(Some(state)).await
     }
 
-    /// Fails unless an unclean election has followed the manifest's last record, or the topic allows one (ADR 0060).
+    /// Fails unless an unclean election explains the loss, or the topic allows one (ADR 0060).
     fn require_accepted_loss(&self, manifest: &Manifest, from: Offset) -> Result<(), StepError> {
         let image = self.tiering.replicas.context().current_image();
-        let last_epoch = manifest.epochs.last().map(|entry| entry.epoch);
+        let state = image.partition(self.handle().id()).ok_or(Deposed)?;
+        let explains = |epoch| manifest.is_affected_by(epoch, self.leadership.epoch);
         let is_accepted = manifest.segments.is_empty()
-            || self.handle().remote().state.lock().unclean_epoch > last_epoch
+            || image.metadata_version() < MetadataVersion::V11
+            || state.history.unclean_epoch.is_some_and(explains)
             || image.unclean_leader_election_enabled(&self.handle().topic().topic);
         is_accepted.then_some(()).ok_or(StepError::Outdated {
             from,

@@ -120,8 +120,6 @@ pub(crate) struct RemoteLink {
 pub(crate) struct LinkState {
     pub(crate) settings: RemoteSettings,
     pub(crate) cut: Option<MirrorCut>,
-    /// The latest unclean election that this replica has seen.
-    pub(crate) unclean_epoch: Option<LeaderEpoch>,
     /// The manifest that this leader last wrote.
     pub(crate) manifest: Option<Arc<Manifest>>,
     /// Why the upload task's latest attempt failed.

@@ -45,8 +45,6 @@ pub struct Assignment {
     pub is_new: bool,
     /// Whether the leader was elected uncleanly and may be missing acknowledged records.
     pub may_lack_records: bool,
-    /// The last leader epoch that was allowed to begin without all committed records.
-    pub unclean_epoch: Option<LeaderEpoch>,
     /// What justifies a follower's truncation of committed records.
     pub evidence: TruncationEvidence,
     /// The replicas that may have committed records which the leader lacks.
@@ -91,7 +89,6 @@ impl Assignment {
         };
         Self {
             role,
-            unclean_epoch,
             evidence: TruncationEvidence {
                 unclean_epoch: unclean_epoch.filter(|_| !state.history.exempt.contains(&local_id)),
                 is_compacted: settings.log.compacted,

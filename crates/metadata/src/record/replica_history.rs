@@ -9,7 +9,8 @@ use trimaran_types::{BrokerId, LeaderEpoch};
 #[serde(deny_unknown_fields)]
 pub struct ReplicaHistory {
     /// The last leader epoch that was allowed to begin without all committed records: by an unclean
-    /// election, or by the reversal of a mirror. It is cleared when every replica has rejoined.
+    /// election, or by the reversal of a mirror. It is cleared when every replica has rejoined,
+    /// unless the partition has a manifest, which may still need to be cut.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unclean_epoch: Option<LeaderEpoch>,
     /// The replicas for which `unclean_epoch` is no evidence: those that have been in sync since, and those

@@ -67,7 +67,9 @@ pub(super) fn after_change(
             }
             // The last replica that was behind has joined, or was removed.
             if isr.len() == replicas.len() && old.replicas.iter().chain(isr).any(was_behind) {
-                history.unclean_epoch = None;
+                history
+                    .unclean_epoch
+                    .take_if(|_| !has_manifest(image, change));
             }
         }
         // A leader that syncs before it acknowledges has every committed record, so its return is no evidence.
@@ -101,6 +103,7 @@ fn exempt_replicas(
     unclean_epoch: Option<LeaderEpoch>,
 ) -> Vec<BrokerId> {
     let isr = change.isr.as_ref().unwrap_or(&old.isr);
+    let replicas = change.replicas.as_ref().unwrap_or(&old.replicas);
     let is_election = matches!(
         change.reason,
         ChangeReason::ElectedUncleanly | ChangeReason::ElectedLastKnown
@@ -113,14 +116,19 @@ fn exempt_replicas(
         } else if unclean_epoch == old.history.unclean_epoch {
             let has_joined =
                 old.leader.is_some() && isr.contains(broker) && !old.isr.contains(broker);
-            has_joined || old.history.exempt.contains(broker)
+            let is_complete = old.isr.len() < old.replicas.len() && isr.len() == replicas.len();
+            has_joined || is_complete || old.history.exempt.contains(broker)
         } else {
             (is_election && isr.contains(broker))
                 || (is_discard && !image.brokers.is_active(*broker))
         }
     };
-    let replicas = change.replicas.as_ref().unwrap_or(&old.replicas);
     replicas.iter().copied().filter(is_exempt).collect()
+}
+
+fn has_manifest(image: &MetadataImage, change: &PartitionChange) -> bool {
+    let topic = image.topics.get(change.topic_id);
+    topic.is_some_and(|topic| topic.remote_state(change.partition).is_some())
 }
 
 fn acks_survive_crash(image: &MetadataImage, change: &PartitionChange) -> bool {

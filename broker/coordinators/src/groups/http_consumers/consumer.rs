@@ -49,6 +49,8 @@ pub(super) struct HttpConsumer {
     pub(super) hand_over: Option<HandOver>,
     /// The offsets that the logs had when the positions in these partitions were found to be out of range.
     pub(super) valid_offsets: BTreeMap<TopicIdPartition, RangeInclusive<Offset>>,
+    /// The partitions in which the client has set a position since its last read.
+    pub(super) sought: BTreeSet<TopicIdPartition>,
     /// The polls and streams since a client last requested the consumer's creation.
     pub(super) reads_since_creation: u64,
     /// The last partition of the latest delivery. The next read begins after it.
@@ -80,7 +82,9 @@ impl HttpConsumer {
             progress: ConsumerProgress::new(!settings.auto_commit),
             hand_over: None,
             valid_offsets: BTreeMap::new(),
-            reads_since_creation: 0,
+            sought: BTreeSet::new(),
+            // A loaded consumer may have been read under another coordinator.
+            reads_since_creation: 1,
             last_served: None,
             awaited: None,
             checkpoint_at: None,

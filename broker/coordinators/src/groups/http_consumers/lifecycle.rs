@@ -51,7 +51,8 @@ impl Shard {
         if let Some(count) = self.consumers.count_if_full(name) {
             return Err(CoordinationError::TooManyInstances { count });
         }
-        let consumer = HttpConsumer::new(settings, owner, self.now);
+        let mut consumer = HttpConsumer::new(settings, owner, self.now);
+        consumer.reads_since_creation = 0;
         self.consumers.insert(name, consumer);
         self.checkpoint(name);
         Ok(())
@@ -146,7 +147,11 @@ impl Shard {
         }
         self.auto_commit(name, &|_| true);
         self.add_partitions(name, &partitions);
+        let image = std::sync::Arc::clone(&self.image);
         let consumer = self.touch_consumer(name)?;
+        consumer.progress.retain_existing(|id| {
+            partitions.contains(id) || image.topics.get(id.topic_id).is_some()
+        });
         consumer.progress.retain(|id| partitions.contains(id));
         consumer.subscription = if partitions.is_empty() {
             ConsumerSubscription::Unsubscribed

@@ -223,6 +223,7 @@ impl Shard {
         let consumer = self.touch_consumer(name)?;
         for (id, (_, next)) in ids.into_iter().zip(positions) {
             consumer.progress.seek(id, *next);
+            consumer.sought.insert(id);
         }
         consumer.notify_changed();
         Ok(())

@@ -70,7 +70,11 @@ impl Shard {
         attempt: ReadAttempt,
     ) -> Result<ReadPlan, CoordinationError> {
         let consumer = self.touch_consumer(name)?;
+        if consumer.subscription == ConsumerSubscription::Unsubscribed {
+            return Err(CoordinationError::NotSubscribed);
+        }
         consumer.progress.start(attempt)?;
+        consumer.sought.clear();
         consumer.reads_since_creation += 1;
         consumer.notify_changed();
         self.finish_hand_over(name);
@@ -179,7 +183,13 @@ impl Shard {
         let consumer = self.touch_consumer(name)?;
         // Unlike a member, a manual assignment does not commit the end at which it has started.
         let starts_at_end = !consumer.is_member() && consumer.settings.reset == OffsetReset::Latest;
-        if starts_at_end && consumer.progress.has_no_history() {
+        let is_unplaced = |id| !consumer.sought.contains(id);
+        if starts_at_end
+            && consumer
+                .progress
+                .partitions_without_history()
+                .any(is_unplaced)
+        {
             return Err(CoordinationError::CannotResume);
         }
         consumer

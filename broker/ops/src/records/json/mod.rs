@@ -175,6 +175,7 @@ fn write_records(
     let mut array = ArrayWriter::new(out, params, schemas);
     let limits = DecompressLimits::default();
     let aborted = AbortedBatches::new(&records.aborted);
+    let mut is_full = false;
     array.out.push(b'[');
     for batch in split(records.bytes.clone()) {
         let batch = match batch {
@@ -184,6 +185,9 @@ fn write_records(
         };
         if batch.header().attributes.is_control() || aborted.contains(batch.header()) {
             continue;
+        }
+        if is_full {
+            return Ok(array.finish());
         }
         let decompressed = match decompress(&batch, &limits) {
             Ok(decompressed) => decompressed,
@@ -216,7 +220,9 @@ fn write_records(
                 }
             };
             let is_in_range = view.offset >= params.offset && view.offset < records.high_watermark;
-            if is_in_range && !array.push(&view)? {
+            is_full = is_in_range && !array.push(&view)?;
+            // After a whole batch, only markers may follow.
+            if is_full && array.next < batch.header().next_offset() {
                 return Ok(array.finish());
             }
         }

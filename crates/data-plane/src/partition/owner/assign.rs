@@ -36,7 +36,6 @@ impl Owner {
             settings,
             is_new,
             may_lack_records,
-            unclean_epoch,
             evidence,
             uncompared,
             deferred_markers,
@@ -94,7 +93,6 @@ impl Owner {
         }
         self.replication.on_state_applied(state.partition_epoch);
         let may_be_short = may_lack_records || self.log.log_end() == Offset::ZERO;
-        self.remote.record_unclean_epoch(unclean_epoch);
         self.assign_remote(remote, cut, uncompared, is_new_epoch && may_be_short);
         self.execute_actions(actions);
         self.deferred_markers = deferred_markers;

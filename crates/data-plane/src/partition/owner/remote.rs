@@ -50,12 +50,6 @@ impl RemoteView {
         self.link.wake.notify_waiters();
     }
 
-    /// The metadata forgets the epoch once all replicas have rejoined, which may precede the next access to the bucket.
-    pub(super) fn record_unclean_epoch(&self, epoch: Option<LeaderEpoch>) {
-        let mut state = self.link.state.lock();
-        state.unclean_epoch = state.unclean_epoch.max(epoch);
-    }
-
     fn loads_beyond(&self, offset: Offset) -> bool {
         matches!(self.state, Some(RemoteState::LoadingUntil(end)) if offset < end)
     }

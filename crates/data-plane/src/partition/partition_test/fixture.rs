@@ -160,7 +160,6 @@ pub(super) fn assignment(
         cut: None,
         remote: None,
         may_lack_records: false,
-        unclean_epoch: None,
         uncompared: Vec::new(),
         evidence: trimaran_replication::follower::TruncationEvidence::default(),
     }
