@@ -233,6 +233,9 @@ fn move_of_a_restored_topic_waits_for_space() {
         })
         .await?;
         small.fill(6 << 20)?;
+        // The broker must not reuse its measurement from before the disk was filled.
+        cluster.kill(NodeName::Broker(2))?;
+        cluster.restart(NodeName::Broker(2)).await?;
         cluster.trimaran(&["topic", "undelete", "large"]).await?;
         cluster
             .wait_for_output("health", &["large-0 is not copied yet", "has no space for"])

@@ -278,8 +278,7 @@ impl LeaderTask {
         match (manifest.agreed_end(&local), kind) {
             (agreed, _) if agreed >= manifest.end => {}
             (agreed, ManifestKind::Copy) => {
-                // Any other difference may come from the epochs that compaction has removed.
-                if is_ahead || is_overwritten {
+                if is_ahead || has_unclaimed_records(&local, &manifest) {
                     self.require_accepted_loss(&manifest, agreed)?;
                 }
                 let empty = self.empty_manifest(kind);
@@ -465,4 +464,11 @@ impl LeaderTask {
         (self.writer, self.generation) = (None, None);
         self.register(None).await.map(|()| Next::OnRequest)
     }
+}
+
+/// Returns whether a leader has written at uploaded offsets without claiming the manifest. The epochs of a copy
+/// also differ without a loss: compaction removes some, and a load gives the records the epoch of its claim.
+fn has_unclaimed_records(local: &LocalLog, manifest: &Manifest) -> bool {
+    let mut epochs = local.epochs.iter();
+    epochs.any(|entry| entry.epoch > manifest.leader_epoch && entry.start < manifest.end)
 }
