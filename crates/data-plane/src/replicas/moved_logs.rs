@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use trimaran_metadata::{MetadataImage, MetadataVersion, PartitionRef, PartitionState};
+use trimaran_metadata::{MetadataImage, MetadataVersion, PartitionRef};
 use trimaran_types::{DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
 
 use super::Replicas;
@@ -95,15 +95,7 @@ impl Replicas {
         directory: DirectoryId,
         name: &TopicPartition,
     ) -> Option<bool> {
-        let topic_id = self.dirs.get(directory)?.dir.stored_topic_id(name)?;
-        let topic = image
-            .live_or_deleted_topic(topic_id)
-            .filter(|topic| topic.name == name.topic)?;
-        let partition = PartitionRef {
-            topic,
-            partition: name.partition,
-            state: topic.partition(name.partition)?,
-        };
+        let partition = image.partition_ref(image.resolve_partition_id(name)?)?;
         if partition.state.replicas.contains(&self.context.broker_id) {
             return None;
         }
@@ -122,28 +114,22 @@ impl Replicas {
         (offset, epoch): (Offset, LeaderEpoch),
     ) -> bool {
         let query = async {
-            // A deleted topic has no leader to query.
-            let leader = image.partition(partition.id())?.leader?;
+            let leader = partition.state.leader?;
             let address = &image.brokers.get(leader)?.inter_node_address;
             let network = &self.context.network;
             network
                 .leader_record(leader, address, partition.id(), offset, QUERY_TIMEOUT)
                 .await
         };
-        let is_unexplained = self.is_move_unexplained(image, partition.state);
+        let is_unexplained = image.metadata_version() >= MetadataVersion::V11
+            && !partition
+                .state
+                .history
+                .removed
+                .contains(&self.context.broker_id);
         query.await.map_or(is_unexplained, |record| {
             record != LeaderRecord::InEpoch(epoch) && record != LeaderRecord::Removed
         })
-    }
-
-    /// Returns whether the history fails to show that the other replicas have this broker's records.
-    pub(super) fn is_move_unexplained(
-        &self,
-        image: &MetadataImage,
-        state: &PartitionState,
-    ) -> bool {
-        image.metadata_version() >= MetadataVersion::V11
-            && !state.history.removed.contains(&self.context.broker_id)
     }
 
     /// Opens a log briefly, and returns the offset and the leader epoch of its last committed record.
@@ -159,8 +145,12 @@ impl Replicas {
         let (replicas, id, name) = (Arc::clone(self), partition.id(), name.clone());
         let read = trimaran_runtime::spawn_blocking(move || {
             let dir = &replicas.dirs.get(directory)?.dir;
+            let is_same_topic = dir.stored_topic_id(&name) == Some(id.topic_id);
             let when_parked = replicas.closed_high_watermarks.lock().remove(&id);
-            let high_watermark = dir.high_watermark(&name).max(when_parked)?;
+            let high_watermark = dir
+                .high_watermark(&name)
+                .max(when_parked)
+                .filter(|_| is_same_topic)?;
             let (log, _) = open_log(dir, &name, id, &settings, LogOrigin::FromLastRun).ok()?;
             let last = high_watermark.min(log.log_end()).plus(-1);
             let epoch = log.epochs().epoch_at(last)?;

@@ -357,15 +357,7 @@ impl Replicas {
                 continue;
             }
             if dir.dir.is_registered(&name) || dir.dir.has_segments(&name)? {
-                let is_unexplained = topic
-                    .partition(id.partition)
-                    .is_some_and(|state| self.is_move_unexplained(image, state));
-                let reason = if is_unexplained {
-                    RetireReason::CommittedStray
-                } else {
-                    RetireReason::Stray
-                };
-                dir.dir.retire_logs(&[parked], reason)?;
+                dir.dir.retire_logs(&[parked], RetireReason::Stray)?;
             } else {
                 // The checkpoint entries of the parked name end with it.
                 self.load_high_watermark(dir, &parked, id);

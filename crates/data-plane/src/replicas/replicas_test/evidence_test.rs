@@ -323,8 +323,8 @@ async fn returning_broker_keeps_a_moved_log_of_a_deleted_topic_that_the_leader_m
     assert!(pair.stop(ONE).await);
     move_to_broker_two(&pair, id);
     pair.quorum.change(&[soft_deletion(id).into()]);
-    pair.restart(ONE).await;
-    assert_eq!(pair.broker(ONE).replicas.dirs().committed_strays_kept(), 1);
+    let report = pair.restart(ONE).await;
+    assert_eq!((report.ended, report.strays), (0, 1));
 }
 
 #[tokio::test]
