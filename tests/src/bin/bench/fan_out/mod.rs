@@ -7,6 +7,7 @@ use std::fs::File;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+#[cfg(target_os = "linux")]
 use rustix::fs::{Advice, fadvise};
 use tokio::task::JoinSet;
 use trimaran_tests::client::KafkaConnection;
@@ -153,7 +154,10 @@ fn prepare_page_cache(cluster: &Cluster, is_cached: bool) -> Result<u64> {
         bytes += segment.metadata()?.len();
         match is_cached {
             true => drop(std::io::copy(&mut segment, &mut std::io::sink())?),
+            #[cfg(target_os = "linux")]
             false => fadvise(&segment, 0, None, Advice::DontNeed)?,
+            #[cfg(not(target_os = "linux"))]
+            false => anyhow::bail!("only Linux can drop a file from the page cache"),
         }
     }
     Ok(bytes)
