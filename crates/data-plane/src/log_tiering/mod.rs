@@ -100,7 +100,7 @@ pub struct UploadStatus {
     pub is_restoring: bool,
     /// Why the task makes no progress.
     pub failing: Option<Failing>,
-    /// Whether `failing` says that the leader lacks uploaded records.
+    /// Whether `failing` reports that the leader lacks uploaded records.
     pub is_outdated: bool,
     /// The objects that are missing or corrupt.
     pub damage: Vec<String>,

@@ -104,9 +104,9 @@ async fn closing_an_idle_owner_fails_pending_appends() {
     assert_eq!(code_and_outcome(&appended.unwrap_err()), unknown);
 }
 
-/// A refused hold makes the upload task delete the bucket's records beyond the log.
+/// A rejected hold can make the upload task delete the bucket's records beyond the log.
 #[tokio::test]
-async fn hold_is_refused_only_by_a_current_leader_that_has_appended() {
+async fn hold_is_rejected_only_by_a_current_leader_that_has_appended() {
     let fixture = fixture();
     let hold = |epoch| {
         fixture
