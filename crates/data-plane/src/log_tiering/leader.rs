@@ -129,6 +129,7 @@ impl LeaderTask {
         let error = match result {
             Ok(next) => {
                 progress.failing = None;
+                progress.is_outdated = false;
                 return match next {
                     Next::Now => Duration::ZERO,
                     Next::Later => interval,
