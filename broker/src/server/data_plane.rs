@@ -153,7 +153,7 @@ fn tiering_config(remote: &RemoteConfig, store: Arc<dyn Store>) -> TieringConfig
     }
 }
 
-/// Starts the tasks that report unreachable, slow and silent brokers.
+/// Starts the tasks that report unreachable, slow and silent brokers, and leaders that lack moved records.
 fn watch_peers(
     replicas: &Arc<Replicas>,
     fetchers: &Arc<Fetchers>,
@@ -162,6 +162,7 @@ fn watch_peers(
 ) {
     let probes = Arc::clone(fetchers).probe_peers(Arc::clone(replicas));
     tasks.run_forever("peer probes", stop, probes);
+    tasks.run_forever("moved logs", stop, Arc::clone(replicas).watch_moved_logs());
     if replicas.context().replication.detects_stragglers {
         let fetchers = Arc::clone(fetchers);
         let watch = Arc::clone(replicas).watch_stragglers(move || fetchers.silent_leaders());

@@ -34,7 +34,7 @@ pub use dir::tail_budget::TailBudget;
 pub use dir::unsynced_budget::{UnsyncedBudget, UnsyncedLimits};
 pub use dir::{
     CleanShutdown, DiscoveredLog, InvalidMetaProperties, LogDir, LogDirError, LogOpenParams,
-    MetaProperties, RecoveryPoints, RetireReason, StoredFlushedEnds, parked_name,
+    MetaProperties, RecoveryPoints, RetireReason, StoredFlushedEnds, UncomparedStray, parked_name,
     parse_partition_dir,
 };
 pub use disk::{

@@ -51,7 +51,7 @@ pub(crate) use flushed_ends::FlushedEndSlot;
 pub use flushed_ends::StoredFlushedEnds;
 pub use meta_properties::{InvalidMetaProperties, MetaProperties};
 pub use parking::parked_name;
-pub use partitions::{DiscoveredLog, RetireReason, parse_partition_dir};
+pub use partitions::{DiscoveredLog, RetireReason, UncomparedStray, parse_partition_dir};
 pub(crate) use recovery_points::RECOVERY_POINTS;
 pub use recovery_points::RecoveryPoints;
 

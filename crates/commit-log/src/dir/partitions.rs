@@ -4,7 +4,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
-use trimaran_types::{PartitionIndex, TopicId, TopicName, TopicPartition};
+use trimaran_types::{
+    LeaderEpoch, Offset, PartitionIndex, TopicId, TopicIdPartition, TopicName, TopicPartition,
+};
 
 use super::{LogDir, LogDirError, io_error_at};
 use crate::disk::{Disk, ignore_not_found};
@@ -12,6 +14,7 @@ use crate::segment::partition_metadata;
 
 /// Longest file name of the usual file systems, in bytes.
 const FILE_NAME_BYTES_MAX: usize = 255;
+const UNCOMPARED_SUFFIX: &str = "_uncompared-stray";
 
 /// The file with which an operator accepts that a damaged log lacks records that were synced.
 const ACCEPT_DATA_LOSS: &str = "accept-data-loss";
@@ -28,7 +31,7 @@ pub struct DiscoveredLog {
 }
 
 /// The reason why a log is retired, which determines the suffix of its new name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RetireReason {
     /// A committed metadata record deleted the log; [`LogDir::remove_deleted`] may remove it.
     Delete,
@@ -37,6 +40,9 @@ pub enum RetireReason {
     Stray,
     /// A stray log that has committed records which its partition lacks.
     CommittedStray,
+    /// A stray log that is still to be compared with its leader. Its name includes the offset and the
+    /// leader epoch of its last committed record.
+    UncomparedStray(Offset, LeaderEpoch),
     /// The log is corrupt and will be replicated again. It is kept until an operator removes it.
     Damaged,
     /// An earlier release found a corrupt journal that may have held more of this log's data, so
@@ -51,9 +57,42 @@ impl RetireReason {
             Self::Delete => "-delete",
             Self::Stray => "-stray",
             Self::CommittedStray => "_committed-stray",
+            Self::UncomparedStray(..) => UNCOMPARED_SUFFIX,
             Self::Damaged => "-damaged",
             Self::Distrusted => "-distrusted",
         }
+    }
+}
+
+/// A log that was retired as [`RetireReason::UncomparedStray`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UncomparedStray {
+    /// Its partition.
+    pub id: TopicIdPartition,
+    /// The offset and the leader epoch of its last committed record.
+    pub last_committed: (Offset, LeaderEpoch),
+    /// Its former name, which may be shortened.
+    name: TopicPartition,
+    dir_name: String,
+}
+
+impl UncomparedStray {
+    fn parse(dir_name: &str) -> Option<Self> {
+        let (name, fields) = dir_name.strip_suffix(UNCOMPARED_SUFFIX)?.rsplit_once('.')?;
+        let name = parse_partition_dir(name)?;
+        let mut fields = fields.split('_');
+        let topic_id = TopicId::from_uuid(fields.next()?.parse().ok()?);
+        let epoch = LeaderEpoch(fields.next_back()?.parse().ok()?);
+        let offset = Offset(fields.next_back()?.parse().ok()?);
+        Some(Self {
+            id: TopicIdPartition {
+                topic_id,
+                partition: name.partition,
+            },
+            last_committed: (offset, epoch),
+            name,
+            dir_name: dir_name.to_owned(),
+        })
     }
 }
 
@@ -74,7 +113,15 @@ pub fn parse_partition_dir(name: &str) -> Option<TopicPartition> {
 
 /// Builds a name like `topic-3.<unique>-delete`. As in Kafka, a long topic name is shortened.
 fn retired_name(partition: &TopicPartition, unique: &str, reason: RetireReason) -> String {
-    let end = format!("-{}.{unique}{}", partition.partition, reason.suffix());
+    let last_record = match reason {
+        RetireReason::UncomparedStray(offset, epoch) => format!("_{offset}_{epoch}"),
+        _ => String::new(),
+    };
+    let end = format!(
+        "-{}.{unique}{last_record}{}",
+        partition.partition,
+        reason.suffix()
+    );
     let topic = partition.topic.as_str();
     let topic_bytes = topic
         .len()
@@ -90,6 +137,16 @@ pub(super) fn retired_path(
     reason: RetireReason,
 ) -> io::Result<PathBuf> {
     let topic_id = partition_metadata::read(disk, &logs_dir.join(partition.to_string()));
+    unused_path(disk, logs_dir, partition, topic_id, reason)
+}
+
+fn unused_path(
+    disk: &dyn Disk,
+    logs_dir: &Path,
+    partition: &TopicPartition,
+    topic_id: Option<TopicId>,
+    reason: RetireReason,
+) -> io::Result<PathBuf> {
     let id = topic_id.map_or_else(|| "0".repeat(32), |id| id.as_uuid().simple().to_string());
     let mut path = logs_dir.join(retired_name(partition, &id, reason));
     for number in 1_u64.. {
@@ -225,6 +282,35 @@ impl LogDir {
         self.count_retired(RetireReason::CommittedStray)
     }
 
+    /// Lists the stray logs that are still to be compared with their leaders.
+    pub fn uncompared_strays(&self) -> Result<Vec<UncomparedStray>, LogDirError> {
+        let entries = self.context.disk.list(&self.logs_dir);
+        let entries = entries.map_err(io_error_at(&self.logs_dir))?;
+        Ok(entries
+            .iter()
+            .filter_map(|entry| UncomparedStray::parse(&entry.name))
+            .collect())
+    }
+
+    /// Renames a stray log for the result of its comparison. After a crash, it may be compared again.
+    pub fn reclassify(
+        &self,
+        stray: &UncomparedStray,
+        reason: RetireReason,
+    ) -> Result<(), LogDirError> {
+        let disk = self.context.disk.as_ref();
+        let source = self.logs_dir.join(&stray.dir_name);
+        unused_path(
+            disk,
+            &self.logs_dir,
+            &stray.name,
+            Some(stray.id.topic_id),
+            reason,
+        )
+        .and_then(|target| disk.rename(&source, &target))
+        .map_err(io_error_at(&source))
+    }
+
     /// Counts the logs that were retired as distrusted and still exist.
     pub fn distrusted_logs(&self) -> Result<usize, LogDirError> {
         self.count_retired(RetireReason::Distrusted)
@@ -299,5 +385,21 @@ mod tests {
         let name = retired_name(&partition, &"f".repeat(32), RetireReason::Stray);
         assert_eq!(name.len(), FILE_NAME_BYTES_MAX);
         assert!(name.ends_with("-12.ffffffffffffffffffffffffffffffff-stray"));
+    }
+
+    #[test]
+    fn name_of_an_uncompared_stray_has_its_partition_and_last_record() {
+        let id = "f".repeat(32);
+        let reason = RetireReason::UncomparedStray(Offset(49), LeaderEpoch(3));
+        for (topic, unique) in [
+            ("a.b_c".to_owned(), id.clone()),
+            ("t".repeat(249), format!("{id}_2")),
+        ] {
+            let partition = parse_partition_dir(&format!("{topic}-12")).unwrap();
+            let stray = UncomparedStray::parse(&retired_name(&partition, &unique, reason)).unwrap();
+            assert_eq!(stray.id.topic_id.as_uuid().simple().to_string(), id);
+            assert_eq!(stray.id.partition, PartitionIndex(12));
+            assert_eq!(stray.last_committed, (Offset(49), LeaderEpoch(3)));
+        }
     }
 }

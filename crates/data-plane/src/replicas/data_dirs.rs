@@ -130,6 +130,7 @@ pub struct DataDirs {
     strays: AtomicU64,
     /// The last count of those stray logs that have committed records which their partitions lack.
     committed_strays: AtomicU64,
+    uncompared_strays: AtomicU64,
     /// The last count of distrusted logs.
     distrusted_logs: AtomicU64,
 }
@@ -184,6 +185,7 @@ impl DataDirs {
             damaged_logs: AtomicU64::new(0),
             strays: AtomicU64::new(0),
             committed_strays: AtomicU64::new(0),
+            uncompared_strays: AtomicU64::new(0),
             distrusted_logs: AtomicU64::new(0),
         })
     }
@@ -231,6 +233,11 @@ impl DataDirs {
         self.committed_strays.load(Ordering::Relaxed)
     }
 
+    /// Returns whether a stray log is still to be compared with its leader.
+    pub(super) fn has_uncompared_strays(&self) -> bool {
+        self.uncompared_strays.load(Ordering::Relaxed) > 0
+    }
+
     /// Returns the number of distrusted logs at the last count.
     pub fn distrusted_logs_kept(&self) -> u64 {
         self.distrusted_logs.load(Ordering::Relaxed)
@@ -254,6 +261,10 @@ impl DataDirs {
     /// Recounts the stray logs.
     pub(super) fn count_strays(&self) -> usize {
         self.count(LogDir::committed_strays, &self.committed_strays);
+        self.count(
+            |dir| Ok(dir.uncompared_strays()?.len()),
+            &self.uncompared_strays,
+        );
         self.count(LogDir::strays, &self.strays)
     }
 

@@ -22,12 +22,9 @@ impl Replicas {
 
     /// Stops replicas and renames their logs to stray logs, which only an operator deletes.
     pub(crate) async fn keep_as_strays(self: &Arc<Self>, partitions: &[TopicIdPartition]) {
-        let committed = self.select_with_missing_records(partitions).await;
-        let mut others = partitions.to_vec();
-        others.retain(|id| !committed.contains(id));
-        self.retire(&Vec::from_iter(committed), RetireReason::CommittedStray)
-            .await;
-        self.retire(&others, RetireReason::Stray).await;
+        for (reason, partitions) in self.classify_replicas(partitions).await {
+            self.retire(&partitions, reason).await;
+        }
     }
 
     async fn retire(self: &Arc<Self>, partitions: &[TopicIdPartition], reason: RetireReason) {

@@ -100,7 +100,7 @@ impl Replicas {
         self.reconcile_parked(image, removed)?;
         let ScanResult {
             to_open,
-            mut strays,
+            strays,
             deleted: ended,
             misnamed,
             lost,
@@ -124,9 +124,9 @@ impl Replicas {
                 "renaming logs that the metadata does not assign to this broker to -stray"
             );
         }
-        let committed = self.take_committed_strays(image, &mut strays).await;
-        self.set_aside_all(&committed, RetireReason::CommittedStray)?;
-        self.set_aside_all(&strays, RetireReason::Stray)?;
+        for (reason, logs) in self.classify_strays(image, strays).await {
+            self.set_aside_all(&logs, reason)?;
+        }
         if !uncreated.is_empty() {
             tracing::warn!(
                 count = uncreated.len(), first = %uncreated[0],

@@ -338,7 +338,7 @@ impl Replicas {
     }
 
     /// Returns their names to the parked logs whose replicas have moved to other brokers, so that the scan
-    /// requires the same evidence as for any moved log. A log whose name is taken is set aside.
+    /// requires the same evidence as for any moved log. A log whose name is taken is set aside, and compared later.
     fn unpark_moved(&self, dir: &DataDir, image: &MetadataImage) -> Result<(), LogDirError> {
         let local_id = self.context.broker_id;
         for parked in dir.dir.registered_logs() {
@@ -357,7 +357,11 @@ impl Replicas {
                 continue;
             }
             if dir.dir.is_registered(&name) || dir.dir.has_segments(&name)? {
-                dir.dir.retire_logs(&[parked], RetireReason::Stray)?;
+                let reason = match self.read_moved_log(image, dir, &parked) {
+                    Some((_, (offset, epoch))) => RetireReason::UncomparedStray(offset, epoch),
+                    None => RetireReason::Stray,
+                };
+                dir.dir.retire_logs(&[parked], reason)?;
             } else {
                 // The checkpoint entries of the parked name end with it.
                 self.load_high_watermark(dir, &parked, id);

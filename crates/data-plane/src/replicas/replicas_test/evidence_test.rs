@@ -74,6 +74,13 @@ const fn soft_deletion(id: TopicIdPartition) -> SoftDeleteTopic {
     }
 }
 
+fn restore_on_broker_two(pair: &Pair, id: TopicIdPartition) {
+    let topic_id = id.topic_id;
+    let election = only_broker_two(id, ChangeReason::Elected);
+    pair.quorum
+        .change(&[RestoreTopic { topic_id }.into(), election.into()]);
+}
+
 fn recover_quorum_without(pair: &Pair, id: TopicIdPartition) {
     pair.quorum.image.send_modify(|image| {
         let topic_id = id.topic_id;
@@ -162,10 +169,7 @@ async fn committed_record_is_kept_after_a_crash_that_follows_a_restoration() {
     let entry = format!("{} 0 2\n", trimaran_commit_log::parked_name(id).topic);
     let checkpoint = pair.log_dir(ONE, "replication-offset-checkpoint");
     until(|| std::fs::read_to_string(&checkpoint).is_ok_and(|text| text.contains(&entry))).await;
-    let topic_id = id.topic_id;
-    let election = only_broker_two(id, ChangeReason::Elected);
-    pair.quorum
-        .change(&[RestoreTopic { topic_id }.into(), election.into()]);
+    restore_on_broker_two(&pair, id);
     pair.until(ONE, id, |status| status.kept_from.is_some())
         .await;
     pair.crash(ONE).await;
@@ -279,10 +283,7 @@ async fn returning_broker_keeps_a_parked_log_that_was_moved_after_its_restoratio
     pair.quorum.change(&[soft_deletion(id).into()]);
     pair.restart(ONE).await;
     assert!(pair.stop(ONE).await);
-    let topic_id = id.topic_id;
-    let election = only_broker_two(id, ChangeReason::Elected);
-    pair.quorum
-        .change(&[RestoreTopic { topic_id }.into(), election.into()]);
+    restore_on_broker_two(&pair, id);
     move_to_broker_two(&pair, id);
     pair.restart(ONE).await;
     assert_eq!(pair.broker(ONE).replicas.dirs().committed_strays_kept(), 1);
@@ -318,13 +319,49 @@ async fn unclean_election_does_not_justify_a_later_truncation_of_its_winner() {
 }
 
 #[tokio::test]
-async fn returning_broker_keeps_a_moved_log_of_a_deleted_topic_that_the_leader_may_lack() {
+async fn moved_log_of_a_deleted_topic_is_compared_after_the_restoration() {
+    for lacks_record in [true, false] {
+        let (mut pair, id) = if lacks_record {
+            leader_without_a_committed_record().await
+        } else {
+            replicated_record().await
+        };
+        assert!(pair.stop(ONE).await);
+        if !lacks_record {
+            pair.shrink_isr(id, &[ONE]);
+            pair.set_isr(id, TWO, &[TWO]);
+        }
+        move_to_broker_two(&pair, id);
+        pair.quorum.change(&[soft_deletion(id).into()]);
+        let report = pair.restart(ONE).await;
+        assert_eq!((report.ended, report.strays), (0, 1));
+        assert!(pair.stop(ONE).await);
+        pair.restart(ONE).await;
+        let dirs = pair.broker(ONE).replicas.dirs();
+        assert!(dirs.has_uncompared_strays());
+        assert_eq!(dirs.committed_strays_kept(), 0);
+
+        restore_on_broker_two(&pair, id);
+        until(|| !dirs.has_uncompared_strays()).await;
+        assert_eq!(dirs.committed_strays_kept(), u64::from(lacks_record));
+        assert_eq!(dirs.strays_kept(), 1);
+    }
+}
+
+#[tokio::test]
+async fn moved_log_whose_name_is_taken_is_compared() {
     let (mut pair, id) = leader_without_a_committed_record().await;
     assert!(pair.stop(ONE).await);
-    move_to_broker_two(&pair, id);
     pair.quorum.change(&[soft_deletion(id).into()]);
-    let report = pair.restart(ONE).await;
-    assert_eq!((report.ended, report.strays), (0, 1));
+    pair.restart(ONE).await;
+    let topic_id = pair.create("t", &[ONE], &[ONE]).await.topic_id;
+    assert!(pair.stop(ONE).await);
+    pair.quorum.change(&[RemoveTopic { topic_id }.into()]);
+    restore_on_broker_two(&pair, id);
+    move_to_broker_two(&pair, id);
+    pair.restart(ONE).await;
+    let dirs = pair.broker(ONE).replicas.dirs();
+    until(|| dirs.committed_strays_kept() == 1).await;
 }
 
 #[tokio::test]

@@ -154,6 +154,7 @@ impl Pair {
             tokio::spawn(worker.run()),
             tokio::spawn(Arc::clone(&replicas).watch_directories()),
             tokio::spawn(Arc::clone(&replicas).watch_replicas()),
+            tokio::spawn(Arc::clone(&replicas).watch_moved_logs()),
         ];
         self.brokers[broker_index(id)] = Some(Broker {
             replicas,
