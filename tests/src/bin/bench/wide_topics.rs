@@ -1,7 +1,7 @@
 //! Measures the brokers' CPU time for delivering one record to a consumer of many idle partitions.
 //!
-//! The baseline is a fetch session to each leader, as Kafka's Java consumer has. Both figures leave out the
-//! time that the same writes take without a consumer.
+//! The baseline is a fetch session to each leader, as Kafka's Java consumer has. With manual commits, both
+//! consumers commit after each record. The figures leave out the time that the same writes take without a consumer.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -9,7 +9,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{FetchRequest, MetadataRequest};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{FetchRequest, MetadataRequest, OffsetCommitRequest};
 use kafka_protocol::protocol::StrBytes;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -62,22 +65,30 @@ async fn measure_size(
         ends: vec![0; partitions as usize],
     };
     admin.create_topic(&topic.name, partitions, 1, &[]).await?;
-    let records = u32::try_from(options.row_duration().as_millis() / PAUSE.as_millis())?;
+    // Each figure is a small difference, so it needs more samples than other rows.
+    let records = 3 * u32::try_from(options.row_duration().as_millis() / PAUSE.as_millis())?;
+    // The offsets topic costs time while it is idle too, so it must exist for every measurement.
+    KafkaConnection::to_coordinator(&cluster.bootstrap_servers(), &topic.name).await?;
     let writing = cpu_ms_per_record(cluster, &mut topic, records, None).await?;
-    let consumer = start_kafka_consumer(cluster, &topic).await?;
-    let kafka = cpu_ms_per_record(cluster, &mut topic, records, Some(consumer)).await? - writing;
-    let label = format!("{partitions} partitions");
-    report.add(
-        PART,
-        format!("{label}: CPU time per record, Kafka consumer"),
-        kafka,
-        "ms",
-    );
     for (commits, is_manual) in [("automatic", false), ("manual", true)] {
+        let label = format!("{partitions} partitions, {commits} commits");
+        let consumer = start_kafka_consumer(cluster, &topic, is_manual).await?;
+        let kafka =
+            cpu_ms_per_record(cluster, &mut topic, records, Some(consumer)).await? - writing;
+        report.add(
+            PART,
+            format!("{label}: CPU time per record, Kafka consumer"),
+            kafka,
+            "ms",
+        );
         let consumer = start_http_consumer(&rest, &topic.name, is_manual).await?;
         let http = cpu_ms_per_record(cluster, &mut topic, records, Some(consumer)).await? - writing;
-        let what = format!("{label}: HTTP consumer with {commits} commits, against that");
-        report.add(PART, what, http / kafka, "x");
+        report.add(
+            PART,
+            format!("{label}: HTTP consumer against that"),
+            http / kafka,
+            "x",
+        );
     }
     Ok(())
 }
@@ -163,7 +174,11 @@ async fn poll(
     }
 }
 
-async fn start_kafka_consumer(cluster: &Cluster, topic: &Topic) -> Result<Consumer> {
+async fn start_kafka_consumer(
+    cluster: &Cluster,
+    topic: &Topic,
+    is_manual: bool,
+) -> Result<Consumer> {
     let mut bootstrap = KafkaConnection::open_any(&cluster.bootstrap_servers()).await?;
     let addresses = bootstrap.broker_addresses().await?;
     let metadata = bootstrap
@@ -187,7 +202,21 @@ async fn start_kafka_consumer(cluster: &Cluster, topic: &Topic) -> Result<Consum
     let mut tasks = JoinSet::new();
     for (leader, positions) in by_leader {
         let connection = KafkaConnection::open(&addresses[&leader]).await?;
-        tasks.spawn(fetch(connection, name.clone(), positions, sender.clone()));
+        let coordinator = match is_manual {
+            true => Some(
+                KafkaConnection::to_coordinator(&cluster.bootstrap_servers(), &name)
+                    .await?
+                    .1,
+            ),
+            false => None,
+        };
+        tasks.spawn(fetch(
+            connection,
+            coordinator,
+            name.clone(),
+            positions,
+            sender.clone(),
+        ));
     }
     Ok(Consumer { tasks, records })
 }
@@ -202,6 +231,7 @@ fn fetch_position(partition: i32, offset: i64) -> FetchPartition {
 /// Runs a fetch session, whose requests name only the partitions that have advanced.
 async fn fetch(
     mut leader: KafkaConnection,
+    mut coordinator: Option<KafkaConnection>,
     topic: StrBytes,
     mut changed: Vec<FetchPartition>,
     received: mpsc::UnboundedSender<()>,
@@ -230,12 +260,34 @@ async fn fetch(
         {
             ensure!(partition.error_code == 0, "{partition:?}");
             if partition.records.is_some_and(|records| !records.is_empty()) {
-                changed.push(fetch_position(
-                    partition.partition_index,
-                    partition.high_watermark,
-                ));
+                let position = fetch_position(partition.partition_index, partition.high_watermark);
+                if let Some(coordinator) = &mut coordinator {
+                    commit(coordinator, &topic, &position).await?;
+                }
+                changed.push(position);
                 received.send(())?;
             }
         }
     }
+}
+
+/// Commits only the partition that has advanced, for the group that has the topic's name.
+async fn commit(
+    coordinator: &mut KafkaConnection,
+    topic: &StrBytes,
+    position: &FetchPartition,
+) -> Result<()> {
+    let offset = OffsetCommitRequestPartition::default()
+        .with_partition_index(position.partition)
+        .with_committed_offset(position.fetch_offset);
+    let offsets = OffsetCommitRequestTopic::default()
+        .with_name(topic.clone().into())
+        .with_partitions(vec![offset]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(topic.clone().into())
+        .with_topics(vec![offsets]);
+    let response = coordinator.call(8, &request).await?;
+    let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
+    ensure!(results.all(|result| result.error_code == 0), "{response:?}");
+    Ok(())
 }

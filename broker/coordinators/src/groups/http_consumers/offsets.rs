@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_coordinator::{
     CommittedOffset, Committer, DeliveryId, GroupId, MemberId, OffsetCommit, OffsetToCommit,
 };
+use trimaran_metadata::TopicImage;
 use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicPartition};
 
 use super::ConsumerName;
@@ -181,8 +182,19 @@ impl Shard {
         group: &GroupId,
     ) -> impl Iterator<Item = (TopicIdPartition, &CommittedOffset)> {
         let offsets = self.groups.offsets(&self.image, group);
-        offsets.filter_map(|(partition, offset)| {
-            Some((self.image.resolve_partition_id(partition)?, offset))
+        // The offsets of a topic are adjacent, so one lookup serves them all.
+        let mut last: Option<&TopicImage> = None;
+        offsets.filter_map(move |(name, offset)| {
+            if last.is_none_or(|topic| topic.name != name.topic) {
+                last = self.image.topics.by_name(&name.topic);
+            }
+            let topic =
+                last.filter(|topic| (name.partition.0 as usize) < topic.partition_count())?;
+            let id = TopicIdPartition {
+                topic_id: topic.topic_id,
+                partition: name.partition,
+            };
+            Some((id, offset))
         })
     }
 

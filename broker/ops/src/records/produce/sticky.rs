@@ -159,6 +159,16 @@ fn choose(
     local: &LocalLogs<'_>,
     load: &mut LoadTracker,
 ) -> PartitionIndex {
+    let count = u32::try_from(topic.partition_count()).unwrap_or(u32::MAX);
+    let drawn = PartitionIndex(window.random_value.checked_rem(count).unwrap_or(0));
+    // Listing the partitions of a wide topic would cost more than the write itself.
+    if topic.partition_count() > COUNTED_PARTITIONS_MAX
+        && topic
+            .partition(drawn)
+            .is_some_and(|state| state.leader.is_some())
+    {
+        return drawn;
+    }
     let candidates: Vec<Candidate> = topic
         .partitions()
         .filter_map(|(partition, state)| {
@@ -180,10 +190,7 @@ fn choose(
     };
     match (window.random_value as usize).checked_rem(pool.len()) {
         Some(index) => pool[index].partition,
-        None => {
-            let count = u32::try_from(topic.partition_count()).unwrap_or(u32::MAX);
-            PartitionIndex(window.random_value.checked_rem(count).unwrap_or(0))
-        }
+        None => drawn,
     }
 }
 
@@ -325,9 +332,12 @@ mod tests {
             broker_id: BrokerId(1),
             log_end: &|_| None,
         };
+        let mut wide = [None; COUNTED_PARTITIONS_MAX + 1];
+        wide[2] = Some(1);
         for (leaders, expected) in [
             (&[Some(1), None, Some(2)][..], &[0, 2][..]),
             (&[None, None], &[0, 1]),
+            (&wide, &[2]),
         ] {
             let image = image("t", leaders);
             let topic = image.topics.iter().next().expect("a topic");
