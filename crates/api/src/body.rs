@@ -1,5 +1,8 @@
 //! Encodes and decodes the MessagePack bodies of messages between nodes. A body is one value, with
 //! field names.
+//!
+//! A generic function that is never inlined is compiled by the first crate that uses it with a type, and
+//! the crates that depend on that one reuse the code.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,6 +22,7 @@ pub enum BodyError {
 ///
 /// # Errors
 /// Fails if MessagePack cannot represent a part of the value.
+#[inline(never)]
 pub fn to_msgpack<T: Serialize>(value: &T) -> Result<Vec<u8>, BodyError> {
     rmp_serde::to_vec_named(value).map_err(BodyError::Encode)
 }
@@ -36,6 +40,7 @@ pub fn append_msgpack<T: Serialize>(value: &T, output: &mut Vec<u8>) -> Result<(
 ///
 /// # Errors
 /// Fails if the bytes do not encode a `T`.
+#[inline(never)]
 pub fn from_msgpack<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BodyError> {
     rmp_serde::from_slice(bytes).map_err(BodyError::Decode)
 }

@@ -314,6 +314,8 @@ impl<S: CoordinatedState> Coordinators<S> {
         active.image = Some(image);
     }
 
+    // Without the attribute, every crate that looks up a coordinator would compile its whole task again.
+    #[inline(never)]
     fn start(&self, id: TopicIdPartition, epoch: LeaderEpoch) -> ActiveCoordinator<S> {
         let (sender, jobs) = mpsc::channel(MAILBOX_JOBS_MAX);
         let handle = Handle::new(sender);

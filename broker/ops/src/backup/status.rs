@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
 use trimaran_api::rest::backup::{
@@ -132,21 +133,26 @@ impl BackupOps {
     }
 }
 
-pub(super) async fn load_backup(bucket: &Bucket, cluster: &ClusterIdentity) -> OpResult<Backup> {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
-    if !cluster.0.chars().all(is_plain) || !(3..100).contains(&cluster.0.len()) {
-        return Err(conflict(
-            "a cluster is named as 'trimaran backup status' shows it",
-        ));
-    }
-    let key = backup_key(cluster);
-    let stored = bucket.load(&key).await?.ok_or_else(|| {
-        conflict(format!(
-            "there is no backup at {}; a cluster writes its first one a few seconds after it starts",
-            bucket.url(&key)
-        ))
-    })?;
-    Ok(stored.value)
+pub(super) fn load_backup<'a>(
+    bucket: &'a Bucket,
+    cluster: &'a ClusterIdentity,
+) -> BoxFuture<'a, OpResult<Backup>> {
+    Box::pin(async move {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+        if !cluster.0.chars().all(is_plain) || !(3..100).contains(&cluster.0.len()) {
+            return Err(conflict(
+                "a cluster is named as 'trimaran backup status' shows it",
+            ));
+        }
+        let key = backup_key(cluster);
+        let stored = bucket.load(&key).await?.ok_or_else(|| {
+            conflict(format!(
+                "there is no backup at {}; a cluster writes its first one a few seconds after it starts",
+                bucket.url(&key)
+            ))
+        })?;
+        Ok(stored.value)
+    })
 }
 
 /// Returns the manifest that a restore of the partition uses, or `None` if it has no records.

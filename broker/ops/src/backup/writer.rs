@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use trimaran_api::rest::backup::BackupTopicState;
@@ -94,7 +95,7 @@ impl BackupOps {
                 .lock()
                 .complete_at
                 .get_or_insert_with(wall_clock::now);
-            match Box::pin(self.write_backup(&mut topics, interval)).await {
+            match self.write_backup(&mut topics, interval).await {
                 Ok(()) => self.writer.lock().failing = None,
                 Err(error) => {
                     if Failing::record(&mut self.writer.lock().failing, error.to_string()) {
@@ -107,50 +108,56 @@ impl BackupOps {
         }
     }
 
-    async fn write_backup(&self, topics: &mut TopicWatch, interval: Duration) -> OpResult<()> {
-        let bucket = self.bucket()?;
-        let owner = match bucket.check_owner().await {
-            // The check of the prefix reports that.
-            Err(RemoteError::Foreign { .. }) => return Ok(()),
-            result => result?,
-        };
-        let is_restoring = owner
-            .restore
-            .is_some_and(|it| it.stage == RestoreStage::Running);
-        self.writer.lock().is_restoring = is_restoring;
-        let key = backup_key(bucket.cluster());
-        let stored = bucket.load::<Backup>(&key).await?;
-        let (previous, version) = stored.map(|it| (it.value, it.version)).unzip();
-        // A group's offset is saved before the topics, so that the backup has every topic that it names.
-        let offsets = self.save_offsets().await;
-        topics.update();
-        let end = topics.image.position.next_offset;
-        if is_restoring || previous.as_ref().is_some_and(|it| it.metadata_end > end) {
-            return Ok(());
-        }
-        let purged: BTreeSet<TopicId> = topics.purged.iter().map(|it| it.0).collect();
-        let (now, interval_ms) = (wall_clock::now(), u64::try_from(interval.as_millis()));
-        let schedule = (now, interval_ms.unwrap_or(u64::MAX));
-        let mut backup = Backup::of(&topics.image, previous, &purged, schedule);
-        backup.offsets = offsets.clone().ok().or(backup.offsets);
-        // The purges are recorded first, so that no backup lists a topic whose objects are gone.
-        let version = bucket.save(&key, &backup, version).await?;
-        (topics.purged, topics.has_changes) = (Vec::new(), false);
-        let set_aside = backup
-            .topics
-            .iter()
-            .filter(|it| it.state == BackupTopicState::SetAside);
-        self.writer.lock().set_aside = set_aside.map(|it| it.name.to_string()).collect();
-        let purges = backup.purges.clone();
-        for (topic, _) in &purges {
-            bucket.delete_topic(*topic).await?;
-        }
-        backup.end_purges(now);
-        if backup.purges.len() < purges.len() {
-            bucket.save(&key, &backup, Some(version)).await?;
-        }
-        offsets?;
-        self.writer.lock().complete_at = Some(now);
-        Ok(())
+    fn write_backup<'a>(
+        &'a self,
+        topics: &'a mut TopicWatch,
+        interval: Duration,
+    ) -> BoxFuture<'a, OpResult<()>> {
+        Box::pin(async move {
+            let bucket = self.bucket()?;
+            let owner = match bucket.check_owner().await {
+                // The check of the prefix reports that.
+                Err(RemoteError::Foreign { .. }) => return Ok(()),
+                result => result?,
+            };
+            let is_restoring = owner
+                .restore
+                .is_some_and(|it| it.stage == RestoreStage::Running);
+            self.writer.lock().is_restoring = is_restoring;
+            let key = backup_key(bucket.cluster());
+            let stored = bucket.load::<Backup>(&key).await?;
+            let (previous, version) = stored.map(|it| (it.value, it.version)).unzip();
+            // A group's offset is saved before the topics, so that the backup has every topic that it names.
+            let offsets = self.save_offsets().await;
+            topics.update();
+            let end = topics.image.position.next_offset;
+            if is_restoring || previous.as_ref().is_some_and(|it| it.metadata_end > end) {
+                return Ok(());
+            }
+            let purged: BTreeSet<TopicId> = topics.purged.iter().map(|it| it.0).collect();
+            let (now, interval_ms) = (wall_clock::now(), u64::try_from(interval.as_millis()));
+            let schedule = (now, interval_ms.unwrap_or(u64::MAX));
+            let mut backup = Backup::of(&topics.image, previous, &purged, schedule);
+            backup.offsets = offsets.clone().ok().or(backup.offsets);
+            // The purges are recorded first, so that no backup lists a topic whose objects are gone.
+            let version = bucket.save(&key, &backup, version).await?;
+            (topics.purged, topics.has_changes) = (Vec::new(), false);
+            let set_aside = backup
+                .topics
+                .iter()
+                .filter(|it| it.state == BackupTopicState::SetAside);
+            self.writer.lock().set_aside = set_aside.map(|it| it.name.to_string()).collect();
+            let purges = backup.purges.clone();
+            for (topic, _) in &purges {
+                bucket.delete_topic(*topic).await?;
+            }
+            backup.end_purges(now);
+            if backup.purges.len() < purges.len() {
+                bucket.save(&key, &backup, Some(version)).await?;
+            }
+            offsets?;
+            self.writer.lock().complete_at = Some(now);
+            Ok(())
+        })
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use trimaran_api::controller::{ReassignRequest, ReassignResponse, Reassignment};
 use trimaran_api::paths;
@@ -146,38 +147,45 @@ impl ClusterOps {
         self.commit_reassignments(context, request).await
     }
 
-    async fn commit_reassignments(
-        &self,
-        context: &RequestContext,
-        request: &ReassignRequest,
-    ) -> OpResult<Vec<ReassignmentStatus>> {
-        let change = self.controllers.post_change::<ReassignResponse>(
-            context,
-            paths::REASSIGNMENTS,
-            request,
-        );
-        let result = change.await;
-        if !request.validate_only {
-            let listed = request.reassignments.iter().take(AUDITED_PARTITIONS_MAX);
-            let details = json!({
-                "partition_count": request.reassignments.len(),
-                "partitions": listed.map(audit_details).collect::<Vec<_>>(),
-            });
-            let cluster = Resource::CLUSTER;
-            self.authorizer
-                .audit_change(context, "reassign_partitions", cluster, details, &result);
-        }
-        let ReassignResponse { partitions } = result?;
-        let is_applied = |image: &MetadataImage| {
-            partitions.iter().all(|change| {
-                let state = image.partition(change.partition);
-                state.is_none_or(|state| state.partition_epoch >= change.partition_epoch)
-            })
-        };
-        self.metadata.wait_until(is_applied).await;
-        let image = self.metadata.image();
-        let existing = (partitions.iter()).filter_map(|it| image.partition_ref(it.partition));
-        Ok(existing.map(ReassignmentStatus::from).collect())
+    fn commit_reassignments<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: &'a ReassignRequest,
+    ) -> BoxFuture<'a, OpResult<Vec<ReassignmentStatus>>> {
+        Box::pin(async move {
+            let change = self.controllers.post_change::<ReassignResponse>(
+                context,
+                paths::REASSIGNMENTS,
+                request,
+            );
+            let result = change.await;
+            if !request.validate_only {
+                let listed = request.reassignments.iter().take(AUDITED_PARTITIONS_MAX);
+                let details = json!({
+                    "partition_count": request.reassignments.len(),
+                    "partitions": listed.map(audit_details).collect::<Vec<_>>(),
+                });
+                let cluster = Resource::CLUSTER;
+                self.authorizer.audit_change(
+                    context,
+                    "reassign_partitions",
+                    cluster,
+                    details,
+                    &result,
+                );
+            }
+            let ReassignResponse { partitions } = result?;
+            let is_applied = |image: &MetadataImage| {
+                partitions.iter().all(|change| {
+                    let state = image.partition(change.partition);
+                    state.is_none_or(|state| state.partition_epoch >= change.partition_epoch)
+                })
+            };
+            self.metadata.wait_until(is_applied).await;
+            let image = self.metadata.image();
+            let existing = (partitions.iter()).filter_map(|it| image.partition_ref(it.partition));
+            Ok(existing.map(ReassignmentStatus::from).collect())
+        })
     }
 
     /// Starts or cancels reassignments independently of each other, and returns their results in the

@@ -6,6 +6,7 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use trimaran_api::headers;
@@ -146,37 +147,40 @@ impl ConsumerOps {
     /// # Errors
     /// Fails if the consumer or the single topic does not exist, the consumer has no subscription,
     /// or its next record cannot be encoded.
-    pub async fn consume(
-        &self,
-        context: &RequestContext,
+    pub fn consume<'a>(
+        &'a self,
+        context: &'a RequestContext,
         request: Consume,
-    ) -> OpResult<ConsumeOutcome> {
-        self.forwarder.reject_unidentified_relay()?;
-        request.authorize(&self.authorizer.access(context))?;
-        // Dropping a forwarded request cancels it at the coordinator too.
-        let read = Box::pin(self.consume_at_coordinator(context, &request));
-        if !context.connection.has_closed()
-            && let Some(result) = context.connection.while_open(read).await
-        {
-            return result;
-        }
-        // The client has given up, or has only closed its write half. Without a token, nothing shows which.
-        let ConsumeMode::Poll(options @ PollOptions { token: Some(_), .. }) = &request.mode else {
-            let message = "the client closed its connection during the poll; keep it open until the response arrives, or poll with ?token=";
-            return Err(OpError::new(KafkaError::NetworkException, message));
-        };
-        let mode = ConsumeMode::Poll(PollOptions {
-            timeout_ms: Some(0),
-            ..options.clone()
-        });
-        Box::pin(self.consume_at_coordinator(
-            context,
-            &Consume {
-                mode,
-                ..request.clone()
-            },
-        ))
-        .await
+    ) -> BoxFuture<'a, OpResult<ConsumeOutcome>> {
+        Box::pin(async move {
+            self.forwarder.reject_unidentified_relay()?;
+            request.authorize(&self.authorizer.access(context))?;
+            // Dropping a forwarded request cancels it at the coordinator too.
+            let read = Box::pin(self.consume_at_coordinator(context, &request));
+            if !context.connection.has_closed()
+                && let Some(result) = context.connection.while_open(read).await
+            {
+                return result;
+            }
+            // The client has given up, or has only closed its write half. Without a token, nothing shows which.
+            let ConsumeMode::Poll(options @ PollOptions { token: Some(_), .. }) = &request.mode
+            else {
+                let message = "the client closed its connection during the poll; keep it open until the response arrives, or poll with ?token=";
+                return Err(OpError::new(KafkaError::NetworkException, message));
+            };
+            let mode = ConsumeMode::Poll(PollOptions {
+                timeout_ms: Some(0),
+                ..options.clone()
+            });
+            Box::pin(self.consume_at_coordinator(
+                context,
+                &Consume {
+                    mode,
+                    ..request.clone()
+                },
+            ))
+            .await
+        })
     }
 
     async fn consume_at_coordinator(
@@ -260,18 +264,20 @@ impl ConsumerOps {
     ///
     /// # Errors
     /// Also fails with `NOT_COORDINATOR`.
-    pub async fn consume_locally(
-        &self,
-        context: &RequestContext,
-        request: &Consume,
+    pub fn consume_locally<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: &'a Consume,
         leader_epoch: Option<LeaderEpoch>,
-    ) -> OpResult<ConsumeOutcome> {
-        self.authorizer
-            .recheck_access(context, |access| request.authorize(access))?;
-        let coordinator = self
-            .forwarder
-            .addressed_coordinator(&request.name.group, leader_epoch)?;
-        Box::pin(self.read_and_report(context, coordinator, request)).await
+    ) -> BoxFuture<'a, OpResult<ConsumeOutcome>> {
+        Box::pin(async move {
+            self.authorizer
+                .recheck_access(context, |access| request.authorize(access))?;
+            let coordinator = self
+                .forwarder
+                .addressed_coordinator(&request.name.group, leader_epoch)?;
+            Box::pin(self.read_and_report(context, coordinator, request)).await
+        })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use serde_json::json;
 use tokio::time::Instant;
 use trimaran_api::rest::mirrors::{CheckMirrorRequest, CheckedTopic, MirrorCheck};
@@ -26,56 +27,60 @@ impl MirrorOps {
     ///
     /// # Errors
     /// Fails if an option is invalid, or the source does not describe its topics.
-    pub async fn check_mirror(
-        &self,
-        context: &RequestContext,
+    pub fn check_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
         request: CheckMirrorRequest,
-    ) -> OpResult<MirrorCheck> {
-        self.administer(
-            context,
-            "check_mirror",
-            json!({ "source": request.source }),
-            async {
-                let (credentials, scope) = (
-                    SourceCredentials(request.source_config.0),
-                    request.options.into(),
-                );
-                manage::validate(&credentials, &scope)?;
-                let schemas = SchemaMirror::new(&self.schemas, &scope, Some(&credentials)).await?;
-                let mut source = Source::new(&request.source, &credentials, None).await?;
-                let mut cluster = source.describe(None).await?;
-                let plan = plan_topics(&mut source, &cluster, &self.metadata.image(), None, &scope)
-                    .await?;
-                let mut check = MirrorCheck {
-                    source_cluster_id: cluster.id.clone(),
-                    source_brokers: cluster.brokers.len(),
-                    ..MirrorCheck::default()
-                };
-                cluster
-                    .topics
-                    .retain(|name, _| plan.copied.contains_key(name));
-                Box::pin(check_topics(&mut source, &cluster, plan, &mut check)).await;
-                Box::pin(check_groups(
-                    &mut source,
-                    &cluster,
-                    &Selection::new(&scope)?,
-                    &mut check,
-                ))
-                .await;
-                Box::pin(self.check_access(&mut source, &scope, &mut check)).await;
-                if let Some(schemas) = schemas {
-                    let (subjects, problems) = Box::pin(schemas.check()).await;
-                    check.schema_subjects = subjects;
-                    check.warnings.extend(problems);
-                }
-                self.check_space(&mut check).await;
-                check
-                    .warnings
-                    .extend(self.require_level().err().map(|error| error.message));
-                Ok(check)
-            },
-        )
-        .await
+    ) -> BoxFuture<'a, OpResult<MirrorCheck>> {
+        Box::pin(async move {
+            self.administer(
+                context,
+                "check_mirror",
+                json!({ "source": request.source }),
+                async {
+                    let (credentials, scope) = (
+                        SourceCredentials(request.source_config.0),
+                        request.options.into(),
+                    );
+                    manage::validate(&credentials, &scope)?;
+                    let schemas =
+                        SchemaMirror::new(&self.schemas, &scope, Some(&credentials)).await?;
+                    let mut source = Source::new(&request.source, &credentials, None).await?;
+                    let mut cluster = source.describe(None).await?;
+                    let plan =
+                        plan_topics(&mut source, &cluster, &self.metadata.image(), None, &scope)
+                            .await?;
+                    let mut check = MirrorCheck {
+                        source_cluster_id: cluster.id.clone(),
+                        source_brokers: cluster.brokers.len(),
+                        ..MirrorCheck::default()
+                    };
+                    cluster
+                        .topics
+                        .retain(|name, _| plan.copied.contains_key(name));
+                    Box::pin(check_topics(&mut source, &cluster, plan, &mut check)).await;
+                    Box::pin(check_groups(
+                        &mut source,
+                        &cluster,
+                        &Selection::new(&scope)?,
+                        &mut check,
+                    ))
+                    .await;
+                    Box::pin(self.check_access(&mut source, &scope, &mut check)).await;
+                    if let Some(schemas) = schemas {
+                        let (subjects, problems) = Box::pin(schemas.check()).await;
+                        check.schema_subjects = subjects;
+                        check.warnings.extend(problems);
+                    }
+                    self.check_space(&mut check).await;
+                    check
+                        .warnings
+                        .extend(self.require_level().err().map(|error| error.message));
+                    Ok(check)
+                },
+            )
+            .await
+        })
     }
 
     async fn check_access(

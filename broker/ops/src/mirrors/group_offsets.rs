@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use trimaran_broker_coordinators::groups::{
     CommitOffsets, CoordinatorHandle, SnapshotGroup, ensure_none_rejected,
@@ -73,24 +74,26 @@ impl MirrorOps {
 
     /// Moves the offsets that point into records which a reversal removes back to where those begin.
     /// The new source may have no offset that would replace them.
-    pub(super) async fn rewind_groups(&self) -> OpResult<()> {
-        let context = RequestContext::internal(INTERNAL_TIMEOUT);
-        let groups = self.groups.list_groups(&context).await?;
-        let rewinds = groups.into_iter().map(|listed| {
-            Box::pin(async move {
-                let group = parse_group_id_allowing_empty(&listed.overview.group_id)?;
-                self.commit_at_coordinator(CopyOffsets {
-                    group,
-                    offsets: Vec::new(),
-                    is_final: false,
+    pub(super) fn rewind_groups(&self) -> BoxFuture<'_, OpResult<()>> {
+        Box::pin(async move {
+            let context = RequestContext::internal(INTERNAL_TIMEOUT);
+            let groups = self.groups.list_groups(&context).await?;
+            let rewinds = groups.into_iter().map(|listed| {
+                Box::pin(async move {
+                    let group = parse_group_id_allowing_empty(&listed.overview.group_id)?;
+                    self.commit_at_coordinator(CopyOffsets {
+                        group,
+                        offsets: Vec::new(),
+                        is_final: false,
+                    })
+                    .await
                 })
+            });
+            join_changes(rewinds)
                 .await
-            })
-        });
-        join_changes(rewinds)
-            .await
-            .into_iter()
-            .try_for_each(|result| result.map(drop))
+                .into_iter()
+                .try_for_each(|result| result.map(drop))
+        })
     }
 
     async fn commit_at_coordinator(&self, operation: CopyOffsets) -> OpResult<bool> {

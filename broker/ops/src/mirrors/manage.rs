@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use trimaran_api::controller::MirrorChange;
@@ -27,78 +28,83 @@ impl MirrorOps {
     ///
     /// # Errors
     /// Fails if the name is taken, an option is invalid, or the source does not accept the login.
-    pub async fn create_mirror(
-        &self,
-        context: &RequestContext,
+    pub fn create_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
         request: CreateMirrorRequest,
-    ) -> OpResult<MirrorStatus> {
-        let details = json!({ "mirror": request.name, "source": request.source, "options": audited(&request.options) });
-        self.administer(context, "create_mirror", details, async {
-            let (mirror, _) = self.new_mirror(request).await?;
-            let name = mirror.name.clone();
-            self.change(context, &name, MirrorChange::Create(Box::new(mirror)))
-                .await?;
-            let (deadline, mut backoff) = (
-                Instant::now() + FIRST_SYNC_TIMEOUT,
-                Backoff::from_millis(50, 500),
-            );
-            loop {
-                sleep(backoff.next_delay()).await;
-                let status = self.status(context, &name).await?;
-                if status.synced_at.is_some()
-                    || !status.errors.is_empty()
-                    || Instant::now() > deadline
-                {
-                    return Ok(status);
+    ) -> BoxFuture<'a, OpResult<MirrorStatus>> {
+        Box::pin(async move {
+            let details = json!({ "mirror": request.name, "source": request.source, "options": audited(&request.options) });
+            self.administer(context, "create_mirror", details, async {
+                let (mirror, _) = self.new_mirror(request).await?;
+                let name = mirror.name.clone();
+                self.change(context, &name, MirrorChange::Create(Box::new(mirror)))
+                    .await?;
+                let (deadline, mut backoff) = (
+                    Instant::now() + FIRST_SYNC_TIMEOUT,
+                    Backoff::from_millis(50, 500),
+                );
+                loop {
+                    sleep(backoff.next_delay()).await;
+                    let status = self.status(context, &name).await?;
+                    if status.synced_at.is_some()
+                        || !status.errors.is_empty()
+                        || Instant::now() > deadline
+                    {
+                        return Ok(status);
+                    }
                 }
-            }
+            })
+            .await
         })
-        .await
     }
 
     /// Validates a new mirror, and returns it with the metadata of its source.
-    pub(super) async fn new_mirror(
+    pub(super) fn new_mirror(
         &self,
         request: CreateMirrorRequest,
-    ) -> OpResult<(Mirror, SourceCluster)> {
-        self.require_level()?;
-        if TopicName::new(&request.name).is_err() {
-            return Err(invalid(
-                "a mirror's name must have 1 to 249 letters, digits, '.', '_' or '-'",
-            ));
-        }
-        let (credentials, scope) = (
-            SourceCredentials(request.source_config.0),
-            request.options.into(),
-        );
-        validate(&credentials, &scope)?;
-        SchemaMirror::new(&self.schemas, &scope, Some(&credentials)).await?;
-        let mut source = Source::new(&request.source, &credentials, None).await?;
-        let cluster = source.describe(None).await?;
-        let mirror = Mirror {
-            name: request.name,
-            source: request.source,
-            source_cluster_id: cluster.id.clone(),
-            credentials: Some(credentials),
-            scope,
-            is_paused: false,
-            adds_topics: true,
-        };
-        Ok((mirror, cluster))
+    ) -> BoxFuture<'_, OpResult<(Mirror, SourceCluster)>> {
+        Box::pin(async move {
+            self.require_level()?;
+            if TopicName::new(&request.name).is_err() {
+                return Err(invalid(
+                    "a mirror's name must have 1 to 249 letters, digits, '.', '_' or '-'",
+                ));
+            }
+            let (credentials, scope) = (
+                SourceCredentials(request.source_config.0),
+                request.options.into(),
+            );
+            validate(&credentials, &scope)?;
+            SchemaMirror::new(&self.schemas, &scope, Some(&credentials)).await?;
+            let mut source = Source::new(&request.source, &credentials, None).await?;
+            let cluster = source.describe(None).await?;
+            let mirror = Mirror {
+                name: request.name,
+                source: request.source,
+                source_cluster_id: cluster.id.clone(),
+                credentials: Some(credentials),
+                scope,
+                is_paused: false,
+                adds_topics: true,
+            };
+            Ok((mirror, cluster))
+        })
     }
 
     /// Changes a mirror's connection or its options.
     ///
     /// # Errors
     /// Fails if an option is invalid, or a new connection does not reach the same cluster.
-    pub async fn update_mirror(
-        &self,
-        context: &RequestContext,
-        name: &str,
+    pub fn update_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        name: &'a str,
         request: UpdateMirrorRequest,
-    ) -> OpResult<MirrorStatus> {
-        let details = json!({ "mirror": name, "source": request.source, "options": request.options.as_ref().map(audited) });
-        self.administer(context, "update_mirror", details, async {
+    ) -> BoxFuture<'a, OpResult<MirrorStatus>> {
+        Box::pin(async move {
+            let details = json!({ "mirror": name, "source": request.source, "options": request.options.as_ref().map(audited) });
+            self.administer(context, "update_mirror", details, async {
             let old = self.mirror(name)?;
             let mut new = Mirror::clone(&old);
             new.source = request.source.unwrap_or(new.source);
@@ -122,6 +128,7 @@ impl MirrorOps {
             self.status(context, name).await
         })
         .await
+        })
     }
 
     /// Pauses a mirror. Its topics stay read-only.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 use trimaran_api::controller::MirrorChange;
@@ -68,26 +69,28 @@ impl MirrorOps {
     ///
     /// # Errors
     /// Fails without a change if the source is still written to, or something is missing in time.
-    pub async fn promote_mirror(
-        &self,
-        context: &RequestContext,
-        name: &str,
+    pub fn promote_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        name: &'a str,
         request: PromoteMirrorRequest,
-    ) -> OpResult<Promotion> {
-        let (ops, context, name) = (self.clone(), context.clone(), name.to_owned());
-        // A client that disconnects must not leave a fence without a promotion.
-        let task = tokio::spawn(async move {
-            let details = json!({ "mirror": name, "request": request });
-            ops.administer(
-                &context,
-                "promote_mirror",
-                details,
-                ops.promote(&context, &name, &request),
-            )
-            .await
-        });
-        task.await
-            .map_err(|error| OpError::new(KafkaError::UnknownServerError, error.to_string()))?
+    ) -> BoxFuture<'a, OpResult<Promotion>> {
+        Box::pin(async move {
+            let (ops, context, name) = (self.clone(), context.clone(), name.to_owned());
+            // A client that disconnects must not leave a fence without a promotion.
+            let task = tokio::spawn(async move {
+                let details = json!({ "mirror": name, "request": request });
+                ops.administer(
+                    &context,
+                    "promote_mirror",
+                    details,
+                    ops.promote(&context, &name, &request),
+                )
+                .await
+            });
+            task.await
+                .map_err(|error| OpError::new(KafkaError::UnknownServerError, error.to_string()))?
+        })
     }
 
     async fn promote(
@@ -384,52 +387,54 @@ impl MirrorOps {
     ///
     /// # Errors
     /// Fails if the mirror does not exist, or a topic is still being reversed.
-    pub async fn fail_over_mirror(
-        &self,
-        context: &RequestContext,
-        name: &str,
+    pub fn fail_over_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        name: &'a str,
         request: FailOverMirrorRequest,
-    ) -> OpResult<Promotion> {
-        let details = json!({ "mirror": name, "request": request });
-        self.administer(context, "fail_over_mirror", details, async {
-            let mirror = self.mirror(name)?;
-            let before = self.facts().await.mirror_status(&mirror);
-            let (selected, _) = self.topics_to_end(name, &request.topics)?;
-            self.end(
-                context,
-                name,
-                selected.clone(),
-                MirrorPhase::FailingOver,
-                request.topics.is_empty(),
-            )
-            .await?;
-            let mut topics = self.sealed_topics(&mirror, &selected).await;
-            let earlier: BTreeMap<_, _> =
-                before.topics.iter().map(|it| (it.topic_id, it)).collect();
-            for (topic, earlier) in topics
-                .iter_mut()
-                .filter_map(|it| earlier.get(&it.topic_id).map(|earlier| (it, earlier)))
-            {
-                topic.lag_ms = earlier.lag_ms;
-                topic
-                    .partitions
+    ) -> BoxFuture<'a, OpResult<Promotion>> {
+        Box::pin(async move {
+            let details = json!({ "mirror": name, "request": request });
+            self.administer(context, "fail_over_mirror", details, async {
+                let mirror = self.mirror(name)?;
+                let before = self.facts().await.mirror_status(&mirror);
+                let (selected, _) = self.topics_to_end(name, &request.topics)?;
+                self.end(
+                    context,
+                    name,
+                    selected.clone(),
+                    MirrorPhase::FailingOver,
+                    request.topics.is_empty(),
+                )
+                .await?;
+                let mut topics = self.sealed_topics(&mirror, &selected).await;
+                let earlier: BTreeMap<_, _> =
+                    before.topics.iter().map(|it| (it.topic_id, it)).collect();
+                for (topic, earlier) in topics
                     .iter_mut()
-                    .zip(&earlier.partitions)
-                    .for_each(|(it, earlier)| it.lag_ms = earlier.lag_ms);
-            }
-            let skipped = before
-                .skipped_topics
-                .iter()
-                .map(|it| format!("topic {} was not copied: {}", it.name, it.reason));
-            let warnings = losses(&topics).into_iter().chain(skipped).collect();
-            Ok(Promotion {
-                topics,
-                groups: Vec::new(),
-                offsets_copied_at: before.synced_at,
-                warnings,
+                    .filter_map(|it| earlier.get(&it.topic_id).map(|earlier| (it, earlier)))
+                {
+                    topic.lag_ms = earlier.lag_ms;
+                    topic
+                        .partitions
+                        .iter_mut()
+                        .zip(&earlier.partitions)
+                        .for_each(|(it, earlier)| it.lag_ms = earlier.lag_ms);
+                }
+                let skipped = before
+                    .skipped_topics
+                    .iter()
+                    .map(|it| format!("topic {} was not copied: {}", it.name, it.reason));
+                let warnings = losses(&topics).into_iter().chain(skipped).collect();
+                Ok(Promotion {
+                    topics,
+                    groups: Vec::new(),
+                    offsets_copied_at: before.synced_at,
+                    warnings,
+                })
             })
+            .await
         })
-        .await
     }
 
     async fn end(

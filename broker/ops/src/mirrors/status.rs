@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{
@@ -77,23 +77,28 @@ impl MirrorOps {
     ///
     /// # Errors
     /// Fails unless the caller has Describe on the cluster.
-    pub async fn list_mirrors(&self, context: &RequestContext) -> OpResult<MirrorList> {
-        self.authorizer
-            .require_on_cluster(context, Operation::Describe)?;
-        if self.metadata.with_image(|it| it.mirrors.is_empty()) {
-            return Ok(MirrorList::default());
-        }
-        let facts = self.facts().await;
-        let mirrors = facts.image.mirrors.iter().map(|mirror| {
-            let mut status = self.visible_part(context, facts.mirror_status(mirror));
-            status
-                .topics
-                .iter_mut()
-                .for_each(|topic| topic.partitions.clear());
-            status
-        });
-        Ok(MirrorList {
-            mirrors: mirrors.collect(),
+    pub fn list_mirrors<'a>(
+        &'a self,
+        context: &'a RequestContext,
+    ) -> BoxFuture<'a, OpResult<MirrorList>> {
+        Box::pin(async move {
+            self.authorizer
+                .require_on_cluster(context, Operation::Describe)?;
+            if self.metadata.with_image(|it| it.mirrors.is_empty()) {
+                return Ok(MirrorList::default());
+            }
+            let facts = self.facts().await;
+            let mirrors = facts.image.mirrors.iter().map(|mirror| {
+                let mut status = self.visible_part(context, facts.mirror_status(mirror));
+                status
+                    .topics
+                    .iter_mut()
+                    .for_each(|topic| topic.partitions.clear());
+                status
+            });
+            Ok(MirrorList {
+                mirrors: mirrors.collect(),
+            })
         })
     }
 
@@ -101,24 +106,28 @@ impl MirrorOps {
     ///
     /// # Errors
     /// Fails unless the caller has Describe on the cluster, and the mirror exists.
-    pub async fn describe_mirror(
-        &self,
-        context: &RequestContext,
-        name: &str,
-    ) -> OpResult<MirrorStatus> {
-        self.authorizer
-            .require_on_cluster(context, Operation::Describe)?;
-        self.status(context, name).await
+    pub fn describe_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, OpResult<MirrorStatus>> {
+        Box::pin(async move {
+            self.authorizer
+                .require_on_cluster(context, Operation::Describe)?;
+            self.status(context, name).await
+        })
     }
 
-    pub(super) async fn status(
-        &self,
-        context: &RequestContext,
-        name: &str,
-    ) -> OpResult<MirrorStatus> {
-        let mirror = self.mirror(name)?;
-        let facts = self.facts().await;
-        Ok(self.visible_part(context, facts.mirror_status(&mirror)))
+    pub(super) fn status<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, OpResult<MirrorStatus>> {
+        Box::pin(async move {
+            let mirror = self.mirror(name)?;
+            let facts = self.facts().await;
+            Ok(self.visible_part(context, facts.mirror_status(&mirror)))
+        })
     }
 
     fn visible_part(&self, context: &RequestContext, mut status: MirrorStatus) -> MirrorStatus {

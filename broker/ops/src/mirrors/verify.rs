@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use trimaran_api::rest::mirrors::{Difference, Verification, VerifyCursor, VerifyMirrorRequest};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
@@ -39,60 +40,62 @@ impl MirrorOps {
     ///
     /// # Errors
     /// Fails without Alter on the cluster, or if either side cannot be read.
-    pub async fn verify_mirror(
-        &self,
-        context: &RequestContext,
-        name: &str,
+    pub fn verify_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        name: &'a str,
         request: VerifyMirrorRequest,
-    ) -> OpResult<Verification> {
-        self.authorizer
-            .require_on_cluster(context, Operation::Alter)?;
-        let (mirror, image) = (self.mirror(name)?, self.metadata.image());
-        let topics = select(&image, name, &request.topics)?;
-        let names: Vec<&str> = topics.iter().map(|(_, it)| it.name.as_str()).collect();
-        let mut source = source_of(&mirror).await?;
-        let cluster = Box::pin(source.describe(Some(&names))).await?;
-        let starts = Box::pin(source.offsets(&cluster, Boundary::Start)).await;
-        let ends = Box::pin(source.offsets(&cluster, Boundary::End)).await;
-        let result = Verification {
-            partitions_total: topics.iter().map(|(_, it)| it.partition_count()).sum(),
-            ..Verification::default()
-        };
-        let deadline = Instant::now() + STEP_TIME;
-        let mut verifier = Verifier {
-            ops: self,
-            image: &image,
-            source,
-            cluster,
-            starts,
-            ends,
-            deadline,
-            result,
-        };
-        for (mirrored, topic) in topics {
-            for partition in (0..topic.partition_count() as u32).map(PartitionIndex) {
-                let cursor = match &request.from {
-                    Some(from) if (&from.topic, from.partition) > (&topic.name, partition) => {
-                        continue;
+    ) -> BoxFuture<'a, OpResult<Verification>> {
+        Box::pin(async move {
+            self.authorizer
+                .require_on_cluster(context, Operation::Alter)?;
+            let (mirror, image) = (self.mirror(name)?, self.metadata.image());
+            let topics = select(&image, name, &request.topics)?;
+            let names: Vec<&str> = topics.iter().map(|(_, it)| it.name.as_str()).collect();
+            let mut source = source_of(&mirror).await?;
+            let cluster = Box::pin(source.describe(Some(&names))).await?;
+            let starts = Box::pin(source.offsets(&cluster, Boundary::Start)).await;
+            let ends = Box::pin(source.offsets(&cluster, Boundary::End)).await;
+            let result = Verification {
+                partitions_total: topics.iter().map(|(_, it)| it.partition_count()).sum(),
+                ..Verification::default()
+            };
+            let deadline = Instant::now() + STEP_TIME;
+            let mut verifier = Verifier {
+                ops: self,
+                image: &image,
+                source,
+                cluster,
+                starts,
+                ends,
+                deadline,
+                result,
+            };
+            for (mirrored, topic) in topics {
+                for partition in (0..topic.partition_count() as u32).map(PartitionIndex) {
+                    let cursor = match &request.from {
+                        Some(from) if (&from.topic, from.partition) > (&topic.name, partition) => {
+                            continue;
+                        }
+                        Some(from) if (&from.topic, from.partition) == (&topic.name, partition) => {
+                            from.clone()
+                        }
+                        _ => VerifyCursor {
+                            topic: topic.name.clone(),
+                            partition,
+                            offset: Offset::ZERO,
+                            end: None,
+                        },
+                    };
+                    verifier.result.next = Box::pin(verifier.verify(mirrored, cursor)).await?;
+                    if verifier.result.next.is_some() {
+                        return Ok(verifier.result);
                     }
-                    Some(from) if (&from.topic, from.partition) == (&topic.name, partition) => {
-                        from.clone()
-                    }
-                    _ => VerifyCursor {
-                        topic: topic.name.clone(),
-                        partition,
-                        offset: Offset::ZERO,
-                        end: None,
-                    },
-                };
-                verifier.result.next = Box::pin(verifier.verify(mirrored, cursor)).await?;
-                if verifier.result.next.is_some() {
-                    return Ok(verifier.result);
+                    verifier.result.partitions += 1;
                 }
-                verifier.result.partitions += 1;
             }
-        }
-        Ok(verifier.result)
+            Ok(verifier.result)
+        })
     }
 }
 

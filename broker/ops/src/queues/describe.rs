@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::{BoxFuture, join_all, try_join_all};
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
@@ -148,13 +148,15 @@ impl QueueOps {
     ///
     /// # Errors
     /// Fails if one of the coordinators has moved or does not respond.
-    pub async fn coordinated_queues(&self) -> OpResult<Vec<QueueDescription>> {
-        let coordinators = self.group_coordinators.all_local();
-        let queries = coordinators.iter().map(|it| it.send(SnapshotQueues));
-        let snapshots = try_join_all(queries.collect::<Vec<_>>()).await?;
-        Ok(self
-            .measure_all(snapshots.concat(), LEADER_TIMEOUT, Detail::Records)
-            .await)
+    pub fn coordinated_queues(&self) -> BoxFuture<'_, OpResult<Vec<QueueDescription>>> {
+        Box::pin(async move {
+            let coordinators = self.group_coordinators.all_local();
+            let queries = coordinators.iter().map(|it| it.send(SnapshotQueues));
+            let snapshots = try_join_all(queries.collect::<Vec<_>>()).await?;
+            Ok(self
+                .measure_all(snapshots.concat(), LEADER_TIMEOUT, Detail::Records)
+                .await)
+        })
     }
 
     /// Returns the queues of this broker's coordinators, except for those that do not respond in time.
@@ -185,52 +187,55 @@ impl QueueOps {
         stream::iter(queues).buffered(CONCURRENCY).collect().await
     }
 
-    async fn measure(
+    fn measure(
         &self,
         snapshot: QueueSnapshot,
         deadline: Instant,
         detail: Detail,
-    ) -> QueueDescription {
-        let (image, group) = (self.metadata.image(), snapshot.description);
-        let dead_letter_topic = self.share_settings(&group.group).dead_letter_topic;
-        let is_blocked = snapshot.dead_letter_error.is_some();
-        let partitions = group.partitions.iter().filter_map(|state| {
-            let topic = image.topics.get(state.partition.topic_id)?.name.clone();
-            let is_source = Some(&topic) != dead_letter_topic.as_ref();
-            is_source.then(|| self.measure_partition(topic, *state, is_blocked, deadline, detail))
-        });
-        let partitions = stream::iter(partitions.collect::<Vec<_>>());
-        let mut partitions: Vec<_> = partitions.buffered(CONCURRENCY).collect().await;
-        partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-        let mut dead_letters = None;
-        if let Some(topic) = dead_letter_topic {
-            let counts = match detail {
-                Detail::Offsets => None,
-                Detail::Records => {
-                    Box::pin(self.count_dead_letters(&group, &topic, deadline)).await
-                }
-            };
-            dead_letters = Some(DeadLetterStatus {
-                awaiting_redrive: counts.map(|(own, _)| own),
-                unrelated: counts.map_or(0, |(_, unrelated)| unrelated),
-                topic,
-                error: snapshot.dead_letter_error,
+    ) -> BoxFuture<'_, QueueDescription> {
+        Box::pin(async move {
+            let (image, group) = (self.metadata.image(), snapshot.description);
+            let dead_letter_topic = self.share_settings(&group.group).dead_letter_topic;
+            let is_blocked = snapshot.dead_letter_error.is_some();
+            let partitions = group.partitions.iter().filter_map(|state| {
+                let topic = image.topics.get(state.partition.topic_id)?.name.clone();
+                let is_source = Some(&topic) != dead_letter_topic.as_ref();
+                is_source
+                    .then(|| self.measure_partition(topic, *state, is_blocked, deadline, detail))
             });
-        }
-        let members = group.members.into_iter().map(|member| QueueMember {
-            member_id: member.member.to_string(),
-            client_id: member.client.id,
-            host: member.client.host,
-            topics: member.topics.into_iter().collect(),
-        });
-        QueueDescription {
-            group: group.group.to_string(),
-            coordinator: self.metadata.broker_id(),
-            members: members.collect(),
-            totals: QueueCounts::sum(partitions.iter().map(|it| &it.counts)),
-            dead_letters,
-            partitions,
-        }
+            let partitions = stream::iter(partitions.collect::<Vec<_>>());
+            let mut partitions: Vec<_> = partitions.buffered(CONCURRENCY).collect().await;
+            partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+            let mut dead_letters = None;
+            if let Some(topic) = dead_letter_topic {
+                let counts = match detail {
+                    Detail::Offsets => None,
+                    Detail::Records => {
+                        Box::pin(self.count_dead_letters(&group, &topic, deadline)).await
+                    }
+                };
+                dead_letters = Some(DeadLetterStatus {
+                    awaiting_redrive: counts.map(|(own, _)| own),
+                    unrelated: counts.map_or(0, |(_, unrelated)| unrelated),
+                    topic,
+                    error: snapshot.dead_letter_error,
+                });
+            }
+            let members = group.members.into_iter().map(|member| QueueMember {
+                member_id: member.member.to_string(),
+                client_id: member.client.id,
+                host: member.client.host,
+                topics: member.topics.into_iter().collect(),
+            });
+            QueueDescription {
+                group: group.group.to_string(),
+                coordinator: self.metadata.broker_id(),
+                members: members.collect(),
+                totals: QueueCounts::sum(partitions.iter().map(|it| &it.counts)),
+                dead_letters,
+                partitions,
+            }
+        })
     }
 
     async fn measure_partition(

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, ReadQuery, TimestampQuery};
 use trimaran_broker_cluster::peer::routing::RoutingError;
@@ -108,85 +109,89 @@ impl RecordOps {
     /// # Errors
     /// Fails without Read on the topic, or if the partition is unknown or has no reachable leader,
     /// the offset is out of range, or the first record cannot be encoded.
-    pub async fn poll_partition(
-        &self,
-        context: &RequestContext,
+    pub fn poll_partition<'a>(
+        &'a self,
+        context: &'a RequestContext,
         position: ReadPosition,
         bytes_max: usize,
         records_max: usize,
         wait: Duration,
         encoder: JsonEncoder,
-    ) -> OpResult<RecordPage> {
-        let bytes_max = bytes_max.clamp(1, READ_BYTES_MAX);
-        let mut read = first_read(self, context, position, bytes_max).await?;
-        read.records_max = records_max;
-        let mut deadline = Instant::now() + wait.min(Duration::from_millis(LONG_POLL_MS_MAX));
-        let mut backoff = Backoff::from_millis(2, 200);
-        loop {
-            read.wait = deadline.saturating_duration_since(Instant::now());
-            let reading = self.read_page(context, read.clone(), encoder);
-            let result = match read.wait.is_zero() {
-                true => Some(reading.await),
-                false => context.connection.while_open(reading).await,
-            };
-            let page = match result {
-                Some(Ok(page)) => page,
-                // Continue the long poll at the new leader.
-                Some(Err(error)) if is_leader_change(&error) && Instant::now() < deadline => {
-                    tokio::time::sleep(backoff.next_delay()).await;
-                    continue;
-                }
-                Some(Err(error)) => return Err(error),
-                None => {
-                    // The client's side of the connection has closed; return what is available now.
-                    deadline = Instant::now();
-                    continue;
-                }
-            };
-            // Markers and batches emptied by compaction contain no visible records. Skip them here;
-            // otherwise the client would get an empty response and request the same offset forever.
-            let Some(end) = page.end.filter(|end| page.count == 0 && *end > read.offset) else {
-                return Ok(page);
-            };
-            read.offset = end;
-            read.batch_bytes_max = bytes_max.max(READ_BYTES_MIN);
-        }
+    ) -> BoxFuture<'a, OpResult<RecordPage>> {
+        Box::pin(async move {
+            let bytes_max = bytes_max.clamp(1, READ_BYTES_MAX);
+            let mut read = first_read(self, context, position, bytes_max).await?;
+            read.records_max = records_max;
+            let mut deadline = Instant::now() + wait.min(Duration::from_millis(LONG_POLL_MS_MAX));
+            let mut backoff = Backoff::from_millis(2, 200);
+            loop {
+                read.wait = deadline.saturating_duration_since(Instant::now());
+                let reading = self.read_page(context, read.clone(), encoder);
+                let result = match read.wait.is_zero() {
+                    true => Some(reading.await),
+                    false => context.connection.while_open(reading).await,
+                };
+                let page = match result {
+                    Some(Ok(page)) => page,
+                    // Continue the long poll at the new leader.
+                    Some(Err(error)) if is_leader_change(&error) && Instant::now() < deadline => {
+                        tokio::time::sleep(backoff.next_delay()).await;
+                        continue;
+                    }
+                    Some(Err(error)) => return Err(error),
+                    None => {
+                        // The client's side of the connection has closed; return what is available now.
+                        deadline = Instant::now();
+                        continue;
+                    }
+                };
+                // Markers and batches emptied by compaction contain no visible records. Skip them here;
+                // otherwise the client would get an empty response and request the same offset forever.
+                let Some(end) = page.end.filter(|end| page.count == 0 && *end > read.offset) else {
+                    return Ok(page);
+                };
+                read.offset = end;
+                read.batch_bytes_max = bytes_max.max(READ_BYTES_MIN);
+            }
+        })
     }
 
     /// Returns up to `count` records without waiting for more, as one JSON array.
     ///
     /// # Errors
     /// Fails like [`RecordOps::poll_partition`], unless some records were read before the error.
-    pub async fn read_available_records(
-        &self,
-        context: &RequestContext,
+    pub fn read_available_records<'a>(
+        &'a self,
+        context: &'a RequestContext,
         position: ReadPosition,
         count: usize,
         encoder: JsonEncoder,
-    ) -> OpResult<Vec<u8>> {
-        let count = count.min(REQUEST_RECORDS_MAX);
-        let mut read = first_read(self, context, position, READ_BYTES_MAX).await?;
-        read.records_max = count;
-        let mut json = b"[]".to_vec();
-        while read.records_max > 0 && json.len() < READ_BYTES_MAX {
-            let bytes = read.records_max.saturating_mul(BYTES_PER_RECORD);
-            read.batch_bytes_max = bytes.clamp(READ_BYTES_MIN, READ_BYTES_MAX);
-            let reading = self.read_page(context, read.clone(), encoder);
-            let page = match reading.await {
-                Ok(page) => page,
-                // Return the records read so far. The next request will get the error.
-                Err(_) if read.records_max < count => break,
-                Err(error) => return Err(error),
-            };
-            let next = page.end.filter(|_| page.count == 0).unwrap_or(page.next);
-            append_json_array(&mut json, &page.encoded);
-            read.records_max -= page.count;
-            if next <= read.offset || next >= page.high_watermark {
-                break;
+    ) -> BoxFuture<'a, OpResult<Vec<u8>>> {
+        Box::pin(async move {
+            let count = count.min(REQUEST_RECORDS_MAX);
+            let mut read = first_read(self, context, position, READ_BYTES_MAX).await?;
+            read.records_max = count;
+            let mut json = b"[]".to_vec();
+            while read.records_max > 0 && json.len() < READ_BYTES_MAX {
+                let bytes = read.records_max.saturating_mul(BYTES_PER_RECORD);
+                read.batch_bytes_max = bytes.clamp(READ_BYTES_MIN, READ_BYTES_MAX);
+                let reading = self.read_page(context, read.clone(), encoder);
+                let page = match reading.await {
+                    Ok(page) => page,
+                    // Return the records read so far. The next request will get the error.
+                    Err(_) if read.records_max < count => break,
+                    Err(error) => return Err(error),
+                };
+                let next = page.end.filter(|_| page.count == 0).unwrap_or(page.next);
+                append_json_array(&mut json, &page.encoded);
+                read.records_max -= page.count;
+                if next <= read.offset || next >= page.high_watermark {
+                    break;
+                }
+                read.offset = next;
             }
-            read.offset = next;
-        }
-        Ok(json)
+            Ok(json)
+        })
     }
 
     /// Performs a single read at the partition's leader, and encodes its records.

@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 use trimaran_api::controller::{
@@ -69,19 +70,21 @@ impl SchemaOps {
     ///
     /// # Errors
     /// Fails with a retriable error if no controller is active, or if the image stays behind.
-    pub(crate) async fn catch_up_with_registry(&self) -> OpResult<()> {
-        let query = Box::pin(self.query_read_index());
-        let index = self.registry.barrier.read_index(query).await?;
-        self.metadata
-            .wait_until(|image| image.position.index >= index)
-            .await;
-        if self
-            .metadata
-            .with_image(|image| image.position.index < index)
-        {
-            return Err(possibly_stale("its metadata is behind"));
-        }
-        Ok(())
+    pub(crate) fn catch_up_with_registry(&self) -> BoxFuture<'_, OpResult<()>> {
+        Box::pin(async move {
+            let query = Box::pin(self.query_read_index());
+            let index = self.registry.barrier.read_index(query).await?;
+            self.metadata
+                .wait_until(|image| image.position.index >= index)
+                .await;
+            if self
+                .metadata
+                .with_image(|image| image.position.index < index)
+            {
+                return Err(possibly_stale("its metadata is behind"));
+            }
+            Ok(())
+        })
     }
 
     async fn query_read_index(&self) -> OpResult<u64> {

@@ -163,7 +163,7 @@ impl<'a> SchemaScope<'a> {
                 self.ops.codecs.run(usize::MAX, job).await?;
             if has_missed && may_catch_up {
                 drop(result);
-                let caught_up = Box::pin(self.ops.catch_up_with_registry()).await;
+                let caught_up = self.ops.catch_up_with_registry().await;
                 self.caught_up.get_or_init(|| caught_up);
             } else if registrations.has_pending() {
                 drop(result);

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use serde_json::json;
 use trimaran_api::controller::{RegisterSchema, SchemaChange, SchemaOutcome, SchemaRejectionKind};
 use trimaran_api::rest::schemas::error_codes;
@@ -251,43 +252,45 @@ impl SchemaOps {
     /// # Errors
     /// Fails without Write on the subject and Read on the referenced ones, if the schema is invalid or
     /// incompatible, if the mode forbids the change, or if the controllers fail.
-    pub async fn register_schema(
-        &self,
-        context: &RequestContext,
-        subject: &SubjectName,
+    pub fn register_schema<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        subject: &'a SubjectName,
         submission: SchemaSubmission,
         identity: ImportedIdentity,
-    ) -> OpResult<SubjectSchema> {
-        self.authorize_submission(context, Operation::Write, subject, &submission)?;
-        // The response to a request without a schema reveals the latest one.
-        if submission.text.trim().is_empty() {
-            self.authorize_submission(context, Operation::Read, subject, &submission)?;
-        }
-        let schema_type = submission.schema_type;
-        let registration = Arc::new(Registration {
-            subject: subject.clone(),
-            submission,
-            identity,
-        });
-        // Without a controller, producers can still start with the schemas that are registered.
-        let caught_up = self.catch_up_with_registry().await;
-        let result = match (self.plan_registration(&registration).await, caught_up) {
-            (Ok(Plan::Existing(existing)), _) => return Ok(existing),
-            (Ok(Plan::Propose(proposal)), _) => {
-                Box::pin(self.commit_registration(context, &registration, proposal)).await
+    ) -> BoxFuture<'a, OpResult<SubjectSchema>> {
+        Box::pin(async move {
+            self.authorize_submission(context, Operation::Write, subject, &submission)?;
+            // The response to a request without a schema reveals the latest one.
+            if submission.text.trim().is_empty() {
+                self.authorize_submission(context, Operation::Read, subject, &submission)?;
             }
-            (Err(error), Ok(())) | (Err(_), Err(error)) => Err(error),
-        };
-        let entry = result.as_ref().ok().map(|registered| registered.entry);
-        let details = json!({
-            "schema_type": schema_type,
-            "id": entry.map(|entry| entry.id),
-            "version": entry.map(|entry| entry.version),
-        });
-        let resource = subject_resource(subject);
-        self.authorizer
-            .audit_change(context, "register_schema", resource, details, &result);
-        result
+            let schema_type = submission.schema_type;
+            let registration = Arc::new(Registration {
+                subject: subject.clone(),
+                submission,
+                identity,
+            });
+            // Without a controller, producers can still start with the schemas that are registered.
+            let caught_up = self.catch_up_with_registry().await;
+            let result = match (self.plan_registration(&registration).await, caught_up) {
+                (Ok(Plan::Existing(existing)), _) => return Ok(existing),
+                (Ok(Plan::Propose(proposal)), _) => {
+                    Box::pin(self.commit_registration(context, &registration, proposal)).await
+                }
+                (Err(error), Ok(())) | (Err(_), Err(error)) => Err(error),
+            };
+            let entry = result.as_ref().ok().map(|registered| registered.entry);
+            let details = json!({
+                "schema_type": schema_type,
+                "id": entry.map(|entry| entry.id),
+                "version": entry.map(|entry| entry.version),
+            });
+            let resource = subject_resource(subject);
+            self.authorizer
+                .audit_change(context, "register_schema", resource, details, &result);
+            result
+        })
     }
 
     /// Returns whether this broker's image has a version of another registry. It changes nothing.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{BoxFuture, try_join_all};
 use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::problems::{Problem, Severity, kinds};
@@ -274,27 +274,29 @@ impl TransactionOps {
     /// A coordinator knows a partition from before the transaction's first record until after its
     /// marker. A transaction therefore hangs if the leader has it open both before and after a query
     /// in which no coordinator knows it.
-    async fn select_hanging(
+    fn select_hanging(
         &self,
         mut open: Vec<OpenTransaction>,
-    ) -> OpResult<Vec<OpenTransaction>> {
-        let running = self.query_coordinators(&open).await?;
-        open.retain(|transaction| !running.contains(&transaction.key()));
-        let mut hanging = Vec::new();
-        for unknown in open.chunk_by(|left, right| left.id == right.id) {
-            let id = unknown[0].id;
-            // This confirms the leadership. A deposed leader receives no marker.
-            if self.replicas.offsets(id).await.is_err() {
-                continue;
+    ) -> BoxFuture<'_, OpResult<Vec<OpenTransaction>>> {
+        Box::pin(async move {
+            let running = self.query_coordinators(&open).await?;
+            open.retain(|transaction| !running.contains(&transaction.key()));
+            let mut hanging = Vec::new();
+            for unknown in open.chunk_by(|left, right| left.id == right.id) {
+                let id = unknown[0].id;
+                // This confirms the leadership. A deposed leader receives no marker.
+                if self.replicas.offsets(id).await.is_err() {
+                    continue;
+                }
+                let mut still_open = self.open_transactions(id).await?;
+                still_open.retain(|transaction| {
+                    let mut earlier = unknown.iter();
+                    earlier.any(|earlier| earlier.first_offset == transaction.first_offset)
+                });
+                hanging.extend(still_open);
             }
-            let mut still_open = self.open_transactions(id).await?;
-            still_open.retain(|transaction| {
-                let mut earlier = unknown.iter();
-                earlier.any(|earlier| earlier.first_offset == transaction.first_offset)
-            });
-            hanging.extend(still_open);
-        }
-        Ok(hanging)
+            Ok(hanging)
+        })
     }
 
     /// Asks all transaction coordinators, because a log does not record transactional ids.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -97,34 +97,36 @@ impl LeaderProof {
     /// Confirms that no other electable replica has seen a later leader epoch. A replica becomes
     /// leader only after its own metadata shows the election, so this proves that no later leader
     /// was active when the call started.
-    async fn by_followers(
-        &self,
-        handle: &PartitionHandle,
+    fn by_followers<'a>(
+        &'a self,
+        handle: &'a PartitionHandle,
         epoch: Option<LeaderEpoch>,
-    ) -> Result<(), PartitionError> {
-        let (local, partition) = (self.context.broker_id, handle.id());
-        let deposed = || PartitionError::Deposed { partition };
-        let in_isr =
-            tokio::time::timeout(FOLLOWER_TIMEOUT, handle.followers_in_maximal_isr()).await;
-        let in_isr = in_isr.map_err(|_| PartitionError::Unconfirmed)?;
-        let mut electable = BTreeSet::from_iter(in_isr.ok_or_else(deposed)?);
-        let image = self.context.current_image();
-        let state = image.partition(partition).ok_or_else(deposed)?;
-        electable.extend(state.isr.iter().chain(&state.eligible_leader_replicas));
-        electable.remove(&local);
-        let views = join_all(
-            electable
-                .into_iter()
-                .map(|follower_id| self.follower_view(follower_id)),
-        )
-        .await;
-        // The followers compared their metadata with an image that may be newer than the one above.
-        let image = self.context.current_image();
-        let state = image.partition(partition).ok_or_else(deposed)?;
-        if state.leader != Some(local) || Some(state.leader_epoch) != epoch {
-            return Err(deposed());
-        }
-        check_follower_views(&views, partition, state.leader_epoch)
+    ) -> BoxFuture<'a, Result<(), PartitionError>> {
+        Box::pin(async move {
+            let (local, partition) = (self.context.broker_id, handle.id());
+            let deposed = || PartitionError::Deposed { partition };
+            let in_isr =
+                tokio::time::timeout(FOLLOWER_TIMEOUT, handle.followers_in_maximal_isr()).await;
+            let in_isr = in_isr.map_err(|_| PartitionError::Unconfirmed)?;
+            let mut electable = BTreeSet::from_iter(in_isr.ok_or_else(deposed)?);
+            let image = self.context.current_image();
+            let state = image.partition(partition).ok_or_else(deposed)?;
+            electable.extend(state.isr.iter().chain(&state.eligible_leader_replicas));
+            electable.remove(&local);
+            let views = join_all(
+                electable
+                    .into_iter()
+                    .map(|follower_id| self.follower_view(follower_id)),
+            )
+            .await;
+            // The followers compared their metadata with an image that may be newer than the one above.
+            let image = self.context.current_image();
+            let state = image.partition(partition).ok_or_else(deposed)?;
+            if state.leader != Some(local) || Some(state.leader_epoch) != epoch {
+                return Err(deposed());
+            }
+            check_follower_views(&views, partition, state.leader_epoch)
+        })
     }
 
     async fn follower_view(&self, follower: BrokerId) -> Option<FollowerView> {
@@ -145,18 +147,20 @@ impl LeaderProof {
     ///
     /// # Errors
     /// Returns `Deposed` if it does not, and the retriable `Unconfirmed` if no controller responds.
-    async fn by_controllers(
-        &self,
-        handle: &PartitionHandle,
+    fn by_controllers<'a>(
+        &'a self,
+        handle: &'a PartitionHandle,
         epoch: Option<LeaderEpoch>,
-    ) -> Result<(), PartitionError> {
-        let (network, partition) = (&self.context.network, handle.id());
-        let query = network.leadership(handle.topic(), CONFIRM_TIMEOUT);
-        let response = self.queries.run(partition, CONFIRM_TIMEOUT, query);
-        let response = response.await.flatten();
-        self.quorum_is_unavailable
-            .store(response.is_none(), Ordering::Relaxed);
-        check_leadership(response, partition, self.context.broker_id, epoch)
+    ) -> BoxFuture<'a, Result<(), PartitionError>> {
+        Box::pin(async move {
+            let (network, partition) = (&self.context.network, handle.id());
+            let query = network.leadership(handle.topic(), CONFIRM_TIMEOUT);
+            let response = self.queries.run(partition, CONFIRM_TIMEOUT, query);
+            let response = response.await.flatten();
+            self.quorum_is_unavailable
+                .store(response.is_none(), Ordering::Relaxed);
+            check_leadership(response, partition, self.context.broker_id, epoch)
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use trimaran_commit_log::{LogReader, ReadError};
@@ -42,38 +43,40 @@ impl Replicas {
     }
 
     /// Searches the bucket and the disk. Returns `None` if records have moved between them meanwhile.
-    async fn search_both_tiers(
-        &self,
-        handle: &PartitionHandle,
+    fn search_both_tiers<'a>(
+        &'a self,
+        handle: &'a PartitionHandle,
         query: TimestampQuery,
-    ) -> Result<Option<PartitionOffsets>, PartitionError> {
-        let offsets = self.offsets_of(handle).await?;
-        let (reader, before) = (handle.reader().clone(), offsets.high_watermark);
-        let status = handle.status();
-        let remote = handle.search_remote(query, &status).await?;
-        let found = match (remote, query) {
-            (Some(_), TimestampQuery::AtLeast(_)) => Ok(None),
-            _ => {
-                let search = move || search(&reader, query, before);
-                self.searches.run(handle, search).await?
+    ) -> BoxFuture<'a, Result<Option<PartitionOffsets>, PartitionError>> {
+        Box::pin(async move {
+            let offsets = self.offsets_of(handle).await?;
+            let (reader, before) = (handle.reader().clone(), offsets.high_watermark);
+            let status = handle.status();
+            let remote = handle.search_remote(query, &status).await?;
+            let found = match (remote, query) {
+                (Some(_), TimestampQuery::AtLeast(_)) => Ok(None),
+                _ => {
+                    let search = move || search(&reader, query, before);
+                    self.searches.run(handle, search).await?
+                }
+            };
+            if status.is_tiered && handle.reader().log_start() != status.local_start {
+                return Ok(None);
             }
-        };
-        if status.is_tiered && handle.reader().log_start() != status.local_start {
-            return Ok(None);
-        }
-        let is_later =
-            |it: &OffsetAndTimestamp| remote.is_none_or(|old| it.timestamp > old.timestamp);
-        let found = found.map(|local| local.filter(is_later).or(remote));
-        // A role change is published before any truncation, so an unchanged epoch proves that the
-        // result matches `offsets`.
-        if !leads_in(handle, offsets.leader_epoch) {
-            let error = KafkaError::NotLeaderOrFollower;
-            return Err(not_serving(&handle.topic().to_string(), error));
-        }
-        match found {
-            Ok(found) => Ok(Some(PartitionOffsets { found, ..offsets })),
-            Err(error) => Err(self.search_failed(handle, before, error).await),
-        }
+            let is_later =
+                |it: &OffsetAndTimestamp| remote.is_none_or(|old| it.timestamp > old.timestamp);
+            let found = found.map(|local| local.filter(is_later).or(remote));
+            // A role change is published before any truncation, so an unchanged epoch proves that the
+            // result matches `offsets`.
+            if !leads_in(handle, offsets.leader_epoch) {
+                let error = KafkaError::NotLeaderOrFollower;
+                return Err(not_serving(&handle.topic().to_string(), error));
+            }
+            match found {
+                Ok(found) => Ok(Some(PartitionOffsets { found, ..offsets })),
+                Err(error) => Err(self.search_failed(handle, before, error).await),
+            }
+        })
     }
 
     pub(super) async fn search_failed(

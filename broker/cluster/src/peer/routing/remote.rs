@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use http::header::CONTENT_TYPE;
 use trimaran_api::replica::append_stream::STREAMED_BYTES_MAX;
 use trimaran_api::replica::read_stream::{PartitionQuery, QueryResult};
@@ -69,52 +70,56 @@ impl Remote {
         }
     }
 
-    pub(super) async fn append(
-        &self,
-        callee: &Callee,
-        batches: &[RecordBatch],
+    pub(super) fn append<'a>(
+        &'a self,
+        callee: &'a Callee,
+        batches: &'a [RecordBatch],
         acks: RequiredAcks,
         timeout: Duration,
-    ) -> Result<AppendResponse, CallError> {
-        let batches = concatenate(batches);
-        if batches.len() <= STREAMED_BYTES_MAX {
-            return self.appends.append(callee, batches, acks, timeout).await;
-        }
-        let query = AppendQuery {
-            acks,
-            timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
-        };
-        let request = Request::post(callee.path(paths::PARTITION_APPEND))
-            .query(&query)
-            .header(CONTENT_TYPE, headers::RECORD_BATCHES)
-            .timeout(timeout.saturating_add(NETWORK_SLACK))
-            .body(batches);
-        self.peers
-            .call(callee.broker_id, &callee.address, request)
-            .await
+    ) -> BoxFuture<'a, Result<AppendResponse, CallError>> {
+        Box::pin(async move {
+            let batches = concatenate(batches);
+            if batches.len() <= STREAMED_BYTES_MAX {
+                return self.appends.append(callee, batches, acks, timeout).await;
+            }
+            let query = AppendQuery {
+                acks,
+                timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
+            };
+            let request = Request::post(callee.path(paths::PARTITION_APPEND))
+                .query(&query)
+                .header(CONTENT_TYPE, headers::RECORD_BATCHES)
+                .timeout(timeout.saturating_add(NETWORK_SLACK))
+                .body(batches);
+            self.peers
+                .call(callee.broker_id, &callee.address, request)
+                .await
+        })
     }
 
-    pub(super) async fn read(
-        &self,
-        callee: &Callee,
-        query: &ReadQuery,
-    ) -> Result<PartitionRecords, CallError> {
-        let limit = Duration::from_millis(query.wait_ms).saturating_add(NETWORK_SLACK * 4);
-        let response = self
-            .reads
-            .query(callee, PartitionQuery::Records(query.clone()), limit);
-        match response.await? {
-            Some((QueryResult::Records { bounds, aborted }, bytes)) => Ok(PartitionRecords {
-                bytes,
-                high_watermark: bounds.high_watermark,
-                last_stable: bounds.last_stable,
-                aborted,
-                log_start: bounds.log_start,
-                leader_epoch: bounds.leader_epoch,
-            }),
-            Some(_) => Err(callee.mismatched_response()),
-            None => Box::pin(self.read_without_stream(callee, query, limit)).await,
-        }
+    pub(super) fn read<'a>(
+        &'a self,
+        callee: &'a Callee,
+        query: &'a ReadQuery,
+    ) -> BoxFuture<'a, Result<PartitionRecords, CallError>> {
+        Box::pin(async move {
+            let limit = Duration::from_millis(query.wait_ms).saturating_add(NETWORK_SLACK * 4);
+            let response = self
+                .reads
+                .query(callee, PartitionQuery::Records(query.clone()), limit);
+            match response.await? {
+                Some((QueryResult::Records { bounds, aborted }, bytes)) => Ok(PartitionRecords {
+                    bytes,
+                    high_watermark: bounds.high_watermark,
+                    last_stable: bounds.last_stable,
+                    aborted,
+                    log_start: bounds.log_start,
+                    leader_epoch: bounds.leader_epoch,
+                }),
+                Some(_) => Err(callee.mismatched_response()),
+                None => Box::pin(self.read_without_stream(callee, query, limit)).await,
+            }
+        })
     }
 
     /// Reads from a leader of an earlier release, which takes a connection for each read.

@@ -209,41 +209,43 @@ impl PartitionRouter {
         Ok(self.query_offsets(partition, query).await?.log_start)
     }
 
-    async fn query_offsets(
+    fn query_offsets(
         &self,
         partition: TopicIdPartition,
         query: OffsetsQuery,
-    ) -> Result<PartitionOffsets, RoutingError> {
-        let deadline = Instant::now() + READ_TIMEOUT;
-        retry_until_deadline(
-            &self.image,
-            self.local_id,
-            partition,
-            deadline,
-            |location| async {
-                match self.callee(location, partition) {
-                    None if query.log_start_only => self
-                        .local
-                        .offsets_with_start(partition)
-                        .await
-                        .map_err(failed_idempotent_request),
-                    None => self
-                        .local
-                        .query_offsets(partition, query.timestamp)
-                        .await
-                        .map_err(failed_idempotent_request),
-                    Some(callee) => {
-                        let timeout = deadline.saturating_duration_since(Instant::now());
-                        let call = self.remote.offsets(&callee, query, timeout);
-                        let call = self
-                            .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
-                            .await;
-                        call.map_err(failed_idempotent_request)
+    ) -> BoxFuture<'_, Result<PartitionOffsets, RoutingError>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + READ_TIMEOUT;
+            retry_until_deadline(
+                &self.image,
+                self.local_id,
+                partition,
+                deadline,
+                |location| async {
+                    match self.callee(location, partition) {
+                        None if query.log_start_only => self
+                            .local
+                            .offsets_with_start(partition)
+                            .await
+                            .map_err(failed_idempotent_request),
+                        None => self
+                            .local
+                            .query_offsets(partition, query.timestamp)
+                            .await
+                            .map_err(failed_idempotent_request),
+                        Some(callee) => {
+                            let timeout = deadline.saturating_duration_since(Instant::now());
+                            let call = self.remote.offsets(&callee, query, timeout);
+                            let call = self
+                                .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
+                                .await;
+                            call.map_err(failed_idempotent_request)
+                        }
                     }
-                }
-            },
-        )
-        .await
+                },
+            )
+            .await
+        })
     }
 
     /// Deletes the records before an offset on the leader and returns the new log start offset. The
@@ -251,36 +253,38 @@ impl PartitionRouter {
     ///
     /// # Errors
     /// Returns the leader's error, or an error if no leader was reachable.
-    pub async fn delete_records(
+    pub fn delete_records(
         &self,
         partition: TopicIdPartition,
         before: Offset,
         deadline: Instant,
-    ) -> Result<Offset, RoutingError> {
-        retry_until_deadline(
-            &self.image,
-            self.local_id,
-            partition,
-            deadline,
-            |location| async {
-                let timeout = deadline.saturating_duration_since(Instant::now());
-                match self.callee(location, partition) {
-                    None => {
-                        let deleted = self.local.delete_records(partition, before, timeout);
-                        deleted.await.map_err(failed_idempotent_request)
+    ) -> BoxFuture<'_, Result<Offset, RoutingError>> {
+        Box::pin(async move {
+            retry_until_deadline(
+                &self.image,
+                self.local_id,
+                partition,
+                deadline,
+                |location| async {
+                    let timeout = deadline.saturating_duration_since(Instant::now());
+                    match self.callee(location, partition) {
+                        None => {
+                            let deleted = self.local.delete_records(partition, before, timeout);
+                            deleted.await.map_err(failed_idempotent_request)
+                        }
+                        Some(callee) => {
+                            let call = self.remote.delete_records(&callee, before, timeout);
+                            let call = self
+                                .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
+                                .await;
+                            let deleted = call.map_err(failed_idempotent_request)?;
+                            Ok(deleted.log_start)
+                        }
                     }
-                    Some(callee) => {
-                        let call = self.remote.delete_records(&callee, before, timeout);
-                        let call = self
-                            .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
-                            .await;
-                        let deleted = call.map_err(failed_idempotent_request)?;
-                        Ok(deleted.log_start)
-                    }
-                }
-            },
-        )
-        .await
+                },
+            )
+            .await
+        })
     }
 }
 

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
@@ -232,85 +233,90 @@ impl RecordOps {
     /// # Errors
     /// Fails if the caller has lost Write on the topic, if the topic has been deleted, or if it is
     /// uncertain whether a schema that the topic's validation needs exists.
-    pub async fn prepare_records(
-        &self,
-        context: &RequestContext,
-        chunk: RecordChunk<'_>,
-    ) -> OpResult<(PreparedRecords, RejectedRecords)> {
-        self.reject_denied_write(context, &chunk.topic.name)?;
-        let causes = self.validate_drafts(context, &chunk.topic.name, &chunk.drafts);
-        let mut causes = causes.await?.into_iter();
-        let (image, now) = (self.metadata.image(), chunk.received_at);
-        let Some(topic) = image.topics.get(chunk.topic.id) else {
-            let message = format!("topic {} no longer exists", chunk.topic.name);
-            let error = OpError::new(KafkaError::UnknownTopicOrPartition, message);
-            let error = error.with_reason(Reason::UnknownTopic);
-            return Err(error.with_retriable(false));
-        };
-        let (mut drafts, mut rejected) = (chunk.drafts, Vec::new());
-        let mut index = 0;
-        drafts.retain(|draft| {
-            let schema_error = causes.next().flatten().map(RecordError::SchemaValidation);
-            let error = validate_for_topic(&image, topic, draft, now).err();
-            let error = error.or(schema_error);
-            let is_valid = error.is_none();
-            rejected.extend(error.map(|error| (index, error)));
-            index += 1;
-            is_valid
-        });
-        let key = chunk.key.map(|key| self.scope_key(context, *key));
-        let mode = match &key {
-            Some(key) => DeliveryMode::Keyed(key),
-            None => DeliveryMode::Once {
-                sticky: self.sticky_partition(topic, drafts.iter().map(Draft::payload_bytes).sum()),
-            },
-        };
-        // Records that pass `validate_for_topic` cannot fail here.
-        let prepared = PreparedRecords::build(&image, topic, &drafts, now, mode)
-            .map_err(|(_, error)| OpError::new(KafkaError::InvalidRecord, error.to_string()))?;
-        Ok((prepared, rejected))
+    pub fn prepare_records<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        chunk: RecordChunk<'a>,
+    ) -> BoxFuture<'a, OpResult<(PreparedRecords, RejectedRecords)>> {
+        Box::pin(async move {
+            self.reject_denied_write(context, &chunk.topic.name)?;
+            let causes = self.validate_drafts(context, &chunk.topic.name, &chunk.drafts);
+            let mut causes = causes.await?.into_iter();
+            let (image, now) = (self.metadata.image(), chunk.received_at);
+            let Some(topic) = image.topics.get(chunk.topic.id) else {
+                let message = format!("topic {} no longer exists", chunk.topic.name);
+                let error = OpError::new(KafkaError::UnknownTopicOrPartition, message);
+                let error = error.with_reason(Reason::UnknownTopic);
+                return Err(error.with_retriable(false));
+            };
+            let (mut drafts, mut rejected) = (chunk.drafts, Vec::new());
+            let mut index = 0;
+            drafts.retain(|draft| {
+                let schema_error = causes.next().flatten().map(RecordError::SchemaValidation);
+                let error = validate_for_topic(&image, topic, draft, now).err();
+                let error = error.or(schema_error);
+                let is_valid = error.is_none();
+                rejected.extend(error.map(|error| (index, error)));
+                index += 1;
+                is_valid
+            });
+            let key = chunk.key.map(|key| self.scope_key(context, *key));
+            let mode = match &key {
+                Some(key) => DeliveryMode::Keyed(key),
+                None => DeliveryMode::Once {
+                    sticky: self
+                        .sticky_partition(topic, drafts.iter().map(Draft::payload_bytes).sum()),
+                },
+            };
+            // Records that pass `validate_for_topic` cannot fail here.
+            let prepared = PreparedRecords::build(&image, topic, &drafts, now, mode)
+                .map_err(|(_, error)| OpError::new(KafkaError::InvalidRecord, error.to_string()))?;
+            Ok((prepared, rejected))
+        })
     }
 
     /// Sends prepared records to their leaders, and returns one result for each, in order. The
     /// permission was checked when they were prepared.
-    pub async fn append_records(
-        &self,
-        context: &RequestContext,
+    pub fn append_records<'a>(
+        &'a self,
+        context: &'a RequestContext,
         records: PreparedRecords,
         acks: RequiredAcks,
-    ) -> Vec<Option<RecordResult>> {
-        // Only the batches are held during the wait, and the share of the body covers them.
-        let (work_bytes, mut share) = (
-            records.count * RESULT_BYTES + records.partitions.len() * APPEND_BYTES,
-            None,
-        );
-        if work_bytes > MemoryBudgets::UNCHARGED_BYTES_MAX {
-            let share = share.insert(self.memory.for_work(&context.principal).share());
-            Box::pin(share.grow_when_free(work_bytes)).await;
-        }
-        let target = ProduceTarget {
-            traffic: &self.traffic,
-            router: &self.router,
-            codecs: &self.codecs,
-            compression: records.compression,
-            topic_id: records.topic_id,
-            key: records.key.as_ref(),
-            acks,
-            context,
-        };
-        let results = send(target, records.partitions, records.count).await;
-        if let Some(error) = results
-            .iter()
-            .flatten()
-            .find_map(|it| it.result.as_ref().err())
-        {
-            self.traffic.notable.record_failed_produce(
-                context,
-                &self.topic_label(records.topic_id),
-                error,
+    ) -> BoxFuture<'a, Vec<Option<RecordResult>>> {
+        Box::pin(async move {
+            // Only the batches are held during the wait, and the share of the body covers them.
+            let (work_bytes, mut share) = (
+                records.count * RESULT_BYTES + records.partitions.len() * APPEND_BYTES,
+                None,
             );
-        }
-        results
+            if work_bytes > MemoryBudgets::UNCHARGED_BYTES_MAX {
+                let share = share.insert(self.memory.for_work(&context.principal).share());
+                Box::pin(share.grow_when_free(work_bytes)).await;
+            }
+            let target = ProduceTarget {
+                traffic: &self.traffic,
+                router: &self.router,
+                codecs: &self.codecs,
+                compression: records.compression,
+                topic_id: records.topic_id,
+                key: records.key.as_ref(),
+                acks,
+                context,
+            };
+            let results = send(target, records.partitions, records.count).await;
+            if let Some(error) = results
+                .iter()
+                .flatten()
+                .find_map(|it| it.result.as_ref().err())
+            {
+                self.traffic.notable.record_failed_produce(
+                    context,
+                    &self.topic_label(records.topic_id),
+                    error,
+                );
+            }
+            results
+        })
     }
 
     /// Returns the size limit of a produce body.
