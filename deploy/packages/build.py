@@ -77,7 +77,7 @@ def build_wheel(release: Path, version: str, processor: str, output: Path) -> No
 
 def build_npm_package(release: Path, version: str, processor: str, output: Path) -> None:
     manifest = json.loads((HERE / "npm/package.json").read_text())
-    manifest |= {"version": version, "description": SUMMARY, "os": ["linux"], "cpu": [processor]}
+    manifest |= {"version": version, "description": SUMMARY, "os": ["linux"], "cpu": [processor], "libc": ["glibc"]}
     files = {"package.json": json.dumps(manifest, indent=2).encode(), "bin/trimaran": (release / "trimaran").read_bytes()}
     files |= {path.name: path.read_bytes() for path in sorted(HERE.glob("npm/index.*"))}
     files |= {name: (release / name).read_bytes() for name in LICENCES}

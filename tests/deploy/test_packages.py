@@ -1,9 +1,11 @@
 """Builds the archive, the wheel and the npm package from the program under test, and uses them outside the checkout."""
 
+import json
 import os
 import re
 import shutil
 import site
+import subprocess
 import sys
 from pathlib import Path
 
@@ -67,7 +69,7 @@ def test_three_steps_of_the_readme(installation: str, request: pytest.FixtureReq
 @pytest.mark.skipif(not RELEASE, reason="only `make dist` links the libraries statically")
 def test_release_needs_only_the_c_library(packages: Path, unpacked: Path) -> None:
     assert not re.search("libssl|libcrypto|libstdc", run("ldd", unpacked / "trimaran"))
-    assert list(packages.glob("*-manylinux_2_*.whl"))
+    assert list(packages.glob("*-manylinux_2_34_*.whl")), "deploy/README.md promises glibc 2.34"
 
 
 def test_python_examples_pass(wheel_programs: Path, tmp_path: Path) -> None:
@@ -87,6 +89,52 @@ def test_invalid_setting_is_named(packages: Path, wheel_programs: Path, npm_prog
         run(wheel_programs / "python", "-c", "import trimaran; trimaran.Cluster(settings={'node.id': 'first'})")
     with pytest.raises(AssertionError, match="(?s)did not start.*node.id"):
         run("node", "-e", "require('trimaran').start({settings: {'node.id': 'first'}})", cwd=packages)
+    with pytest.raises(AssertionError, match="unknown option 'broker'"):
+        run("node", "-e", "require('trimaran').start({broker: 3})", cwd=packages)
+
+
+def test_commands_keep_the_bytes_of_records_and_control_their_own_cluster(packages: Path, tmp_path: Path) -> None:
+    run(sys.executable, "-m", "pip", "install", "--no-index", "--target", tmp_path, *packages.glob("*.whl"))
+    script = r"""
+import confluent_kafka, trimaran
+with trimaran.Cluster() as cluster:
+    assert cluster.directory.stat().st_mode & 0o777 == 0o700
+    assert str(cluster.directory) in cluster.run("dev", "status", "--json")
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap_servers})
+    producer.produce("orders", b"a\r\n\xff")
+    producer.flush(60)
+    assert cluster.run("consume", "orders", "--format=value") == "a\r\n\udcff\n"
+"""
+    run(sys.executable, "-c", script, cwd=tmp_path)
+
+
+def test_cluster_takes_its_ports_in_turn_and_lives_as_long_as_a_non_blocking_input(unpacked: Path, tmp_path: Path) -> None:
+    counter = tmp_path / ".cache/trimaran/next-port-block"
+    counter.parent.mkdir(parents=True)
+    counter.write_text("120")
+    program = unpacked / "trimaran"
+    command = [program, "dev", "--ephemeral", "--controllers=1", "--brokers=1"]
+    reading, writing = os.pipe2(os.O_NONBLOCK)
+    with subprocess.Popen(command, stdin=reading, stdout=subprocess.PIPE, env={"HOME": tmp_path}) as cluster, open(writing):
+        os.close(reading)
+        summary = json.loads(cluster.stdout.readline())
+        run(program, "--server", summary["http_urls"][0], "topic", "create", "orders")
+    block = int(counter.read_text()) - 121
+    assert summary["bootstrap_servers"].endswith(f":{20_067 + 100 * block}")
+
+
+def test_forked_worker_does_not_keep_the_cluster_of_a_killed_test(wheel_programs: Path) -> None:
+    script = """
+import os, time, trimaran
+cluster = trimaran.Cluster()
+if os.fork():
+    os._exit(0)
+deadline = time.monotonic() + 90
+while cluster.directory.exists() and time.monotonic() < deadline:
+    time.sleep(0.1)
+print(cluster.directory.exists())
+"""
+    assert subprocess.check_output([wheel_programs / "python", "-c", script]) == b"False\n"
 
 
 def test_twenty_clusters_start_at_once_and_end_with_their_process(packages: Path, npm_programs: Path, tmp_path: Path) -> None:
@@ -119,7 +167,7 @@ def test_archive_has_the_files_that_its_readme_names(unpacked: Path) -> None:
     readme = (unpacked / "README.md").read_text()
     links = re.findall(r"\]\(([^)#]+)", readme)
     assert {"deploy/compose", "deploy/helm", "deploy/monitoring"} <= set(links)
-    for path in [*links, "trimaran-broker", "trimaran-controller"]:
+    for path in [*links, "trimaran-broker", "trimaran-controller", "deploy/proxy"]:
         assert (unpacked / path).exists(), path
     assert re.search(r"need glibc 2\.\d+ or later", readme)
 

@@ -2,8 +2,11 @@
 //!
 //! The system closes the standard input however that test ends, so even a killed one leaves nothing behind.
 
+use std::fs::Permissions;
 use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
@@ -16,9 +19,19 @@ use super::up::{summary, supervise};
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
 
+const KEEP_LOGS: &str =
+    "trimaran dev with these options but without --ephemeral, which keeps the log files";
+
+/// How often a non-blocking standard input is read.
+const INPUT_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 pub(super) async fn run(arguments: UpArguments, printer: Printer) -> Result {
     let signals = Signals::install()?;
-    let directory = tempfile::TempDir::with_prefix("trimaran-").map_err(|error| {
+    let mut builder = tempfile::Builder::new();
+    builder
+        .prefix("trimaran-")
+        .permissions(Permissions::from_mode(0o700));
+    let directory = builder.tempdir().map_err(|error| {
         Failure::failed(format!("cannot create a temporary directory: {error}"))
             .try_next("another directory in TMPDIR")
     })?;
@@ -46,7 +59,7 @@ async fn run_in(
     .await?;
     let serve = async {
         let views = tokio::select! {
-            ready = cluster.wait_until_ready() => ready?,
+            ready = cluster.wait_until_ready() => ready.map_err(|failure| failure.try_next(KEEP_LOGS))?,
             () = signals.next() => return Ok(()),
         };
         printer.json_line(&summary(&cluster, &views))?;
@@ -66,7 +79,13 @@ async fn run_in(
 /// Completes when the standard input has ended. Tokio's own reader would keep the runtime from stopping.
 async fn end_of_input() {
     let (sender, ended) = oneshot::channel();
-    std::thread::spawn(move || sender.send(io::copy(&mut io::stdin(), &mut io::sink())));
-    // An unreadable input counts as closed.
+    std::thread::spawn(move || {
+        // Any other error counts as the end.
+        let is_still_open = |error: io::Error| error.kind() == io::ErrorKind::WouldBlock;
+        while io::copy(&mut io::stdin(), &mut io::sink()).is_err_and(is_still_open) {
+            std::thread::sleep(INPUT_POLL_INTERVAL);
+        }
+        sender.send(())
+    });
     let _ = ended.await;
 }

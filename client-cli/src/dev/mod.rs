@@ -43,6 +43,8 @@ use node_view::{HEADER, NodeView, row};
 
 /// The default directory of a development cluster.
 pub(crate) const DEFAULT_DIRECTORY: &str = ".trimaran-dev";
+/// The variable that selects another cluster for the commands that control a running one.
+const DIRECTORY_VARIABLE: &str = "TRIMARAN_DEV_DATA";
 
 /// Start a cluster, or control the running one.
 #[derive(Debug, Args)]
@@ -99,13 +101,13 @@ enum DevCommand {
     /// Add a broker permanently; 'trimaran rebalance --execute' moves replicas to it.
     AddBroker {
         /// The cluster's directory.
-        #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
+        #[arg(long, value_name = "DIR", env = DIRECTORY_VARIABLE, default_value = DEFAULT_DIRECTORY)]
         data: PathBuf,
     },
     /// Show the nodes and their processes.
     Status {
         /// The cluster's directory.
-        #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
+        #[arg(long, value_name = "DIR", env = DIRECTORY_VARIABLE, default_value = DEFAULT_DIRECTORY)]
         data: PathBuf,
     },
     /// Run a node that exits with its parent. Used internally by `dev`.
@@ -125,7 +127,7 @@ struct NodeArguments {
     /// The node name, such as broker-2 or controller-1.
     node: DevNodeName,
     /// The cluster's directory.
-    #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
+    #[arg(long, value_name = "DIR", env = DIRECTORY_VARIABLE, default_value = DEFAULT_DIRECTORY)]
     data: PathBuf,
 }
 

@@ -1,10 +1,10 @@
 //! Allocates the ports of a development cluster.
 
+use std::fs::File;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
 use std::ops::Range;
-
-use rand::seq::SliceRandom as _;
+use std::os::unix::fs::FileExt as _;
 
 use crate::failure::{Failure, Result};
 
@@ -29,6 +29,32 @@ const KAFKA_OFFSET: u16 = 60;
 /// The ports of ephemeral clusters. An outgoing connection cannot take one while its node is down.
 const BLOCK_RANGE: Range<u16> = 20_000..32_000;
 const BLOCK_PORTS: u16 = 100;
+/// Where the successive clusters in one block begin.
+const BASE_OFFSETS: [u16; 4] = [1, 7, 13, 19];
+
+/// The file that tells a user's next ephemeral cluster whose turn it is. Without it, the ports are random.
+struct StartCounter(File);
+
+impl StartCounter {
+    fn lock() -> Option<Self> {
+        let directory = std::env::home_dir()?.join(".cache/trimaran");
+        std::fs::create_dir_all(&directory).ok()?;
+        let mut options = File::options();
+        options.read(true).write(true).create(true).truncate(false);
+        let file = options.open(directory.join("next-port-block")).ok()?;
+        file.lock().ok()?;
+        Some(Self(file))
+    }
+
+    fn read(&mut self) -> Option<usize> {
+        let text = std::io::read_to_string(&mut self.0).ok()?;
+        text.trim().parse::<u16>().ok().map(usize::from)
+    }
+
+    fn write(&self, turn: usize) {
+        let _ = self.0.write_all_at(format!("{turn:5}\n").as_bytes(), 0);
+    }
+}
 
 /// The ports of one ephemeral cluster. A block belongs to the process that listens on its first port,
 /// so any number of clusters can start at once.
@@ -40,19 +66,31 @@ pub(super) struct PortBlock {
 }
 
 impl PortBlock {
-    /// Reserves a random block, so that the clients of an earlier test are unlikely to reach this cluster.
+    /// Reserves the next free block in turn, because the clients of an earlier test may still be retrying.
     pub(super) fn reserve() -> Result<Self> {
         let mut candidates: Vec<u16> = BLOCK_RANGE.step_by(BLOCK_PORTS.into()).collect();
-        candidates.shuffle(&mut rand::rng());
-        let block = candidates.into_iter().find_map(|first| {
-            let owner = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).ok()?;
-            let base = first + 1;
-            let is_free = (base..first + BLOCK_PORTS).all(|port| probe_range(port, 1).is_ok());
-            is_free.then_some(Self {
-                base,
-                _owner: owner,
-            })
-        });
+        let block_count = candidates.len();
+        let mut counter = StartCounter::lock();
+        let turn = counter
+            .as_mut()
+            .and_then(StartCounter::read)
+            .unwrap_or_else(|| rand::random::<u16>().into());
+        candidates.rotate_left(turn % block_count);
+        let block = candidates
+            .into_iter()
+            .zip(turn..)
+            .find_map(|(first, turn)| {
+                let owner = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).ok()?;
+                let base = first + BASE_OFFSETS[turn / block_count % BASE_OFFSETS.len()];
+                let is_free = (base..first + BLOCK_PORTS).all(|port| probe_range(port, 1).is_ok());
+                if let Some(counter) = &counter {
+                    counter.write((turn + 1) % (block_count * BASE_OFFSETS.len()));
+                }
+                is_free.then_some(Self {
+                    base,
+                    _owner: owner,
+                })
+            });
         block.ok_or_else(|| {
             let Range { start, end } = BLOCK_RANGE;
             Failure::failed(format!(

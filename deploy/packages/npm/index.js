@@ -33,7 +33,12 @@ class Cluster {
 
   /** @param {readonly string[]} args */
   async run(args, input = "") {
-    const env = { ...environment(), TRIMARAN_SERVER: this.httpUrls.join(","), XDG_CONFIG_HOME: this.directory };
+    const env = {
+      ...environment(),
+      TRIMARAN_SERVER: this.httpUrls.join(","),
+      TRIMARAN_DEV_DATA: this.directory,
+      XDG_CONFIG_HOME: this.directory,
+    };
     const running = promisify(execFile)(executable, args, { env, maxBuffer: Number.POSITIVE_INFINITY });
     // A command may exit without reading its input. Its exit status decides the result.
     running.child.stdin?.on("error", () => {}).end(input);
@@ -75,12 +80,14 @@ class Cluster {
    * @returns {Promise<{node: string, state: string, detail: string | null}[]>}
    */
   async #control(...args) {
-    return JSON.parse(await this.run(["dev", ...args, `--data=${this.directory}`, "--json"]));
+    return JSON.parse(await this.run(["dev", ...args, "--json"]));
   }
 }
 
 /** @type {typeof import("./index").start} */
-async function start({ brokers = 1, controllers = 1, settings = {} } = {}) {
+async function start({ brokers = 1, controllers = 1, settings = {}, ...others } = {}) {
+  const [unknown] = Object.keys(others);
+  if (unknown) throw new TypeError(`unknown option '${unknown}'; the options are brokers, controllers and settings`);
   const args = ["dev", "--ephemeral", `--brokers=${brokers}`, `--controllers=${controllers}`];
   args.push(...Object.entries(settings).map(([key, value]) => `--set=${key}=${value}`));
   const supervisor = spawn(executable, args, { env: environment(), detached: true });

@@ -23,6 +23,9 @@ class TrimaranError(Exception):
 @cache
 def executable() -> Path:
     """Returns the program of this package, which need not be on the PATH."""
+    # After `pip install --target`, the recorded path lies outside the installation.
+    if (beside := Path(__file__).resolve().parent.parent / "bin/trimaran").is_file():
+        return beside
     for file in metadata.files("trimaran") or []:
         if file.name == "trimaran":
             return Path(file.locate()).resolve()
@@ -54,7 +57,9 @@ class Cluster:
                 env=_environment(),
                 start_new_session=True,
             )
-            assert self._process.stdout
+            assert self._process.stdin and self._process.stdout
+            # A forked worker that outlives this process must not keep the cluster alive.
+            os.register_at_fork(after_in_child=self._process.stdin.close)
             line = self._process.stdout.readline()
             if not line:
                 self.close()
@@ -71,11 +76,18 @@ class Cluster:
 
     def run(self, *arguments: str, input: str = "") -> str:
         """Runs a `trimaran` command against this cluster, and returns its output."""
-        environment = _environment() | {"TRIMARAN_SERVER": ",".join(self.http_urls), "XDG_CONFIG_HOME": str(self.directory)}
-        result = subprocess.run([executable(), *arguments], input=input, env=environment, capture_output=True, encoding="utf-8")
+        environment = _environment() | {
+            "TRIMARAN_SERVER": ",".join(self.http_urls),
+            "TRIMARAN_DEV_DATA": str(self.directory),
+            "XDG_CONFIG_HOME": str(self.directory),
+        }
+        # Text mode would translate the line ends in records.
+        encoded = input.encode(errors="surrogateescape")
+        result = subprocess.run([executable(), *arguments], input=encoded, env=environment, capture_output=True)
         if result.returncode != 0:
-            raise TrimaranError(f"trimaran {' '.join(arguments)}: {(result.stderr or result.stdout).strip()}")
-        return result.stdout
+            cause = (result.stderr or result.stdout).decode(errors="replace").strip()
+            raise TrimaranError(f"trimaran {' '.join(arguments)}: {cause}")
+        return result.stdout.decode(errors="surrogateescape")
 
     def kill_broker(self, broker: int) -> None:
         """Kills a broker with SIGKILL. Brokers are numbered from 1."""
@@ -100,12 +112,11 @@ class Cluster:
 
     def close(self) -> None:
         """Kills the nodes and deletes their data. Further calls do nothing."""
-        # Closing the input is not enough, because a forked process may hold a copy of the pipe.
         with self._process:
             self._process.terminate()
 
     def _control(self, *arguments: str) -> str:
-        return self.run("dev", *arguments, f"--data={self.directory}", "--json")
+        return self.run("dev", *arguments, "--json")
 
     def __enter__(self) -> Self:
         return self
