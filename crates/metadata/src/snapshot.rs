@@ -187,8 +187,43 @@ pub fn is_portable(record: &MetadataRecord) -> bool {
             ConfigResourceType::Broker => config.resource_name.is_empty(),
             ConfigResourceType::Group => true,
         },
-        R::AccessControlEntry(_) | R::UserScramCredential(_) | R::ClientQuota(_) => true,
-        _ => record.is_of_schema_registry(),
+        R::AccessControlEntry(_)
+        | R::UserScramCredential(_)
+        | R::ClientQuota(_)
+        | R::Schema(_)
+        | R::RetiredSchemaId(_)
+        | R::ReservedSchemaIds(_)
+        | R::SchemaOptions(_)
+        | R::SubjectVersion(_)
+        | R::DeleteSubjectVersions(_)
+        | R::SchemaCompatibility(_)
+        | R::SchemaMode(_) => true,
+        // A backup describes topics without their replicas.
+        R::Topic(_)
+        | R::Partition(_)
+        | R::RemotePartition(_)
+        | R::SoftDeleteTopic(_)
+        | R::DeferredMarker(_) => false,
+        // These belong to one cluster.
+        R::RegisterBroker(_)
+        | R::LogDirectories(_)
+        | R::ProducerIds(_)
+        | R::FeatureLevel(_)
+        | R::Mirror(_)
+        | R::MirrorTopic(_)
+        | R::MirrorPartition(_)
+        | R::MirrorAcl(_) => false,
+        // A snapshot has only the results of these changes.
+        R::UnregisterBroker(_)
+        | R::BrokerRegistrationChange(_)
+        | R::RemoveTopic(_)
+        | R::RestoreTopic(_)
+        | R::PartitionChange(_)
+        | R::RemoveAccessControlEntry(_)
+        | R::RemoveUserScramCredential(_)
+        | R::RemoveMirror(_)
+        | R::Annotation(_)
+        | R::NoOp(_) => false,
     }
 }
 

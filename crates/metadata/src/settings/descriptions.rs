@@ -1,68 +1,19 @@
 //! One-sentence descriptions of the settings, which tools display next to the value.
 
-use super::{general_name, topic_setting_by_cluster_name};
+use super::{general_name, topic_setting, topic_setting_by_cluster_name};
 
 /// Returns the description of a topic setting, topic default, broker setting or group setting.
 pub fn description(name: &str) -> Option<&'static str> {
     let name = general_name(name);
-    let topic_setting_name = topic_setting_by_cluster_name(name).map(|setting| setting.name);
-    let name = topic_setting_name.unwrap_or(name);
+    if let Some(setting) = topic_setting(name).or_else(|| topic_setting_by_cluster_name(name)) {
+        return Some(setting.description);
+    }
     let entry = DESCRIPTIONS.iter().find(|(setting, _)| *setting == name);
     entry.map(|(_, text)| *text)
 }
 
 #[rustfmt::skip]
 const DESCRIPTIONS: &[(&str, &str)] = &[
-    // Topic settings.
-    ("cleanup.policy", "What happens to old segments: 'delete' removes them, 'compact' keeps the last record of each key, an empty list keeps everything."),
-    ("compression.gzip.level", "The gzip compression level, used if compression.type is gzip."),
-    ("compression.lz4.level", "The lz4 compression level, used if compression.type is lz4; 9 selects the fast \
-         compressor."),
-    ("compression.type", "How records are compressed in the log; 'producer' keeps them as they were sent."),
-    ("compression.zstd.level", "The zstd compression level, used if compression.type is zstd."),
-    ("delete.retention.ms", "How long a compacted topic keeps tombstones."),
-    ("deletion.protection.enable", "Whether requests to delete the topic are rejected."),
-    ("errors.deadletterqueue.group.enable", "Marks a dead-letter topic in Kafka; no effect, because Trimaran does not require the mark."),
-    ("file.delete.delay.ms", "How long the files of deleted segments stay on the disk."),
-    ("flush.messages", "Number of records after which a log is synced to disk; with 1, every acknowledged \
-         record is on disk."),
-    ("flush.ms", "Maximum time before a log is synced to disk, regardless of the number of records."),
-    ("follower.replication.throttled.replicas", "Followers that Kafka's tools mark for throttling; the throttle applies to every replica that a reassignment adds."),
-    ("index.interval.bytes", "Number of log bytes between consecutive index entries."),
-    ("internal.segment.bytes", "Overrides segment.bytes; intended for tests."),
-    ("leader.replication.throttled.replicas", "Leaders that Kafka's tools mark for throttling; the throttle applies to every replica that a reassignment adds."),
-    ("local.retention.bytes", "With tiered storage, the size above which uploaded segments leave the brokers; -2 follows retention.bytes."),
-    ("local.retention.ms", "With tiered storage, the age at which uploaded segments leave the brokers; -2 follows retention.ms."),
-    ("max.compaction.lag.ms", "Maximum time that a record waits for compaction."),
-    ("max.decompressed.message.bytes", "Maximum size of a record in a compressed batch, in bytes after decompression."),
-    ("max.message.bytes", "Maximum size of a record batch, in bytes as sent by the producer."),
-    ("message.timestamp.after.max.ms", "How far in the future a record's timestamp may be."),
-    ("message.timestamp.before.max.ms", "How far in the past a record's timestamp may be."),
-    ("message.timestamp.type", "Whether a record's timestamp is the producer's create time or the log append time."),
-    ("min.cleanable.dirty.ratio", "Minimum fraction of a log that must be uncompacted before compaction runs."),
-    ("min.compaction.lag.ms", "Minimum age of a record before it may be compacted."),
-    ("min.insync.replicas", "Minimum number of in-sync replicas required to accept a record sent with acks=all."),
-    ("preallocate", "Whether disk space is preallocated for new records, which makes syncs faster."),
-    ("remote.copy.lag.bytes", "Accepted for Kafka's tools; uploads are never postponed."),
-    ("remote.copy.lag.ms", "Accepted for Kafka's tools; uploads are never postponed."),
-    ("remote.log.copy.disable", "Whether uploads are stopped. What the bucket has stays readable."),
-    ("remote.log.delete.on.disable", "Must be true to turn remote.storage.enable off, which deletes the topic's records in the bucket."),
-    ("remote.storage.enable", "Whether the topic uses tiered storage."),
-    ("retention.bytes", "Size of a partition above which its oldest segments are deleted; -1 for no limit."),
-    ("retention.ms", "Age above which segments are deleted; -1 for no limit."),
-    ("segment.bytes", "Maximum size of a log segment."),
-    ("segment.index.bytes", "Maximum size of a segment's index."),
-    ("segment.jitter.ms", "Maximum random reduction of segment.ms, so that logs do not all roll at once."),
-    ("segment.ms", "Time after which a log rolls a new segment, even if the current one is not full."),
-    ("unclean.leader.election.enable", "Whether a replica that may be missing acknowledged records can be elected as a last \
-         resort, which loses those records."),
-    // Topic settings for schema validation.
-    ("confluent.key.schema.validation", "Whether each key must carry the id of a schema that is registered under its subject."),
-    ("confluent.key.subject.name.strategy", "How schema validation derives the subject of a key."),
-    ("key.schema.payload.validation", "Whether each key must conform to its schema, which must be registered under its subject."),
-    ("confluent.value.schema.validation", "Whether each value must carry the id of a schema that is registered under its subject."),
-    ("confluent.value.subject.name.strategy", "How schema validation derives the subject of a value."),
-    ("value.schema.payload.validation", "Whether each value must conform to its schema, which must be registered under its subject."),
     // Dynamic broker settings.
     ("cordoned.log.dirs", "Log directories that are not assigned new replicas."),
     ("default.replication.factor", "Replication factor of a new topic, if none is specified."),
@@ -254,6 +205,7 @@ mod tests {
             assert!(description(name).is_some(), "{name} has no description");
         }
         let mut described: Vec<&str> = DESCRIPTIONS.iter().map(|(setting, _)| *setting).collect();
+        described.extend(TOPIC_SETTINGS.iter().map(|setting| setting.name));
         described.sort_unstable();
         assert!(described.windows(2).all(|pair| pair[0] != pair[1]));
     }

@@ -40,7 +40,9 @@ pub use replication_factor::{
     can_take_replicas, default_replication_factor, limited_replication_factor,
 };
 pub use schema_validation::{FieldValidation, SchemaValidation, SubjectNameStrategy};
-pub use topic::{TOPIC_SETTINGS, TopicSetting, topic_setting, topic_setting_by_cluster_name};
+pub use topic::{
+    SettingClass, TOPIC_SETTINGS, TopicSetting, topic_setting, topic_setting_by_cluster_name,
+};
 pub use value_type::{ValueType, value_type};
 pub use values::{AllowedValues, InvalidValue};
 

@@ -1,7 +1,24 @@
 //! [`TOPIC_SETTINGS`]: the settings of a topic, by Kafka's names.
 
+use self::SettingClass::{Explicit, Local, Observable, Placement, Retention};
 use super::schema_validation::{DEFAULT_STRATEGY, STRATEGY_NAMES};
 use super::{AllowedValues, DELETION_PROTECTION, SchemaValidation, SettingScope};
+
+/// Whether a setting follows its topic to another cluster, whose defaults may differ.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SettingClass {
+    /// It decides when records are deleted. Mirrors and restores keep its value, even a built-in default.
+    /// Of two numbers, the negative or else the larger one keeps more records.
+    Retention,
+    /// Clients notice it, so a mirror also copies a value that the source's brokers set.
+    Observable,
+    /// It is mirrored and restored if the topic itself sets it.
+    Explicit,
+    /// It concerns a cluster's replicas, disks or bucket. It is restored, but not mirrored.
+    Local,
+    /// It names brokers, so it is neither mirrored nor restored.
+    Placement,
+}
 
 /// A setting of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +34,10 @@ pub struct TopicSetting {
     pub default: Option<&'static str>,
     /// The scope at which the default can be set.
     pub reach: SettingScope,
+    /// How mirrors and restores treat it.
+    pub class: SettingClass,
+    /// One sentence, which tools display next to the value.
+    pub description: &'static str,
 }
 
 impl TopicSetting {
@@ -46,6 +67,8 @@ const fn per_broker(
     cluster_name: &'static str,
     values: AllowedValues,
     default: Option<&'static str>,
+    class: SettingClass,
+    description: &'static str,
 ) -> TopicSetting {
     TopicSetting {
         name,
@@ -53,6 +76,8 @@ const fn per_broker(
         values,
         default,
         reach: SettingScope::OneBroker,
+        class,
+        description,
     }
 }
 
@@ -62,10 +87,12 @@ const fn cluster_wide(
     cluster_name: &'static str,
     values: AllowedValues,
     default: Option<&'static str>,
+    class: SettingClass,
+    description: &'static str,
 ) -> TopicSetting {
     TopicSetting {
         reach: SettingScope::WholeCluster,
-        ..per_broker(name, cluster_name, values, default)
+        ..per_broker(name, cluster_name, values, default, class, description)
     }
 }
 
@@ -74,10 +101,12 @@ const fn topic_only(
     name: &'static str,
     values: AllowedValues,
     default: Option<&'static str>,
+    class: SettingClass,
+    description: &'static str,
 ) -> TopicSetting {
     TopicSetting {
         cluster_name: None,
-        ..cluster_wide(name, name, values, default)
+        ..cluster_wide(name, name, values, default, class, description)
     }
 }
 
@@ -96,51 +125,96 @@ const TIMES: AllowedValues = AllowedValues::OneOf(&["CreateTime", "LogAppendTime
 /// topic decides whether a group may use it.
 #[rustfmt::skip]
 pub const TOPIC_SETTINGS: &[TopicSetting] = &[
-    cluster_wide("cleanup.policy", "log.cleanup.policy", POLICIES, Some("delete")),
-    cluster_wide("compression.gzip.level", "compression.gzip.level", GZIP_LEVELS, Some("-1")),
-    cluster_wide("compression.lz4.level", "compression.lz4.level", int(1, 17), Some("9")),
-    cluster_wide("compression.type", "compression.type", CODECS, Some("producer")),
-    cluster_wide("compression.zstd.level", "compression.zstd.level", int(-131_072, 22), Some("3")),
-    topic_only("confluent.key.schema.validation", AllowedValues::Boolean, Some("false")),
-    topic_only("confluent.key.subject.name.strategy", STRATEGIES, Some(DEFAULT_STRATEGY)),
-    topic_only("confluent.value.schema.validation", AllowedValues::Boolean, Some("false")),
-    topic_only("confluent.value.subject.name.strategy", STRATEGIES, Some(DEFAULT_STRATEGY)),
-    per_broker("delete.retention.ms", "log.cleaner.delete.retention.ms", from(0), Some("86400000")),
-    topic_only(DELETION_PROTECTION, AllowedValues::Boolean, Some("false")),
-    topic_only("errors.deadletterqueue.group.enable", AllowedValues::Boolean, Some("false")),
-    per_broker("file.delete.delay.ms", "log.segment.delete.delay.ms", from(0), Some("60000")),
-    cluster_wide("flush.messages", "log.flush.interval.messages", from(1), Some("1")),
-    per_broker("flush.ms", "log.flush.interval.ms", from(0), None),
-    topic_only("follower.replication.throttled.replicas", AllowedValues::Replicas, Some("")),
-    per_broker("index.interval.bytes", "log.index.interval.bytes", int(0, INT_MAX), Some("4096")),
-    topic_only("internal.segment.bytes", int(-INT_MAX - 1, INT_MAX), None),
-    topic_only("key.schema.payload.validation", AllowedValues::Boolean, Some("false")),
-    topic_only("leader.replication.throttled.replicas", AllowedValues::Replicas, Some("")),
-    per_broker("local.retention.bytes", "log.local.retention.bytes", from(-2), Some("-2")),
-    per_broker("local.retention.ms", "log.local.retention.ms", from(-2), Some("-2")),
-    cluster_wide("max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", from(1), Some("9223372036854775807")),
-    cluster_wide("max.decompressed.message.bytes", "max.decompressed.message.bytes", int(1, INT_MAX - 8), Some("2147483639")),
-    cluster_wide("max.message.bytes", "message.max.bytes", int(0, INT_MAX), Some("9437184")),
-    cluster_wide("message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", from(0), Some("3600000")),
-    cluster_wide("message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", from(0), Some("9223372036854775807")),
-    cluster_wide("message.timestamp.type", "log.message.timestamp.type", TIMES, Some("CreateTime")),
-    per_broker("min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", AllowedValues::Ratio, Some("0.5")),
-    cluster_wide("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", from(0), Some("0")),
-    cluster_wide("min.insync.replicas", "min.insync.replicas", int(1, INT_MAX), Some("2")),
-    per_broker("preallocate", "log.preallocate", AllowedValues::Boolean, Some("true")),
-    per_broker("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", from(-1), Some("-1")),
-    per_broker("remote.copy.lag.ms", "log.remote.copy.lag.ms", from(-1), Some("0")),
-    topic_only("remote.log.copy.disable", AllowedValues::Boolean, Some("false")),
-    topic_only("remote.log.delete.on.disable", AllowedValues::Boolean, Some("false")),
-    topic_only("remote.storage.enable", AllowedValues::Boolean, Some("false")),
-    per_broker("retention.bytes", "log.retention.bytes", from(i64::MIN), Some("-1")),
-    per_broker("retention.ms", "log.retention.ms", from(-1), Some("604800000")),
-    cluster_wide("segment.bytes", "log.segment.bytes", int(14, INT_MAX), Some("1073741824")),
-    per_broker("segment.index.bytes", "log.index.size.max.bytes", int(4, INT_MAX), Some("10485760")),
-    per_broker("segment.jitter.ms", "log.roll.jitter.ms", from(0), Some("0")),
-    per_broker("segment.ms", "log.roll.ms", from(1), Some("604800000")),
-    cluster_wide("unclean.leader.election.enable", "unclean.leader.election.enable", AllowedValues::Boolean, Some("false")),
-    topic_only("value.schema.payload.validation", AllowedValues::Boolean, Some("false")),
+    cluster_wide("cleanup.policy", "log.cleanup.policy", POLICIES, Some("delete"), Retention,
+        "What happens to old segments: 'delete' removes them, 'compact' keeps the last record of each key, an empty list keeps everything."),
+    cluster_wide("compression.gzip.level", "compression.gzip.level", GZIP_LEVELS, Some("-1"), Explicit,
+        "The gzip compression level, used if compression.type is gzip."),
+    cluster_wide("compression.lz4.level", "compression.lz4.level", int(1, 17), Some("9"), Explicit,
+        "The lz4 compression level, used if compression.type is lz4; 9 selects the fast compressor."),
+    cluster_wide("compression.type", "compression.type", CODECS, Some("producer"), Observable,
+        "How records are compressed in the log; 'producer' keeps them as they were sent."),
+    cluster_wide("compression.zstd.level", "compression.zstd.level", int(-131_072, 22), Some("3"), Explicit,
+        "The zstd compression level, used if compression.type is zstd."),
+    topic_only("confluent.key.schema.validation", AllowedValues::Boolean, Some("false"), Explicit,
+        "Whether each key must carry the id of a schema that is registered under its subject."),
+    topic_only("confluent.key.subject.name.strategy", STRATEGIES, Some(DEFAULT_STRATEGY), Explicit,
+        "How schema validation derives the subject of a key."),
+    topic_only("confluent.value.schema.validation", AllowedValues::Boolean, Some("false"), Explicit,
+        "Whether each value must carry the id of a schema that is registered under its subject."),
+    topic_only("confluent.value.subject.name.strategy", STRATEGIES, Some(DEFAULT_STRATEGY), Explicit,
+        "How schema validation derives the subject of a value."),
+    per_broker("delete.retention.ms", "log.cleaner.delete.retention.ms", from(0), Some("86400000"), Retention,
+        "How long a compacted topic keeps tombstones."),
+    topic_only(DELETION_PROTECTION, AllowedValues::Boolean, Some("false"), Local,
+        "Whether requests to delete the topic are rejected."),
+    topic_only("errors.deadletterqueue.group.enable", AllowedValues::Boolean, Some("false"), Explicit,
+        "Marks a dead-letter topic in Kafka; no effect, because Trimaran does not require the mark."),
+    per_broker("file.delete.delay.ms", "log.segment.delete.delay.ms", from(0), Some("60000"), Explicit,
+        "How long the files of deleted segments stay on the disk."),
+    cluster_wide("flush.messages", "log.flush.interval.messages", from(1), Some("1"), Local,
+        "Number of records after which a log is synced to disk; with 1, every acknowledged record is on disk."),
+    per_broker("flush.ms", "log.flush.interval.ms", from(0), None, Local,
+        "Maximum time before a log is synced to disk, regardless of the number of records."),
+    topic_only("follower.replication.throttled.replicas", AllowedValues::Replicas, Some(""), Placement,
+        "Followers that Kafka's tools mark for throttling; the throttle applies to every replica that a reassignment adds."),
+    per_broker("index.interval.bytes", "log.index.interval.bytes", int(0, INT_MAX), Some("4096"), Explicit,
+        "Number of log bytes between consecutive index entries."),
+    topic_only("internal.segment.bytes", int(-INT_MAX - 1, INT_MAX), None, Explicit,
+        "Overrides segment.bytes; intended for tests."),
+    topic_only("key.schema.payload.validation", AllowedValues::Boolean, Some("false"), Explicit,
+        "Whether each key must conform to its schema, which must be registered under its subject."),
+    topic_only("leader.replication.throttled.replicas", AllowedValues::Replicas, Some(""), Placement,
+        "Leaders that Kafka's tools mark for throttling; the throttle applies to every replica that a reassignment adds."),
+    per_broker("local.retention.bytes", "log.local.retention.bytes", from(-2), Some("-2"), Local,
+        "With tiered storage, the size above which uploaded segments leave the brokers; -2 follows retention.bytes."),
+    per_broker("local.retention.ms", "log.local.retention.ms", from(-2), Some("-2"), Local,
+        "With tiered storage, the age at which uploaded segments leave the brokers; -2 follows retention.ms."),
+    cluster_wide("max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", from(1), Some("9223372036854775807"), Observable,
+        "Maximum time that a record waits for compaction."),
+    cluster_wide("max.decompressed.message.bytes", "max.decompressed.message.bytes", int(1, INT_MAX - 8), Some("2147483639"), Explicit,
+        "Maximum size of a record in a compressed batch, in bytes after decompression."),
+    cluster_wide("max.message.bytes", "message.max.bytes", int(0, INT_MAX), Some("9437184"), Observable,
+        "Maximum size of a record batch, in bytes as sent by the producer."),
+    cluster_wide("message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", from(0), Some("3600000"), Observable,
+        "How far in the future a record's timestamp may be."),
+    cluster_wide("message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", from(0), Some("9223372036854775807"), Observable,
+        "How far in the past a record's timestamp may be."),
+    cluster_wide("message.timestamp.type", "log.message.timestamp.type", TIMES, Some("CreateTime"), Observable,
+        "Whether a record's timestamp is the producer's create time or the log append time."),
+    per_broker("min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", AllowedValues::Ratio, Some("0.5"), Explicit,
+        "Minimum fraction of a log that must be uncompacted before compaction runs."),
+    cluster_wide("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", from(0), Some("0"), Retention,
+        "Minimum age of a record before it may be compacted."),
+    cluster_wide("min.insync.replicas", "min.insync.replicas", int(1, INT_MAX), Some("2"), Local,
+        "Minimum number of in-sync replicas required to accept a record sent with acks=all."),
+    per_broker("preallocate", "log.preallocate", AllowedValues::Boolean, Some("true"), Local,
+        "Whether disk space is preallocated for new records, which makes syncs faster."),
+    per_broker("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", from(-1), Some("-1"), Local,
+        "Accepted for Kafka's tools; uploads are never postponed."),
+    per_broker("remote.copy.lag.ms", "log.remote.copy.lag.ms", from(-1), Some("0"), Local,
+        "Accepted for Kafka's tools; uploads are never postponed."),
+    topic_only("remote.log.copy.disable", AllowedValues::Boolean, Some("false"), Local,
+        "Whether uploads are stopped. What the bucket has stays readable."),
+    topic_only("remote.log.delete.on.disable", AllowedValues::Boolean, Some("false"), Local,
+        "Must be true to turn remote.storage.enable off, which deletes the topic's records in the bucket."),
+    topic_only("remote.storage.enable", AllowedValues::Boolean, Some("false"), Local,
+        "Whether the topic uses tiered storage."),
+    per_broker("retention.bytes", "log.retention.bytes", from(i64::MIN), Some("-1"), Retention,
+        "Size of a partition above which its oldest segments are deleted; -1 for no limit."),
+    per_broker("retention.ms", "log.retention.ms", from(-1), Some("604800000"), Retention,
+        "Age above which segments are deleted; -1 for no limit."),
+    cluster_wide("segment.bytes", "log.segment.bytes", int(14, INT_MAX), Some("1073741824"), Explicit,
+        "Maximum size of a log segment."),
+    per_broker("segment.index.bytes", "log.index.size.max.bytes", int(4, INT_MAX), Some("10485760"), Explicit,
+        "Maximum size of a segment's index."),
+    per_broker("segment.jitter.ms", "log.roll.jitter.ms", from(0), Some("0"), Explicit,
+        "Maximum random reduction of segment.ms, so that logs do not all roll at once."),
+    per_broker("segment.ms", "log.roll.ms", from(1), Some("604800000"), Explicit,
+        "Time after which a log rolls a new segment, even if the current one is not full."),
+    cluster_wide("unclean.leader.election.enable", "unclean.leader.election.enable", AllowedValues::Boolean, Some("false"), Local,
+        "Whether a replica that may be missing acknowledged records can be elected as a last resort, which loses those records."),
+    topic_only("value.schema.payload.validation", AllowedValues::Boolean, Some("false"), Explicit,
+        "Whether each value must conform to its schema, which must be registered under its subject."),
 ];
 
 /// The setting of this name.

@@ -2,26 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use trimaran_metadata::settings::{DELETION_PROTECTION, TOPIC_SETTINGS, topic_setting};
+use trimaran_metadata::settings::{SettingClass, TOPIC_SETTINGS, topic_setting};
 
-/// The settings that decide when records disappear. They are copied even as defaults, because this
-/// cluster's defaults may differ.
-const RETENTION: [&str; 5] = [
-    "retention.ms",
-    "retention.bytes",
-    "cleanup.policy",
-    "delete.retention.ms",
-    "min.compaction.lag.ms",
-];
-/// The settings that clients notice. They are also copied if the source's brokers set them.
-const OBSERVABLE: [&str; 6] = [
-    "compression.type",
-    "max.compaction.lag.ms",
-    "max.message.bytes",
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "message.timestamp.type",
-];
+/// The limits that a mirror removes if it keeps deleted records.
+const RETENTION_LIMITS: [&str; 2] = ["retention.ms", "retention.bytes"];
 /// The settings with which Kafka and Trimaran, Confluent and Redpanda move records to a bucket.
 const TIERING: [&str; 3] = [
     "remote.storage.enable",
@@ -80,9 +64,11 @@ impl SettingsPlan {
             origin,
         } in source
         {
-            let is_wanted = *origin == SettingOrigin::Topic
-                || RETENTION.contains(&name.as_str())
-                || (*origin == SettingOrigin::Broker && OBSERVABLE.contains(&name.as_str()));
+            let is_wanted = match topic_setting(name).map(|setting| setting.class) {
+                Some(SettingClass::Retention) => true,
+                Some(SettingClass::Observable) => *origin != SettingOrigin::Default,
+                _ => *origin == SettingOrigin::Topic,
+            };
             let copied = match topic_setting(name) {
                 _ if !is_wanted => continue,
                 None => Err("Trimaran has no such setting".to_owned()),
@@ -96,7 +82,7 @@ impl SettingsPlan {
         }
         if keeps_deleted_records {
             plan.copied.extend(
-                RETENTION[..2]
+                RETENTION_LIMITS
                     .iter()
                     .map(|it| ((*it).to_owned(), "-1".to_owned())),
             );
@@ -117,17 +103,9 @@ impl SettingsPlan {
 
     /// Returns whether a setting concerns this cluster's replicas and disks rather than the records.
     fn is_local(&self, name: &str) -> bool {
-        let prefixes = ["flush.", "remote.", "local.retention."];
-        prefixes.iter().any(|prefix| name.starts_with(prefix))
-            || name.ends_with(".throttled.replicas")
-            || matches!(
-                name,
-                "min.insync.replicas"
-                    | "unclean.leader.election.enable"
-                    | "preallocate"
-                    | DELETION_PROTECTION
-            )
-            || (self.keeps_deleted_records && RETENTION[..2].contains(&name))
+        let class = topic_setting(name).map(|setting| setting.class);
+        matches!(class, Some(SettingClass::Local | SettingClass::Placement))
+            || (self.keeps_deleted_records && RETENTION_LIMITS.contains(&name))
     }
 }
 
