@@ -95,6 +95,18 @@ def test_writes_whose_responses_are_lost_leave_no_gap_and_no_orphan(cluster: Tie
     wait_for("the sweep of orphans", lambda: len(cluster.remote_segments(ORDERS)), topic["partitions"][0]["segments"])
 
 
+def test_denied_deletions_are_reported_and_repeated_while_uploads_continue(cluster: TieredCluster, store: Store) -> None:
+    cluster.create_topic(ORDERS, {"remote.storage.enable": "true"})
+    store.proxy.denies_deletions = True
+    for _ in range(3):
+        cluster.fill(ORDERS, 1)
+        cluster.wait_for_backup([ORDERS])
+    cluster.wait_for_problem("denies deletions.*The object is protected")
+    store.proxy.denies_deletions = False
+    wait_for("the deletion of the replaced segments", lambda: len(cluster.remote_segments(ORDERS)), 1)
+    cluster.wait_until_healthy()
+
+
 def test_reader_of_the_bucket_waits_for_the_store_without_delaying_the_end_of_the_log(
     cluster: TieredCluster, store: Store
 ) -> None:

@@ -14,6 +14,7 @@ use crate::store::{Condition, Store, StoreError, Version};
 use crate::{Manifest, RemoteError, RemoteSegment, document};
 
 const OWNER_KEY: &str = "cluster";
+const PROBES_FOLDER: &str = "probes";
 const TOPICS_FOLDER: &str = "topics";
 
 /// Identifies a cluster in the bucket. The id is not enough: one that is configured stays the same when
@@ -256,7 +257,7 @@ impl Bucket {
     /// # Errors
     /// Fails with [`RemoteError::Unconditional`] if it does not.
     pub async fn check_conditions(&self, broker: BrokerId) -> Result<(), RemoteError> {
-        let key = format!("probes/{broker}");
+        let key = format!("{PROBES_FOLDER}/{broker}");
         let earlier = self.load::<u64>(&key).await?.map(|it| it.version);
         let stale = self.save(&key, &rand::random::<u64>(), earlier).await?;
         let replaces = Some(stale.clone());
@@ -272,6 +273,18 @@ impl Bucket {
             }
         }
         Ok(())
+    }
+
+    /// Returns the brokers that have run [`Self::check_conditions`] on this prefix.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub async fn brokers(&self) -> Result<Vec<BrokerId>, RemoteError> {
+        let keys = self.list(PROBES_FOLDER).await?;
+        let ids = keys
+            .iter()
+            .filter_map(|key| key.rsplit('/').next()?.parse().ok());
+        Ok(ids.map(BrokerId).collect())
     }
 
     /// Uploads a segment, and verifies it by reading it back.
@@ -323,7 +336,10 @@ impl Bucket {
             return Ok(());
         };
         let deleted = self.store.delete(keys).await;
-        deleted.map_err(|error| self.error(&first, error))
+        deleted.map_err(|error| match self.error(&first, error) {
+            RemoteError::Denied { object, cause } => RemoteError::DeletionDenied { object, cause },
+            other => other,
+        })
     }
 
     /// Deletes all objects of a topic.

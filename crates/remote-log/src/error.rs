@@ -25,6 +25,14 @@ pub enum RemoteError {
         /// The store's error.
         cause: String,
     },
+    /// The credentials or the bucket's retention do not allow a deletion.
+    #[error("the store denies the deletion of {object} ({cause})")]
+    DeletionDenied {
+        /// The first of the objects.
+        object: String,
+        /// The store's error.
+        cause: String,
+    },
     /// An object that must exist does not.
     #[error("{object} is missing")]
     Missing {
@@ -74,6 +82,18 @@ pub enum RemoteError {
         /// The first offset after the gap.
         end: Offset,
     },
+    /// The bucket has segments that continue the manifest, and no broker has their records.
+    #[error(
+        "{object} is an old version, which omits the segments for the offsets {start} to {end}"
+    )]
+    Outdated {
+        /// The manifest.
+        object: String,
+        /// The manifest's end.
+        start: Offset,
+        /// The start of the local log.
+        end: Offset,
+    },
     /// The store does not enforce conditional writes, so it cannot fence a deposed leader.
     #[error(
         "{object} ignores If-Match or If-None-Match; use a store that supports conditional writes"
@@ -89,7 +109,7 @@ impl RemoteError {
     pub const fn is_damage(&self) -> bool {
         matches!(
             self,
-            Self::Missing { .. } | Self::Corrupt { .. } | Self::Gap { .. }
+            Self::Missing { .. } | Self::Corrupt { .. } | Self::Gap { .. } | Self::Outdated { .. }
         )
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A partition's records are in immutable [`segment`] objects, and its [`Manifest`] lists them. Only the
 //! leader changes a manifest, through a [`ManifestWriter`], whose conditional writes fence earlier leaders.
-//! [`RemoteReader`] serves reads. The `manifest` and `segment` modules are pure, and all I/O goes through
+//! [`RemoteReader`] serves reads. The `manifest`, `segment` and `sweep` modules are pure, and all I/O goes through
 //! [`store::Store`].
 //!
 //! This crate upholds the store's part of the invariant P-TIER.
@@ -14,6 +14,7 @@ mod manifest;
 mod reader;
 pub mod segment;
 pub mod store;
+mod sweep;
 mod writer;
 
 pub use bucket::{Bucket, ClusterIdentity, Owner, Restore, RestoreStage, Stored};
@@ -22,6 +23,7 @@ pub use manifest::{
     EpochStart, LocalLog, Manifest, ManifestKind, OpenTransaction, RemoteSegment, Retention,
 };
 pub use reader::{CACHE_BYTES_DEFAULT, RemoteReader, RemoteRecords};
+pub use sweep::Sweep;
 pub use writer::ManifestWriter;
 
 #[cfg(test)]

@@ -55,10 +55,11 @@ impl RemoteSegment {
         format!("{base:020}-{epoch}-{nonce:08x}{SEGMENT_SUFFIX}")
     }
 
-    /// Returns the uploader's epoch if `key` is that of a segment.
-    pub(crate) fn epoch_in_key(key: &str) -> Option<LeaderEpoch> {
-        let epoch = key.strip_suffix(SEGMENT_SUFFIX)?.rsplit('-').nth(1)?;
-        epoch.parse().ok().map(LeaderEpoch)
+    /// Returns the base offset and the uploader's epoch if `name` is that of a segment.
+    pub(crate) fn parse_name(name: &str) -> Option<(Offset, LeaderEpoch)> {
+        let mut fields = name.strip_suffix(SEGMENT_SUFFIX)?.split('-');
+        let base = Offset(fields.next()?.parse().ok()?);
+        Some((base, LeaderEpoch(fields.next()?.parse().ok()?)))
     }
 
     pub(crate) const fn index_range(&self) -> Range<u64> {

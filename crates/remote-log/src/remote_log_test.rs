@@ -18,7 +18,7 @@ use crate::segment::{SegmentBuilder, SegmentUpload, batches};
 use crate::store::{Condition, Store, StoreClient};
 use crate::{
     Bucket, ClusterIdentity, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter,
-    RemoteError, RemoteReader, Retention,
+    RemoteError, RemoteReader, Retention, Sweep,
 };
 
 const ID: TopicIdPartition = TopicIdPartition {
@@ -246,7 +246,8 @@ async fn deposed_leader_can_neither_overwrite_nor_delete() {
             Err(RemoteError::Fenced { .. })
         ));
         // It finds only its own orphan.
-        assert_eq!(old.sweep(&[]).await.unwrap(), 1);
+        let sweep = old.sweep(&[], Offset(30)).await.unwrap();
+        assert!(matches!(sweep, Sweep::Orphans(keys) if keys.len() == 1));
         for segment in &new.manifest().segments {
             bucket.verify(ID, segment).await.unwrap();
         }
@@ -376,6 +377,42 @@ fn unclean_election_explains_a_loss_only_until_the_manifest_is_claimed() {
         manifest.leader_epoch = LeaderEpoch(claimed);
         assert_eq!(
             manifest.is_affected_by(LeaderEpoch(3), LeaderEpoch(leader)),
+            expected
+        );
+    }
+}
+
+#[test]
+fn sweep_deletes_nothing_unless_every_record_has_another_copy() {
+    let empty = Manifest::empty(
+        ClusterIdentity("a".to_owned()),
+        ManifestKind::Tiered,
+        Offset::ZERO,
+    );
+    let uploads = [segment(0..10, 0), segment(0..15, 0), segment(10..20, 0)];
+    let mut manifest = empty.clone();
+    manifest.append(&uploads[0]);
+    let [listed, longer, next] = uploads
+        .each_ref()
+        .map(|upload| segment_key(ID, &upload.segment));
+    let outdated = |start, end| Sweep::Outdated(Offset(start)..Offset(end));
+    for (manifest, keys, local_start, expected) in [
+        (
+            &manifest,
+            vec![&listed, &next],
+            10,
+            Sweep::Orphans(vec![next.clone()]),
+        ),
+        (&manifest, vec![&listed, &next], 20, outdated(10, 20)),
+        (&manifest, vec![&longer], 15, outdated(10, 15)),
+        (&manifest, vec![&longer], 5, Sweep::Incomplete),
+        (&manifest, vec![&listed], 20, Sweep::Incomplete),
+        (&empty, vec![&listed], 10, outdated(0, 10)),
+        (&empty, vec![], 10, Sweep::Orphans(Vec::new())),
+    ] {
+        let keys = keys.into_iter().cloned().collect();
+        assert_eq!(
+            Sweep::decide(manifest, &[], keys, Offset(local_start)),
             expected
         );
     }

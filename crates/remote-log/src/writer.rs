@@ -4,15 +4,14 @@
 //! makes all writes of its predecessors fail. An object is deleted only after a successful write, and only
 //! if that manifest does not list it and no later leader has uploaded it. No later manifest can list it then.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use trimaran_types::{LeaderEpoch, Timestamp, TopicIdPartition};
+use trimaran_types::{LeaderEpoch, Offset, Timestamp, TopicIdPartition};
 
 use crate::bucket::{manifest_key, partition_folder, segment_key};
 use crate::segment::abort_markers;
 use crate::store::Version;
-use crate::{Bucket, Manifest, RemoteError, RemoteSegment, Stored};
+use crate::{Bucket, Manifest, RemoteError, RemoteSegment, Stored, Sweep};
 
 /// A leader's claim on a manifest. After a failed write, the leader must drop it and claim again.
 #[derive(Debug)]
@@ -140,22 +139,20 @@ impl ManifestWriter {
     }
 
     /// Deletes the segments that failed uploads and earlier leaders have left, except for `pending`,
-    /// which this leader will still list. Returns their number.
+    /// which this leader will still list. Its log begins at `local_start`.
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn sweep(&self, pending: &[RemoteSegment]) -> Result<usize, RemoteError> {
-        let keys = |segments: &[RemoteSegment]| -> BTreeSet<String> {
-            segments.iter().map(|it| segment_key(self.id, it)).collect()
-        };
-        let listed = &keys(&self.manifest.segments) | &keys(pending);
-        let mut orphans = self.bucket.list(&partition_folder(self.id)).await?;
-        orphans.retain(|key| {
-            let uploader = RemoteSegment::epoch_in_key(key);
-            !listed.contains(key) && uploader.is_some_and(|it| it <= self.manifest.leader_epoch)
-        });
-        let count = orphans.len();
-        self.bucket.delete(orphans).await?;
-        Ok(count)
+    pub async fn sweep(
+        &self,
+        pending: &[RemoteSegment],
+        local_start: Offset,
+    ) -> Result<Sweep, RemoteError> {
+        let keys = self.bucket.list(&partition_folder(self.id)).await?;
+        let sweep = Sweep::decide(&self.manifest, pending, keys, local_start);
+        if let Sweep::Orphans(orphans) = &sweep {
+            self.bucket.delete(orphans.clone()).await?;
+        }
+        Ok(sweep)
     }
 }

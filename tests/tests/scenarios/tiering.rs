@@ -321,6 +321,27 @@ pub(super) async fn wait_for_backup(cluster: &Cluster, ends: &[i64]) -> Result<B
     .await
 }
 
+/// Starts an empty cluster with the same bucket.
+async fn replace_cluster(cluster: &mut Cluster) -> Result<()> {
+    cluster.kill_all()?;
+    for name in cluster.names() {
+        cluster.node_mut(name)?.wipe()?;
+    }
+    cluster.restart_all().await?;
+    cluster
+        .wait_for_output("health", &["trimaran restore"])
+        .await
+        .map(drop)
+}
+
+async fn restore_everything(cluster: &Cluster, bucket: &Path) -> Result<String> {
+    run(
+        cluster,
+        &format!("restore --from {} --yes --force", url_of(bucket)),
+    )
+    .await
+}
+
 #[test]
 fn empty_cluster_with_the_same_id_keeps_the_backup_and_restores_one_topic() {
     with_bucket(1, async |cluster, bucket| {
@@ -333,14 +354,7 @@ fn empty_cluster_with_the_same_id_keeps_the_backup_and_restores_one_topic() {
             .await?;
         write(cluster, "table", 0..20).await?;
         wait_for_backup(cluster, &[100, 20]).await?;
-        cluster.kill_all()?;
-        for name in cluster.names() {
-            cluster.node_mut(name)?.wipe()?;
-        }
-        cluster.restart_all().await?;
-        cluster
-            .wait_for_output("health", &["trimaran restore"])
-            .await?;
+        replace_cluster(cluster).await?;
         ensure!(!wait_for_backup(cluster, &[100, 20]).await?.is_own);
 
         let rest = cluster.clients()?.0;
@@ -361,6 +375,102 @@ fn empty_cluster_with_the_same_id_keeps_the_backup_and_restores_one_topic() {
             expect_records(cluster, topic, 0..end + 10).await?;
         }
         ensure!(wait_for_backup(cluster, &[110, 30]).await?.is_own);
+
+        replace_cluster(cluster).await?;
+        let report = restore_everything(cluster, bucket).await?;
+        ensure!(report.contains("had restored only some topics"), "{report}");
         Ok(())
+    });
+}
+
+#[test]
+fn restore_keeps_the_old_retention_and_issues_no_old_schema_id() {
+    with_bucket(1, async |cluster, bucket| {
+        run(
+            cluster,
+            "config set --broker 1 log.retention.ms=987654321987",
+        )
+        .await?;
+        fill_bucket(cluster, 1).await?;
+        wait_for_backup(cluster, &[100]).await?;
+        replace_cluster(cluster).await?;
+        run(cluster, "config set --broker 1 log.retention.bytes=1").await?;
+        restore_everything(cluster, bucket).await?;
+
+        let rest = cluster.clients()?.0;
+        let topic: Value = rest.get("/topics/events").await?.success()?;
+        ensure!(
+            topic["configs"]["retention.ms"] == "987654321987",
+            "{topic}"
+        );
+        ensure!(topic["configs"]["retention.bytes"] == "-1", "{topic}");
+        let schema = json!({ "schema": "\"int\"" });
+        let registered: Value = rest
+            .post("/subjects/new/versions", &schema)
+            .await?
+            .success()?;
+        ensure!(registered["id"] == 1_000_001, "{registered}");
+        expect_records(cluster, TOPIC, 0..100).await
+    });
+}
+
+#[test]
+fn old_version_of_a_manifest_deletes_nothing_and_can_be_replaced() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        let manifest = objects(bucket, "manifest").remove(0);
+        let old = std::fs::read(&manifest)?;
+        write(cluster, TOPIC, 100..200).await?;
+        expect_offset(cluster, EARLIEST_LOCAL, 200).await?;
+        cluster
+            .node_mut(NodeName::Broker(1))?
+            .terminate(TIMEOUT)
+            .await?;
+        let latest = std::fs::read(&manifest)?;
+        std::fs::write(&manifest, old)?;
+        cluster.restart(NodeName::Broker(1)).await?;
+        cluster
+            .wait_for_output("health", &["manifest is an old version"])
+            .await?;
+        write(cluster, TOPIC, 200..210).await?;
+
+        std::fs::write(&manifest, latest)?;
+        wait_for_backup(cluster, &[210]).await?;
+        expect_records(cluster, TOPIC, 0..210).await
+    });
+}
+
+#[test]
+fn copy_that_lacks_an_object_is_uploaded_again() {
+    with_bucket(1, async |cluster, bucket| {
+        run(
+            cluster,
+            "topic create table --partitions 1 --config cleanup.policy=compact",
+        )
+        .await?;
+        write(cluster, "table", 0..20).await?;
+        wait_for_backup(cluster, &[20]).await?;
+        cluster.kill(NodeName::Broker(1))?;
+        objects(bucket, ".segment")
+            .iter()
+            .try_for_each(std::fs::remove_file)?;
+        cluster.restart(NodeName::Broker(1)).await?;
+        let verify = async || run(cluster, "backup verify").await.map(Some);
+        until("an intact backup", TIMEOUT, verify).await?;
+        wait_for_backup(cluster, &[20]).await.map(drop)
+    });
+}
+
+#[test]
+fn broker_with_another_bucket_is_reported() {
+    with_bucket(2, async |cluster, bucket| {
+        let second = NodeName::Broker(2);
+        cluster.kill(second)?;
+        cluster
+            .node(second)?
+            .set("remote.log.storage.url", url_of(&bucket.join("mistyped")))?;
+        cluster.restart(second).await?;
+        let parts = ["not all brokers use the bucket", "mistyped"];
+        cluster.wait_for_output("health", &parts).await.map(drop)
     });
 }

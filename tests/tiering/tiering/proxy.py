@@ -13,6 +13,7 @@ from chaos.waiting import RECOVERY_SECONDS
 from launcher.ports import LOOPBACK
 
 SLOW_DOWN = b"<Error><Code>SlowDown</Code><Message>Please reduce your request rate.</Message></Error>"
+DENIED = b"<Error><Code>AccessDenied</Code><Message>The object is protected.</Message></Error>"
 FRAMING_HEADERS = {"connection", "content-length", "transfer-encoding"}
 
 
@@ -37,6 +38,7 @@ class Proxy(ThreadingHTTPServer):
         self.address = f"{LOOPBACK}:{self.server_port}"
         # Closes connections without a response. A request that is already under way still takes effect.
         self.is_down = False
+        self.denies_deletions = False
         self.delay_seconds = 0.0
         # The fraction of requests that are rejected with 503 SlowDown.
         self.throttled_fraction = 0.0
@@ -67,6 +69,9 @@ class Handler(BaseHTTPRequestHandler):
             raise ConnectionAbortedError
         if random.random() < proxy.throttled_fraction:
             self._respond(503, [("Content-Type", "application/xml")], SLOW_DOWN, len(SLOW_DOWN))
+            return
+        if proxy.denies_deletions and (self.command == "DELETE" or "?delete" in self.path):
+            self._respond(403, [("Content-Type", "application/xml")], DENIED, len(DENIED))
             return
         # The Host header is signed, so it is forwarded unchanged.
         self._upstream.request(self.command, self.path, body or None, dict(self.headers))

@@ -5,16 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use trimaran_api::rest::backup::{BackupContents, BackupRecords, BackupTopicState};
+use trimaran_metadata::record::RetiredSchemaId;
 use trimaran_metadata::settings::{COORDINATOR_TOPICS, RemoteMode};
-use trimaran_metadata::{MetadataImage, MetadataRecord, TopicImage, portable_records};
+use trimaran_metadata::{
+    MetadataImage, MetadataRecord, NO_FINGERPRINT, RECOVERY_GAP, TopicImage, portable_records,
+};
 use trimaran_remote_log::ClusterIdentity;
+use trimaran_types::schemas::{ContextName, SchemaId};
 use trimaran_types::{
     MetadataOffset, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
 };
 
-/// The settings that decide which records a topic keeps. A restore must not change them, whatever the
-/// new cluster's defaults are.
-const RETENTION_SETTINGS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+use super::settings::inherited_retention;
 
 /// How long the objects of a purged topic are deleted again, in case a leader was still uploading.
 const PURGE_MS: i64 = 10 * 60_000;
@@ -49,7 +51,7 @@ pub(super) struct SavedTopic {
     pub replication_factor: usize,
     /// The topic's own settings.
     pub configs: BTreeMap<String, String>,
-    /// The values of [`RETENTION_SETTINGS`] that it inherited.
+    /// The inherited values of the settings that decide when records are deleted.
     pub inherited: BTreeMap<String, String>,
     /// The partitions that must have a manifest.
     pub uploaded: BTreeSet<PartitionIndex>,
@@ -74,10 +76,6 @@ impl SavedTopic {
         let name = &topic.name;
         let own = image.configs.topic(name);
         let configs: BTreeMap<_, _> = own.map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
-        let inherited = RETENTION_SETTINGS.into_iter().filter_map(|key| {
-            let value = image.effective_config(name, key)?;
-            (!configs.contains_key(key)).then(|| (key.to_owned(), value.to_owned()))
-        });
         let indexes = topic.partitions().map(|(index, _)| index);
         let replicas = topic.partitions().map(|(_, it)| it.settled_replicas());
         Self {
@@ -91,7 +89,7 @@ impl SavedTopic {
             },
             partitions: u32::try_from(topic.partition_count()).unwrap_or(u32::MAX),
             replication_factor: replicas.max().unwrap_or(1),
-            inherited: inherited.collect(),
+            inherited: inherited_retention(image, topic),
             configs,
             uploaded: indexes
                 .filter(|it| topic.remote_state(*it).is_some())
@@ -159,6 +157,33 @@ impl Backup {
     pub(super) fn end_purges(&mut self, now: Timestamp) {
         self.purges
             .retain(|(_, at)| now.0.saturating_sub(at.0) < PURGE_MS);
+    }
+
+    /// Returns the records with which the cluster of `image` skips every schema id that the backup's cluster
+    /// may have issued. A record can reach the bucket before its schema does.
+    pub(super) fn skipped_schema_ids(&self, image: &MetadataImage) -> Vec<MetadataRecord> {
+        let mut highest = BTreeMap::from([(ContextName::DEFAULT, SchemaId(0))]);
+        for record in &self.records {
+            let (context, id) = match record {
+                MetadataRecord::Schema(schema) => (&schema.context, schema.id),
+                MetadataRecord::RetiredSchemaId(retired) => (&retired.context, retired.id),
+                MetadataRecord::ReservedSchemaIds(reserved) => {
+                    (&reserved.context, reserved.highest)
+                }
+                _ => continue,
+            };
+            let known = highest.entry(context.clone()).or_insert(id);
+            *known = id.max(*known);
+        }
+        let skipped = highest.into_iter().map(|(context, id)| RetiredSchemaId {
+            context,
+            id: SchemaId(id.0.saturating_add_unsigned(RECOVERY_GAP)),
+            fingerprint: NO_FINGERPRINT,
+        });
+        skipped
+            .filter(|skipped| skipped.id > image.schemas.highest_id(&skipped.context))
+            .map(MetadataRecord::from)
+            .collect()
     }
 
     pub(super) fn contents(&self, cluster: &ClusterIdentity) -> BackupContents {

@@ -9,6 +9,7 @@ mod metrics;
 mod offsets;
 mod problems;
 mod restore;
+mod settings;
 mod status;
 mod writer;
 
@@ -57,6 +58,8 @@ pub(crate) struct WriterState {
     complete_at: Option<Timestamp>,
     failing: Option<Failing>,
     is_restoring: bool,
+    /// Why the store keeps the objects of a purged topic.
+    denied_deletion: Option<String>,
     /// The names of the topics whose objects are set aside.
     set_aside: Vec<String>,
 }

@@ -46,8 +46,10 @@ impl BackupOps {
             return self.missing_url_problem().into_iter().collect();
         };
         let mut problems: Vec<_> = store_problem(tiering).into_iter().collect();
+        problems.extend(unshared_bucket_problem(tiering));
         problems.extend(partition_problems(tiering));
         let writer = self.writer.lock().clone();
+        problems.extend(deletion_problem(tiering, writer.denied_deletion));
         if let Some(failing) = writer.failing.filter(persists) {
             let summary = "the backup of metadata and offsets is not being written".to_owned();
             let remedy =
@@ -136,6 +138,41 @@ fn store_problem(tiering: &LogTiering) -> Option<Problem> {
         &failing.cause,
         remedy,
         0,
+    ))
+}
+
+fn unshared_bucket_problem(tiering: &LogTiering) -> Option<Problem> {
+    let failing = tiering.unshared_bucket().filter(persists)?;
+    let summary = format!(
+        "not all brokers use the bucket {}",
+        tiering.config().location
+    );
+    let remedy = "give all brokers the same remote.log.storage.url, credentials and mounts; first copy whatever \
+                  a broker has uploaded under topics/ in another place";
+    Some(problem(
+        Severity::Degraded,
+        summary,
+        &failing.cause,
+        remedy,
+        0,
+    ))
+}
+
+/// `of_purge` is the denial for the objects of a purged topic.
+fn deletion_problem(tiering: &LogTiering, of_purge: Option<String>) -> Option<Problem> {
+    let statuses = tiering.statuses().into_iter();
+    let denials: Vec<_> = statuses
+        .filter_map(|status| status.denied_deletion)
+        .collect();
+    let cause = denials.first().or(of_purge.as_ref())?;
+    let summary = "the bucket keeps deleted records, because the store denies deletions".to_owned();
+    let remedy = "allow the brokers to delete objects, or wait until the store's retention ends; uploads continue";
+    Some(problem(
+        Severity::Degraded,
+        summary,
+        cause,
+        remedy,
+        denials.len(),
     ))
 }
 

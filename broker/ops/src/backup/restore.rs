@@ -26,6 +26,7 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, LeaderEpoch, TopicId, TopicIdPartition};
 
 use super::document::{Backup, SavedTopic};
+use super::settings::restored_settings;
 use super::status::{describe_manifest, describe_topic, load_backup, usable_manifest};
 use super::{BackupOps, MANIFESTS_AT_ONCE, conflict};
 use crate::{OpResult, RequestContext};
@@ -99,7 +100,14 @@ impl BackupOps {
         };
         let ids = selected.iter().map(|it| it.topic_id);
         if is_whole {
+            result
+                .warnings
+                .extend(partial_backup_warning(&owner, &source));
             self.restore_records(context, &backup.records).await?;
+        }
+        if source != *bucket.cluster() {
+            let skipped = backup.skipped_schema_ids(&self.metadata.image());
+            self.restore_records(context, &skipped).await?;
         }
         for topic in selected
             .iter()
@@ -108,7 +116,7 @@ impl BackupOps {
             match result.topics.is_empty() || Instant::now() < deadline {
                 true => result
                     .topics
-                    .push(self.restore_topic(context, bucket, topic).await?),
+                    .push(self.restore_topic(context, &backup, topic).await?),
                 false => result.remaining_topics += 1,
             }
         }
@@ -117,14 +125,8 @@ impl BackupOps {
         }
         self.restore_groups(&backup, &ids.collect(), deadline, &mut result)
             .await?;
-        if result.is_complete && version.is_some() {
-            let stage = if is_whole {
-                RestoreStage::Complete
-            } else {
-                RestoreStage::Partial
-            };
-            let owner = restoring_owner(bucket, &source, stage);
-            bucket.save_owner(&owner, version).await?;
+        if let Some(version) = version.filter(|_| result.is_complete) {
+            finish(bucket, &source, version, is_whole).await?;
         }
         Ok(result)
     }
@@ -167,9 +169,10 @@ impl BackupOps {
     async fn restore_topic(
         &self,
         context: &RequestContext,
-        bucket: &Bucket,
+        backup: &Backup,
         topic: &SavedTopic,
     ) -> OpResult<BackupTopic> {
+        let bucket = self.bucket()?;
         let adopted = stream::iter(topic.partition_ids()).map(|id| adopt(bucket, topic, id));
         let manifests: Vec<_> = adopted.buffered(MANIFESTS_AT_ONCE).try_collect().await?;
         let partitions = manifests.iter().map(|manifest| match manifest {
@@ -185,7 +188,7 @@ impl BackupOps {
             ),
         });
         let change = RemoteChange::RestoreTopic {
-            topic: creation(topic, &self.metadata.image()),
+            topic: creation(backup, topic, &self.metadata.image()),
             topic_id: topic.topic_id,
             partitions: partitions.collect(),
         };
@@ -299,6 +302,34 @@ fn source_of(
     })
 }
 
+/// Returns a warning if the backup's cluster had itself restored only some topics, as in a trial.
+fn partial_backup_warning(owner: &Owner, source: &ClusterIdentity) -> Option<String> {
+    let Restore { from, stage } = owner.restore.as_ref()?;
+    (owner.cluster == *source && *stage == RestoreStage::Partial).then(|| {
+        format!(
+            "cluster {source} had restored only some topics of cluster {from}, and none of its schemas, users \
+             and ACLs; to get everything, restore into an empty cluster with --cluster {from}"
+        )
+    })
+}
+
+/// Records the end of the restore that has written `version` of the prefix's owner.
+async fn finish(
+    bucket: &Bucket,
+    source: &ClusterIdentity,
+    version: Version,
+    is_whole: bool,
+) -> OpResult<()> {
+    let stage = if is_whole {
+        RestoreStage::Complete
+    } else {
+        RestoreStage::Partial
+    };
+    let owner = restoring_owner(bucket, source, stage);
+    bucket.save_owner(&owner, Some(version)).await?;
+    Ok(())
+}
+
 fn check_source_has_stopped(backup: &Backup, source: &ClusterIdentity) -> OpResult<()> {
     let age_ms = wall_clock::now()
         .0
@@ -399,19 +430,11 @@ fn aborted_by_adoption(manifest: &Manifest) -> impl Iterator<Item = BackupTransa
 }
 
 /// Returns the request that creates the topic in a cluster that may be smaller and have other defaults.
-fn creation(topic: &SavedTopic, image: &MetadataImage) -> CreateTopicRequest {
-    let differing = topic
-        .inherited
-        .iter()
-        .filter(|(key, value)| image.effective_config(&topic.name, key) != Some(value.as_str()));
-    // Throttles name the brokers of the old cluster.
-    let own = topic
-        .configs
-        .iter()
-        .filter(|(key, _)| !key.ends_with(".throttled.replicas"));
-    let configs = own.chain(differing).map(|(name, value)| ConfigEntry {
-        name: name.clone(),
-        value: Some(value.clone()),
+fn creation(backup: &Backup, topic: &SavedTopic, image: &MetadataImage) -> CreateTopicRequest {
+    let settings = restored_settings(topic, &backup.records, image).into_iter();
+    let configs = settings.map(|(name, value)| ConfigEntry {
+        name,
+        value: Some(value),
     });
     let brokers = image.brokers.iter().filter(|it| it.is_active()).count();
     CreateTopicRequest {

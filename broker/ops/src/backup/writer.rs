@@ -148,10 +148,19 @@ impl BackupOps {
                 .filter(|it| it.state == BackupTopicState::SetAside);
             self.writer.lock().set_aside = set_aside.map(|it| it.name.to_string()).collect();
             let purges = backup.purges.clone();
+            let mut denial = None;
             for (topic, _) in &purges {
-                bucket.delete_topic(*topic).await?;
+                match bucket.delete_topic(*topic).await {
+                    Err(error @ RemoteError::DeletionDenied { .. }) => {
+                        denial = Some(error.to_string())
+                    }
+                    result => result?,
+                }
             }
-            backup.end_purges(now);
+            if denial.is_none() {
+                backup.end_purges(now);
+            }
+            self.writer.lock().denied_deletion = denial;
             if backup.purges.len() < purges.len() {
                 bucket.save(&key, &backup, Some(version)).await?;
             }

@@ -4,6 +4,7 @@
 //! may delete the local segments that it lists. After any failed write, it claims the manifest again.
 //! Cancelling the task at any point leaves at most orphans, which the next leader sweeps.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use trimaran_metadata::settings::RemoteMode;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_remote_log::{
     Bucket, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter, RemoteError, Stored,
+    Sweep,
 };
 use trimaran_types::Offset;
 
@@ -25,6 +27,9 @@ use crate::replicas::leads_in;
 
 /// How often a leader looks for objects that a deposed one has uploaded late.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
+
+/// The longest pause before a deletion that the store has denied is tried again.
+const DELETION_PAUSE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// How often a task without work checks whether its leadership has ended.
 const IDLE_PAUSE: Duration = Duration::from_secs(30);
@@ -138,7 +143,10 @@ impl LeaderTask {
             }
             Err(error) => error,
         };
-        self.writer = None;
+        // Each further claim would add a version of the manifest, while the operator looks for the right one.
+        if !matches!(error, StepError::Remote(RemoteError::Outdated { .. })) {
+            self.writer = None;
+        }
         progress.is_outdated = matches!(error, StepError::Outdated { .. });
         progress.is_damaged = matches!(&error, StepError::Remote(it) if it.is_damage());
         if Failing::record(&mut progress.failing, error.to_string()) {
@@ -147,7 +155,12 @@ impl LeaderTask {
         for request in link.deletions.drain(..) {
             let _ = request.reply.send(Err(remote_error(handle.name(), &error)));
         }
-        interval.min(RETRY_PAUSE_MAX)
+        match error {
+            StepError::Remote(RemoteError::Denied { .. } | RemoteError::DeletionDenied { .. }) => {
+                backoff(progress.failing.as_ref(), IDLE_PAUSE)
+            }
+            _ => interval.min(RETRY_PAUSE_MAX),
+        }
     }
 
     async fn step(&mut self) -> Result<Next, StepError> {
@@ -388,8 +401,10 @@ impl LeaderTask {
             writer.commit(next).await?;
         }
         self.show_manifest().await?;
-        if let Some(writer) = &mut self.writer {
-            writer.delete_dropped().await?;
+        if let Some(writer) = &mut self.writer
+            && let Err(error) = writer.delete_dropped().await
+        {
+            return self.postpone_deletions(error);
         }
         Ok(())
     }
@@ -441,12 +456,48 @@ impl LeaderTask {
             return Ok(());
         };
         let pending = self.generation.as_ref().map(|it| &it.segments[..]);
-        let orphans = writer.sweep(pending.unwrap_or_default()).await?;
-        if orphans > 0 {
-            let partition = self.handle().topic();
-            tracing::info!(%partition, orphans, "deleted objects that no manifest lists");
+        let (id, partition) = (self.handle().id(), self.handle().topic());
+        let local_start = self.handle().reader().log_start();
+        match writer.sweep(pending.unwrap_or_default(), local_start).await {
+            Ok(Sweep::Orphans(orphans)) if orphans.is_empty() => {}
+            Ok(Sweep::Orphans(orphans)) => {
+                tracing::info!(%partition, orphans = orphans.len(), "deleted objects that no manifest lists");
+            }
+            Ok(Sweep::Incomplete) if writer.manifest().kind == ManifestKind::Copy => {
+                tracing::warn!(%partition, "the bucket's copy lacks an object; uploading the log again");
+                let empty = self.empty_manifest(ManifestKind::Copy);
+                self.generation.get_or_insert(empty);
+            }
+            Ok(Sweep::Incomplete) => {}
+            Ok(Sweep::Outdated(Range { start, end })) => {
+                let object = self.bucket.manifest_url(id);
+                let stored = self.bucket.manifest(id).await?;
+                if stored.is_none_or(|stored| stored.value != **writer.manifest()) {
+                    return Err(RemoteError::Conflict { object }.into());
+                }
+                return Err(RemoteError::Outdated { object, start, end }.into());
+            }
+            Err(error) => return self.postpone_deletions(error),
         }
+        self.leadership.progress.lock().denied_deletion = None;
         self.sweep_at = Instant::now() + SWEEP_INTERVAL;
+        Ok(())
+    }
+
+    /// Leaves a denied deletion to a later sweep, so that uploads continue. Returns any other error.
+    fn postpone_deletions(&mut self, error: RemoteError) -> Result<(), StepError> {
+        if !matches!(error, RemoteError::DeletionDenied { .. }) {
+            return Err(error.into());
+        }
+        let denial = &mut self.leadership.progress.lock().denied_deletion;
+        if Failing::record(denial, error.to_string()) {
+            tracing::warn!(partition = %self.leadership.handle.topic(), %error, "cannot delete objects; trying again later");
+        }
+        let now = Instant::now();
+        let retry_at = now + backoff(denial.as_ref(), DELETION_PAUSE_MAX);
+        if !(now..retry_at).contains(&self.sweep_at) {
+            self.sweep_at = retry_at;
+        }
         Ok(())
     }
 
@@ -461,10 +512,18 @@ impl LeaderTask {
         let stored = self.bucket.manifest(handle.id()).await?;
         let kind = (stored.as_ref()).map_or(ManifestKind::Tiered, |it| it.value.kind);
         let empty = self.empty_manifest(kind);
-        self.claim(stored.as_ref(), empty).await?.sweep(&[]).await?;
+        let writer = self.claim(stored.as_ref(), empty).await?;
+        writer.sweep(&[], writer.manifest().end).await?;
+        self.leadership.progress.lock().denied_deletion = None;
         (self.writer, self.generation) = (None, None);
         self.register(None).await.map(|()| Next::OnRequest)
     }
+}
+
+/// Returns a pause as long as the failure has lasted, which doubles it with each attempt.
+fn backoff(failing: Option<&Failing>, pause_max: Duration) -> Duration {
+    let lasted = failing.map_or(Duration::ZERO, |failing| failing.since.elapsed());
+    lasted.clamp(RETRY_PAUSE_MAX, pause_max)
 }
 
 /// Returns whether a leader has written at uploaded offsets without claiming the manifest. The epochs of a copy

@@ -22,7 +22,7 @@ use trimaran_metadata::record::RemoteState;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_remote_log::store::Store;
 use trimaran_remote_log::{Bucket, ClusterIdentity, Owner, RemoteError, RemoteReader};
-use trimaran_types::{ClusterId, LeaderEpoch, TopicIdPartition, TopicPartition};
+use trimaran_types::{BrokerId, ClusterId, LeaderEpoch, TopicIdPartition, TopicPartition};
 
 use crate::network::RpcError;
 use crate::partition::{PartitionHandle, PartitionRole, RemoteShared, RemoteStorage};
@@ -34,6 +34,9 @@ const CLAIMS_MAX: usize = 32;
 
 /// How often a broker checks that the prefix still belongs to its cluster.
 const OWNER_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How often a broker looks for the objects of the brokers that it has not seen in the bucket.
+const BROKERS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The longest pause after a failure.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -102,6 +105,8 @@ pub struct UploadStatus {
     pub failing: Option<Failing>,
     /// Whether `failing` reports that the leader lacks uploaded records.
     pub is_outdated: bool,
+    /// Why the store keeps objects that the partition no longer needs.
+    pub denied_deletion: Option<String>,
     /// The objects that are missing or corrupt.
     pub damage: Vec<String>,
 }
@@ -112,6 +117,7 @@ struct Progress {
     /// Since when the oldest stable record has not been uploaded.
     pending_since: Option<Instant>,
     failing: Option<Failing>,
+    denied_deletion: Option<Failing>,
     /// Whether the failure is a missing or corrupt manifest.
     is_damaged: bool,
     /// Whether the failure is that the leader lacks uploaded records.
@@ -136,6 +142,7 @@ pub struct LogTiering {
     /// The prefix's owner, while that is this cluster according to the latest response.
     owner: watch::Sender<Option<Owner>>,
     store_failure: Mutex<Option<(Failing, RemoteError)>>,
+    unshared_bucket: Mutex<Option<Failing>>,
     leaderships: Mutex<BTreeMap<TopicIdPartition, Arc<Leadership>>>,
     uploads: Arc<Semaphore>,
     claims: Semaphore,
@@ -158,6 +165,7 @@ impl LogTiering {
             registrar,
             owner: watch::Sender::new(None),
             store_failure: Mutex::default(),
+            unshared_bucket: Mutex::default(),
             leaderships: Mutex::default(),
             claims: Semaphore::new(CLAIMS_MAX),
             uploaded_bytes: AtomicU64::new(0),
@@ -177,6 +185,11 @@ impl LogTiering {
     /// Returns why the latest check of the prefix failed.
     pub fn store_failure(&self) -> Option<(Failing, RemoteError)> {
         self.store_failure.lock().clone()
+    }
+
+    /// Returns which active broker has left no trace in this broker's bucket.
+    pub fn unshared_bucket(&self) -> Option<Failing> {
+        self.unshared_bucket.lock().clone()
     }
 
     /// Returns how many bytes this broker has uploaded.
@@ -216,7 +229,11 @@ impl LogTiering {
             bucket: bucket.clone(),
             reader: RemoteReader::new(bucket.clone(), config.cache_bytes),
         });
-        tokio::join!(self.watch_owner(&bucket), self.supervise(&bucket));
+        tokio::join!(
+            self.watch_owner(&bucket),
+            self.watch_brokers(&bucket),
+            self.supervise(&bucket)
+        );
     }
 
     /// Checks the store and the prefix's owner periodically.
@@ -239,6 +256,40 @@ impl LogTiering {
             };
             self.on_owner_checked(result);
             tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Checks that all active brokers see the same prefix. Each of them writes an object there when it starts.
+    async fn watch_brokers(&self, bucket: &Bucket) {
+        let mut seen = Vec::new();
+        loop {
+            tokio::time::sleep(BROKERS_CHECK_INTERVAL).await;
+            let image = self.replicas.context().current_image();
+            let find_unseen = |seen: &[BrokerId]| {
+                let active = image.brokers.iter().filter(|broker| broker.is_active());
+                active
+                    .map(|broker| broker.broker_id)
+                    .find(|id| !seen.contains(id))
+            };
+            // The check of the owner reports a store that this broker cannot use.
+            let is_usable = self.owner.borrow().is_some();
+            let mut unseen = None;
+            if is_usable
+                && find_unseen(&seen).is_some()
+                && let Ok(brokers) = bucket.brokers().await
+            {
+                seen = brokers;
+                unseen = find_unseen(&seen);
+            }
+            let mut failing = self.unshared_bucket.lock();
+            if let Some(id) = unseen {
+                let cause = format!(
+                    "broker {id} has written nothing there, so the brokers cannot read each other's uploads"
+                );
+                Failing::record(&mut failing, cause);
+            } else {
+                *failing = None;
+            }
         }
     }
 
@@ -330,7 +381,8 @@ impl Leadership {
             (state.manifest.clone(), state.settings)
         };
         let progress = self.progress.lock();
-        let mut damage = Vec::new();
+        let failing = progress.failing.iter().filter(|_| progress.is_damaged);
+        let mut damage: Vec<_> = failing.map(|failing| failing.cause.clone()).collect();
         if let Some((manifest, storage)) = manifest.as_ref().zip(storage) {
             let errors = storage.reader.damage(handle.id(), manifest).into_iter();
             let gap = handle.tiered_manifest().and_then(|it| {
@@ -340,8 +392,6 @@ impl Leadership {
             });
             damage.extend(errors.chain(gap).map(|error| error.to_string()));
         }
-        let failing = progress.failing.iter().filter(|_| progress.is_damaged);
-        damage.extend(failing.map(|it| it.cause.clone()));
         let uploaded_end = manifest.as_ref().map_or(status.local_start, |it| it.end);
         let lag = upload::stable_end(&status).distance_from(uploaded_end.max(status.local_start));
         let lag = u64::try_from(lag).ok().filter(|_| !settings.is_frozen);
@@ -355,6 +405,7 @@ impl Leadership {
             is_restoring: status.is_restoring,
             failing: progress.failing.clone(),
             is_outdated: progress.is_outdated,
+            denied_deletion: progress.denied_deletion.clone().map(|denial| denial.cause),
             damage,
         }
     }

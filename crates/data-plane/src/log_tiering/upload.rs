@@ -58,7 +58,7 @@ impl LeaderTask {
             stable_end(&self.handle().status()),
         );
         let is_bloated = current.bytes() > (reader.bytes() * COPY_GROWTH_MAX).max(COPY_BYTES_MIN);
-        let is_timer_due = self.is_timer_due(&current, settings, now);
+        let is_timer_due = self.is_timer_due(&current, now);
         if current.kind == ManifestKind::Copy && is_bloated && self.generation.is_none() {
             self.generation = Some(self.empty_manifest(ManifestKind::Copy));
         }
@@ -109,9 +109,8 @@ impl LeaderTask {
     }
 
     /// The timer runs from the last complete upload of any leader, so that elections cannot postpone it.
-    fn is_timer_due(&self, manifest: &Manifest, settings: RemoteSettings, now: Timestamp) -> bool {
+    fn is_timer_due(&self, manifest: &Manifest, now: Timestamp) -> bool {
         let interval = self.tiering.config.upload_interval.as_millis();
-        let interval = interval.min(settings.local_age_ms.map_or(u128::MAX, u128::from));
         let elapsed = |at: Timestamp| u128::try_from(now.0.saturating_sub(at.0)).ok();
         let elapsed = manifest.complete_at.and_then(elapsed);
         elapsed.is_none_or(|elapsed| elapsed >= interval)

@@ -45,8 +45,6 @@ pub struct RemoteSettings {
     pub is_frozen: bool,
     /// The limits on the whole log. Those of the local log are in its own configuration.
     pub retention: Retention,
-    /// The effective `local.retention.ms`.
-    pub local_age_ms: Option<u64>,
 }
 
 impl RemoteSettings {
@@ -76,7 +74,6 @@ impl RemoteSettings {
             mode,
             is_frozen,
             retention,
-            local_age_ms: log.retention_ms.filter(|_| mode == RemoteMode::Tiered),
         }
     }
 }

@@ -41,7 +41,7 @@ const RETRIES: RetryConfig = RetryConfig {
 const REQUEST_TIMEOUT: &str = "120s";
 
 /// The most characters of a store's error that are kept.
-const CAUSE_CHARACTERS_MAX: usize = 400;
+const CAUSE_CHARACTERS_MAX: usize = 600;
 
 /// A client for the prefix that a [`StoreUrl`] names.
 #[derive(Clone)]
@@ -266,6 +266,10 @@ impl Store for StoreClient {
             while let Some(result) = results.next().await {
                 match result {
                     Ok(_) | Err(Error::NotFound { .. }) => {}
+                    // S3 reports the denial of one key inside a successful response.
+                    Err(error) if error.to_string().contains("AccessDenied") => {
+                        return Err(StoreError::Denied(describe(&error)));
+                    }
                     Err(error) => return Err(error.into()),
                 }
             }
@@ -291,18 +295,49 @@ fn unavailable(cause: impl fmt::Display) -> StoreError {
     StoreError::Unavailable(cause.to_string())
 }
 
-/// Returns the error on one line. Of an XML response it keeps the code, because the rest may quote the
-/// request's signature and session token.
+/// Returns the error on one line. Of an XML response it keeps the code and the message, because the rest may
+/// quote the request's signature and session token.
 fn describe(error: &Error) -> String {
     let mut text = error.to_string();
     if let Some((before, body)) = text.split_once('<') {
-        let code = body.split_once("Code>").and_then(|it| it.1.split_once('<'));
-        text = format!("{before}{}", code.map_or("", |it| it.0));
+        let content = |tag| Some(body.split_once(tag)?.1.split_once('<')?.0);
+        let parts: Vec<&str> = ["Code>", "Message>"]
+            .into_iter()
+            .filter_map(content)
+            .collect();
+        text = format!("{before}{}", parts.join(": "));
     } else if let Some(root) = std::iter::successors(error.source(), |&it| it.source()).last()
         && !text.contains(&root.to_string())
     {
         text = format!("{text}: {root}");
     }
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    line.chars().take(CAUSE_CHARACTERS_MAX).collect()
+    let mut cause: String = line.chars().take(CAUSE_CHARACTERS_MAX).collect();
+    if line.contains("Content-MD5") {
+        cause += " (for a bucket with Object Lock, add checksum_algorithm=sha256 to remote.log.storage.url)";
+    }
+    cause
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_has_the_message_of_the_store_but_not_the_quoted_request() {
+        let response = "400: <Error><Code>InvalidRequest</Code><Message>Content-MD5 is required</Message>\
+                        <CanonicalRequest>secret</CanonicalRequest></Error>";
+        let text = describe(&Error::Generic {
+            store: "S3",
+            source: response.into(),
+        });
+        assert!(
+            text.contains("InvalidRequest: Content-MD5 is required"),
+            "{text}"
+        );
+        assert!(
+            text.contains("checksum_algorithm=sha256") && !text.contains("secret"),
+            "{text}"
+        );
+    }
 }
