@@ -37,24 +37,23 @@ THREADS ?= $(shell echo $$((4 * $$(nproc))))
 profile_dir = $(CARGO_TARGET_DIR)/$(patsubst dev,debug,$(1))
 # $(call cargo,COMMAND,PROFILE) compiles only the crates whose contents differ from those in the build directory.
 cargo = .ci/cached-build "$(call profile_dir,$(2))" cargo $(1) --locked --profile $(2)
-link_roles = cd "$(RELEASE_DIR)" && for role in broker controller server; do ln -f trimaran trimaran-$$role; done
 
 .PHONY: run test test-all test-clients test-console test-deploy test-kafka test-migration test-tiering conformance sim sim-bugs chaos soak verify fix \
-	bench bench-peers package dist release image fuzz clean tools build build-static build-programs build-tests
+	bench bench-peers package dist release image fuzz clean tools build build-programs build-tests
 
 tools:
 	@.ci/build-tools
 
 # Selecting the package leaves out the features that only tests enable, such as tokio's test clock.
-build: tools
-	$(call cargo,build,release) --package trimaran-client-cli
-	$(link_roles)
-
 # The program of the packages needs neither the system's OpenSSL nor its libstdc++. Only the last crate differs.
-build-static: tools
+build: tools
+ifeq ($(filter package dist release,$(MAKECMDGOALS)),)
+	$(call cargo,build,release) --package trimaran-client-cli
+else
 	flags=$$(.ci/static-flags "$(RELEASE_DIR)/static") && \
 		$(call cargo,rustc,release) --package trimaran-client-cli --bin trimaran -- $$flags
-	$(link_roles)
+endif
+	cd "$(RELEASE_DIR)" && for role in broker controller server; do ln -f trimaran trimaran-$$role; done
 
 # Selecting the whole workspace gives the dependencies the same features in every target below, so all share one build.
 build-programs: tools
@@ -135,10 +134,10 @@ bench-peers: TRIMARAN_BIN_DIR = $(RELEASE_DIR)
 bench-peers: build
 	tests/peers/run $(ARGS)
 
-package: build-static
+package: build
 	@.ci/package "$(RELEASE_DIR)"
 
-dist: build-static
+dist: build
 	@.ci/dist "$(RELEASE_DIR)" "$(CARGO_TARGET_DIR)/dist"
 
 release: TRIMARAN_BIN_DIR = $(RELEASE_DIR)
