@@ -113,10 +113,11 @@ def test_cluster_takes_its_ports_in_turn_and_lives_as_long_as_a_non_blocking_inp
     counter.parent.mkdir(parents=True)
     counter.write_text("120")
     program = unpacked / "trimaran"
-    command = [program, "dev", "--ephemeral", "--controllers=1", "--brokers=1"]
+    command = [str(program), "dev", "--ephemeral", "--controllers=1", "--brokers=1"]
     reading, writing = os.pipe2(os.O_NONBLOCK)
     with subprocess.Popen(command, stdin=reading, stdout=subprocess.PIPE, env={"HOME": tmp_path}) as cluster, open(writing):
         os.close(reading)
+        assert cluster.stdout
         summary = json.loads(cluster.stdout.readline())
         run(program, "--server", summary["http_urls"][0], "topic", "create", "orders")
     block = int(counter.read_text()) - 121
