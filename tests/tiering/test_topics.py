@@ -118,6 +118,7 @@ def test_objects_of_a_deleted_topic_stay_until_it_is_purged(cluster: TieredClust
     cluster.create_topic(ORDERS, TIERED)
     values = cluster.fill(ORDERS, 200)
     cluster.wait_until_trimmed(ORDERS)
+    cluster.wait_for_backup([ORDERS])
     folder = cluster.folder(ORDERS)
     cluster.cli("topic", "delete", ORDERS)
     assert [topic["state"] for topic in cluster.wait_for_backup([])["topics"]] == ["deleted"]
