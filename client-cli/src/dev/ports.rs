@@ -32,7 +32,7 @@ const BLOCK_PORTS: u16 = 100;
 /// Where the successive clusters in one block begin.
 const BASE_OFFSETS: [u16; 4] = [1, 7, 13, 19];
 
-/// The file that tells a user's next ephemeral cluster whose turn it is. Without it, the ports are random.
+/// The file with the number of the port block for a user's next cluster. Without it, the ports are random.
 struct StartCounter(File);
 
 impl StartCounter {

@@ -86,7 +86,7 @@ pub enum RemoteError {
     #[error(
         "{object} is an old version, which omits the segments for the offsets {start} to {end}"
     )]
-    Outdated {
+    StaleManifest {
         /// The manifest.
         object: String,
         /// The manifest's end.
@@ -109,7 +109,10 @@ impl RemoteError {
     pub const fn is_damage(&self) -> bool {
         matches!(
             self,
-            Self::Missing { .. } | Self::Corrupt { .. } | Self::Gap { .. } | Self::Outdated { .. }
+            Self::Missing { .. }
+                | Self::Corrupt { .. }
+                | Self::Gap { .. }
+                | Self::StaleManifest { .. }
         )
     }
 }

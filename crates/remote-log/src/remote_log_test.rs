@@ -395,7 +395,7 @@ fn sweep_deletes_nothing_unless_every_record_has_another_copy() {
     let [listed, longer, next] = uploads
         .each_ref()
         .map(|upload| segment_key(ID, &upload.segment));
-    let outdated = |start, end| Sweep::Outdated(Offset(start)..Offset(end));
+    let outdated = |start, end| Sweep::StaleManifest(Offset(start)..Offset(end));
     for (manifest, keys, local_start, expected) in [
         (
             &manifest,

@@ -18,7 +18,7 @@ pub enum Sweep {
     /// The listed objects lack some records. Any other object may have them, so none may be deleted.
     Incomplete,
     /// Only objects that the manifest omits can have these offsets, so the manifest is an old version.
-    Outdated(Range<Offset>),
+    StaleManifest(Range<Offset>),
 }
 
 impl Sweep {
@@ -55,7 +55,7 @@ impl Sweep {
                 .iter()
                 .any(|(_, base, _)| successors.contains(base))
         {
-            return Self::Outdated(manifest.end..local_start);
+            return Self::StaleManifest(manifest.end..local_start);
         }
         if !missing.is_empty() || (is_tiered && manifest.gap(local_start).is_some()) {
             return Self::Incomplete;

@@ -144,7 +144,7 @@ impl LeaderTask {
             Err(error) => error,
         };
         // Each further claim would add a version of the manifest, while the operator looks for the right one.
-        if !matches!(error, StepError::Remote(RemoteError::Outdated { .. })) {
+        if !matches!(error, StepError::Remote(RemoteError::StaleManifest { .. })) {
             self.writer = None;
         }
         progress.is_outdated = matches!(error, StepError::Outdated { .. });
@@ -469,13 +469,13 @@ impl LeaderTask {
                 self.generation.get_or_insert(empty);
             }
             Ok(Sweep::Incomplete) => {}
-            Ok(Sweep::Outdated(Range { start, end })) => {
+            Ok(Sweep::StaleManifest(Range { start, end })) => {
                 let object = self.bucket.manifest_url(id);
                 let stored = self.bucket.manifest(id).await?;
                 if stored.is_none_or(|stored| stored.value != **writer.manifest()) {
                     return Err(RemoteError::Conflict { object }.into());
                 }
-                return Err(RemoteError::Outdated { object, start, end }.into());
+                return Err(RemoteError::StaleManifest { object, start, end }.into());
             }
             Err(error) => return self.postpone_deletions(error),
         }

@@ -64,13 +64,13 @@ impl SettingsPlan {
             origin,
         } in source
         {
-            let is_wanted = match topic_setting(name).map(|setting| setting.class) {
+            let is_selected = match topic_setting(name).map(|setting| setting.class) {
                 Some(SettingClass::Retention) => true,
                 Some(SettingClass::Observable) => *origin != SettingOrigin::Default,
                 _ => *origin == SettingOrigin::Topic,
             };
             let copied = match topic_setting(name) {
-                _ if !is_wanted => continue,
+                _ if !is_selected => continue,
                 None => Err("Trimaran has no such setting".to_owned()),
                 Some(_) if plan.is_local(name) => Err("each cluster has its own".to_owned()),
                 Some(setting) => setting.values.normalise(value).map_err(|it| it.to_string()),
