@@ -7,7 +7,7 @@ import pytest
 
 from tiering.cluster import Store, TieredCluster, new_store, run_cluster
 from tiering.s3 import Bucket
-from tiering.servers import minio, seaweedfs
+from tiering.servers import azurite, minio, seaweedfs
 
 
 @pytest.fixture(scope="session", name="seaweedfs")
@@ -22,6 +22,13 @@ def minio_bucket(tmp_path: Path) -> Iterator[Bucket]:
     """The bucket of a new server."""
     with minio(tmp_path / "minio") as bucket:
         yield bucket
+
+
+@pytest.fixture(name="azurite")
+def azurite_container(tmp_path: Path) -> Iterator[Bucket]:
+    """The container of a new server."""
+    with azurite(tmp_path / "azurite") as container:
+        yield container
 
 
 @pytest.fixture

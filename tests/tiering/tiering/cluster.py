@@ -19,6 +19,7 @@ from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 from confluent_kafka import Producer
 from launcher import CommandError, Node, PortBlock
 
+from tiering.azure import ACCOUNT, Container, account_key
 from tiering.proxy import Proxy, run_proxy
 from tiering.s3 import ACCESS_KEY, BUCKET, REGION, SECRET_KEY, Bucket
 
@@ -67,9 +68,13 @@ class TieredCluster(LoopbackCluster):
         bucket: str,
         settings: Mapping[str, object],
     ) -> None:
-        self.location = f"s3://{bucket}/{store.prefix}"
         self._store = store
-        url = f"{self.location}?endpoint=http://{store.proxy.address}&region={REGION}"
+        if isinstance(store.bucket, Container):
+            self.location = f"az://{bucket}/{store.prefix}"
+            url = f"{self.location}?endpoint=http://{store.proxy.address}/{ACCOUNT}&account_name={ACCOUNT}"
+        else:
+            self.location = f"s3://{bucket}/{store.prefix}"
+            url = f"{self.location}?endpoint=http://{store.proxy.address}&region={REGION}"
         super().__init__(directory, ports, 1, brokers, secured, {**SETTINGS, "remote.log.storage.url": url, **settings})
 
     def set_secret_key(self, secret_key: str) -> None:
@@ -77,6 +82,7 @@ class TieredCluster(LoopbackCluster):
         assert secret_key, "a broker without keys would ask the cloud's metadata service"
         for broker in self.brokers:
             broker.set_variables({"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": secret_key})
+            broker.set_variables({"AZURE_STORAGE_ACCOUNT_KEY": account_key(secret_key)})
 
     def json(self, *arguments: str) -> Any:
         """Returns the JSON output of a command. Raises `Unavailable` if it fails."""

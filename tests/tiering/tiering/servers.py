@@ -1,4 +1,4 @@
-"""Runs SeaweedFS or MinIO on loopback, with one empty bucket. With these options, neither connects to another host."""
+"""Runs SeaweedFS, MinIO or Azurite on loopback, with one empty bucket. With these options, none connects to another host."""
 
 import contextlib
 import os
@@ -8,6 +8,7 @@ from pathlib import Path
 from launcher import PortBlock, Process
 from launcher.ports import LOOPBACK
 
+from tiering.azure import ACCOUNT, Container, account_key
 from tiering.s3 import ACCESS_KEY, SECRET_KEY, Bucket
 
 
@@ -24,7 +25,7 @@ def seaweedfs(directory: Path) -> Iterator[Bucket]:
         variables = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
         # By default a bucket gets seven volumes at once.
         variables["WEED_MASTER_VOLUME_GROWTH_COPY_1"] = "1"
-        yield stack.enter_context(run(directory, command, variables, f"{LOOPBACK}:{ports['s3.port']}"))
+        yield stack.enter_context(run(directory, command, variables, Bucket(f"{LOOPBACK}:{ports['s3.port']}")))
 
 
 @contextlib.contextmanager
@@ -38,8 +39,19 @@ def minio(directory: Path) -> Iterator[Bucket]:
     }
     with PortBlock() as ports:
         address = ports.next_address()
-        with run(directory, ["minio", "server", "data", "--address", address], variables, address) as bucket:
+        with run(directory, ["minio", "server", "data", "--address", address], variables, Bucket(address)) as bucket:
             yield bucket
+
+
+@contextlib.contextmanager
+def azurite(directory: Path) -> Iterator[Bucket]:
+    """Runs Azurite, Microsoft's emulator of Azure Blob Storage."""
+    variables = {"AZURITE_ACCOUNTS": f"{ACCOUNT}:{account_key(SECRET_KEY)}"}
+    with PortBlock() as block:
+        port = block.ports[0]
+        command = ["azurite-blob", "--disableTelemetry", "--blobHost", LOOPBACK, "--blobPort", str(port)]
+        with run(directory, command, variables, Container(f"{LOOPBACK}:{port}")) as container:
+            yield container
 
 
 def remove_sockets(ports: range) -> None:
@@ -50,10 +62,10 @@ def remove_sockets(ports: range) -> None:
 
 
 @contextlib.contextmanager
-def run(directory: Path, command: Sequence[str], variables: Mapping[str, str], address: str) -> Iterator[Bucket]:
+def run(directory: Path, command: Sequence[str], variables: Mapping[str, str], bucket: Bucket) -> Iterator[Bucket]:
     """Runs a server without the developer's configuration, and yields its bucket once that accepts objects."""
     directory.mkdir(parents=True)
-    bucket, environment = Bucket(address), {"PATH": os.environ["PATH"], "HOME": str(directory), **variables}
+    environment = {"PATH": os.environ["PATH"], "HOME": str(directory), **variables}
 
     def accepts_objects() -> bool:
         # The bucket may exist since an earlier attempt.
