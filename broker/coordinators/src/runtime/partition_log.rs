@@ -42,6 +42,8 @@ const RECORD_OVERHEAD: usize = 32;
 pub struct LogRecord<'a> {
     /// The record's timestamp.
     pub timestamp: Timestamp,
+    /// The epoch of the leader that wrote it.
+    pub leader_epoch: Option<LeaderEpoch>,
     /// The record's key.
     pub key: &'a [u8],
     /// The record's value, or `None` for a tombstone.
@@ -266,6 +268,7 @@ fn replay_batch(
         if let Some(key) = view.key.filter(|key| *key != NO_OP_KEY) {
             state.replay(&LogRecord {
                 timestamp: view.timestamp,
+                leader_epoch: header.leader_epoch,
                 key,
                 value: view.value,
                 writer,

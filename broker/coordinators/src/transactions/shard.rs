@@ -80,9 +80,9 @@ pub struct TransactionShard {
     /// writes all markers again.
     marker_tasks: JoinSet<()>,
     markers: MarkerSender,
-    /// Whether a recovery has elected this log. The outdated coordinator before it may have written
-    /// abort markers for the transactions that are ongoing here, so their commits must fail.
-    is_recovered: bool,
+    /// The epoch in which a recovery has elected this log, unless a coordinator has written since. The outdated
+    /// coordinator may have written abort markers for the transactions that are ongoing here, so their commits must fail.
+    recovery_epoch: Option<LeaderEpoch>,
     epoch: LeaderEpoch,
     handle: Handle<Self>,
 }
@@ -114,14 +114,16 @@ impl CoordinatedState for TransactionShard {
             counts: counts.clone(),
             marker_tasks: JoinSet::new(),
             markers: markers.clone(),
-            is_recovered: (context.image.partition(context.partition))
-                .is_some_and(|state| state.history.is_recovering),
+            recovery_epoch: (context.image.partition(context.partition))
+                .and_then(|state| state.history.recovery_epoch),
             epoch: context.epoch,
             handle: context.handle.clone(),
         }
     }
 
     fn replay(&mut self, record: &LogRecord<'_>) {
+        self.recovery_epoch
+            .take_if(|epoch| record.leader_epoch >= Some(*epoch));
         if let Err(skipped) = self.transactions.replay(record.key, record.value) {
             tracing::warn!(
                 %skipped,
@@ -132,7 +134,7 @@ impl CoordinatedState for TransactionShard {
 
     fn start(&mut self) {
         self.pending_markers = self.transactions.pending_markers().collect();
-        if self.is_recovered {
+        if self.recovery_epoch.is_some() {
             for decision in self.transactions.abort_ongoing(self.wall_time) {
                 // No caller waits for a reply.
                 let _ = self.apply_decision(decision);

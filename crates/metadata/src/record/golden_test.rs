@@ -98,6 +98,7 @@ fn partition_with_history() -> MetadataRecord {
         never_in_sync: Vec::new(),
         exempt: Vec::new(),
         is_recovering: true,
+        recovery_epoch: None,
         uncompared: brokers(&[1]),
         removed: brokers(&[3]),
     };

@@ -29,6 +29,10 @@ pub struct ReplicaHistory {
     /// replica has rejoined since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recovering: bool,
+    /// The leader epoch in which the latest such recovery began. It outlasts the recovery, which can end
+    /// before a coordinator has loaded the partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_epoch: Option<LeaderEpoch>,
     /// The replicas that have not rejoined since a leader was elected for what its disk should
     /// hold, instead of taking over from a running ISR. They may have records that it lacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -25,20 +25,19 @@ pub(super) fn after_change(
     let isr = change.isr.as_ref().unwrap_or(&old.isr);
     let mut history = old.history.clone();
 
-    let elected = change.leader.flatten();
     let is_admission = old.leader.is_some()
         && matches!(
             change.reason,
             ChangeReason::IsrExpanded | ChangeReason::Reassigned
         );
-    if let Some(leader) = elected.filter(|_| !is_admission) {
-        let was_in_sync = old.isr.contains(&leader);
-        if old.leader.is_none() || !was_in_sync {
+    if let Some(leader) = change.leader.flatten().filter(|_| !is_admission) {
+        if old.leader.is_none() || !old.isr.contains(&leader) {
             history.uncompared.clone_from(&old.replicas);
         }
-        history.is_recovering |= !was_in_sync
-            && !old.eligible_leader_replicas.contains(&leader)
-            && change.reason != ChangeReason::ElectedLastKnown;
+        if is_recovery(old, change, leader) {
+            history.is_recovering = true;
+            history.recovery_epoch = Some(leader_epoch);
+        }
     }
 
     let is_compared = |broker: &&BrokerId| !history.uncompared.contains(broker);
@@ -78,6 +77,7 @@ pub(super) fn after_change(
         ChangeReason::ElectedUncleanly | ChangeReason::ElectedLastKnown => {
             history = ReplicaHistory {
                 unclean_epoch: Some(leader_epoch),
+                recovery_epoch: history.recovery_epoch,
                 uncompared: history.uncompared,
                 never_in_sync: history.never_in_sync,
                 ..ReplicaHistory::default()
@@ -93,6 +93,16 @@ pub(super) fn after_change(
     history.exempt = exempt_replicas(image, old, change, history.unclean_epoch);
     history.removed.shrink_to_fit();
     history
+}
+
+/// Returns whether `change` elects `leader` for the records that it has kept.
+fn is_recovery(old: &PartitionState, change: &PartitionChange, leader: BrokerId) -> bool {
+    !old.isr.contains(&leader)
+        && !old.eligible_leader_replicas.contains(&leader)
+        && !matches!(
+            change.reason,
+            ChangeReason::ElectedLastKnown | ChangeReason::ElectedUncleanly
+        )
 }
 
 /// Returns the replicas whose committed records `unclean_epoch` gives no reason to truncate after `change`.

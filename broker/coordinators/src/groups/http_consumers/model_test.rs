@@ -644,6 +644,7 @@ impl World {
         for (timestamp, record) in &self.log {
             self.shard.replay(&LogRecord {
                 timestamp: *timestamp,
+                leader_epoch: None,
                 key: &record.key,
                 value: record.value.as_deref(),
                 writer: None,

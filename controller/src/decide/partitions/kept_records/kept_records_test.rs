@@ -65,7 +65,9 @@ fn recovery_from_a_leader_that_could_commit_lasts_until_it_rejoins() {
     cluster.set_isr("t", 0, &[3, 2]);
     assert!(cluster.state("t", 0).history.is_recovering);
     cluster.set_isr("t", 0, &[3, 2, 1]);
-    assert!(!cluster.state("t", 0).history.is_recovering);
+    let state = cluster.state("t", 0);
+    assert!(!state.history.is_recovering);
+    assert_eq!(state.history.recovery_epoch, Some(state.leader_epoch));
 }
 
 #[test]
