@@ -5,9 +5,14 @@ use std::io::IsTerminal as _;
 use crate::failure::{Failure, Result};
 use crate::output::notice;
 
+/// Returns whether there is a terminal to ask on.
+pub(crate) fn is_interactive() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
 /// Asks a question whose default answer is no. Returns `None` if there is no terminal to ask on.
 pub(crate) fn confirm(question: &str) -> Option<bool> {
-    if !(std::io::stdin().is_terminal() && std::io::stderr().is_terminal()) {
+    if !is_interactive() {
         return None;
     }
     notice(&format!("{question} [y/N]"));

@@ -2,6 +2,8 @@
 
 mod changes;
 mod owner;
+mod retention;
+mod retention_prompt;
 
 use clap::{Args, Subcommand};
 use trimaran_api::controller::ConfigEntry;
@@ -10,6 +12,7 @@ use trimaran_metadata::settings::{descriptions, topic_setting, topic_setting_by_
 
 pub(crate) use changes::{SettingChange, alter_settings, text as changes_text, warning};
 pub(crate) use owner::{ConfigResource, ResourceArguments, config_entry};
+pub(crate) use retention_prompt::confirm_retention;
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
@@ -51,6 +54,9 @@ pub(crate) struct SetArguments {
     /// Validate and show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask before a retention change that deletes most of a topic.
+    #[arg(long)]
+    yes: bool,
 }
 
 /// Arguments of `trimaran config unset`.
@@ -64,11 +70,14 @@ pub(crate) struct UnsetArguments {
     /// Validate and show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask before a retention change that deletes most of a topic.
+    #[arg(long)]
+    yes: bool,
 }
 
 impl ConfigCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
-        let (owner, entries, is_dry_run) = match self {
+        let (owner, entries, is_dry_run, is_confirmed) = match self {
             Self::List { owner, all } => {
                 let owner = ConfigResource::from(owner);
                 let mut settings = owner.all_settings(connection).await?;
@@ -93,10 +102,19 @@ impl ConfigCommand {
                     .ok_or_else(|| unknown_setting(&owner, &name))?;
                 return printer.result(&setting, setting_text);
             }
-            Self::Set(set) => (set.owner, set.settings, set.dry_run),
-            Self::Unset(unset) => (unset.owner, reset_entries(unset.names), unset.dry_run),
+            Self::Set(set) => (set.owner, set.settings, set.dry_run, set.yes),
+            Self::Unset(unset) => (
+                unset.owner,
+                reset_entries(unset.names),
+                unset.dry_run,
+                unset.yes,
+            ),
         };
-        let changes = alter_settings(connection, &owner.into(), &entries, is_dry_run).await?;
+        let owner = ConfigResource::from(owner);
+        if !is_dry_run && !is_confirmed {
+            confirm_retention(connection, &owner, &entries).await?;
+        }
+        let changes = alter_settings(connection, &owner, &entries, is_dry_run).await?;
         if is_dry_run {
             notice("dry run: nothing is changed");
         }

@@ -9,7 +9,8 @@ use trimaran_types::TopicName;
 
 use super::describe;
 use crate::config::{
-    ConfigResource, SettingChange, alter_settings, changes_text, config_entry, reset_entries,
+    ConfigResource, SettingChange, alter_settings, changes_text, config_entry, confirm_retention,
+    reset_entries,
 };
 use crate::connection::Connection;
 use crate::failure::Result;
@@ -42,6 +43,9 @@ pub(crate) struct AlterArguments {
     /// Validate and show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask before a retention change that deletes most of a topic.
+    #[arg(long)]
+    yes: bool,
 }
 
 /// The changes applied to a topic, or those that a dry run would apply.
@@ -70,6 +74,9 @@ impl AlterArguments {
         entries.extend(reset_entries(self.unsets));
         if let Some(count) = self.partitions {
             add_partitions(connection, &self.topic, count, true).await?;
+        }
+        if !self.dry_run && !self.yes {
+            confirm_retention(connection, &resource, &entries).await?;
         }
         let settings = match entries.is_empty() {
             true => Vec::new(),
