@@ -23,7 +23,7 @@ from tiering.cluster import (
     restore,
     run_cluster,
 )
-from tiering.guide import PAGE, Guide, Section
+from tiering.guide import PAGES, Guide, Section
 
 # The topics of the guide.
 ORDERS, PAYMENTS = "orders", "payments"
@@ -31,11 +31,12 @@ ORDERS, PAYMENTS = "orders", "payments"
 
 @pytest.mark.short
 def test_every_command_of_the_guide_has_a_test(tmp_path: Path) -> None:
-    assert set(PAGE.scripts) == set(Section)
+    assert {section for page in PAGES for section in page.scripts} == set(Section)
     tests = "".join(path.read_text() for path in Path(__file__).parent.glob("test_*.py"))
     assert [section for section in Section if f"Section.{section.name})" not in tests] == []
     # The short form runs only some sections, but it can parse the commands of all.
-    PAGE.parse_commands(tmp_path, OFFSET="0")
+    for page in PAGES:
+        page.parse_commands(tmp_path, OFFSET="0", TIME="0")
 
 
 def test_existing_topic_enters_and_leaves_the_bucket(cluster: TieredCluster) -> None:
@@ -174,7 +175,7 @@ def test_java_client_reads_and_searches_the_bucket(cluster: TieredCluster) -> No
     assert [line.encode() for line in lines[5:]] == [*values, b"local"]
 
 
-def test_single_topic_is_restored_with_an_aborted_transaction_and_a_lowered_offset(tmp_path: Path, store: Store) -> None:
+def test_latest_uploads_are_restored_with_an_aborted_transaction_and_a_lowered_offset(tmp_path: Path, store: Store) -> None:
     with run_cluster(tmp_path / "old", store) as old:
         for topic in (ORDERS, PAYMENTS):
             old.create_topic(topic, TIERED)
@@ -183,13 +184,19 @@ def test_single_topic_is_restored_with_an_aborted_transaction_and_a_lowered_offs
         first, _second = (begin_transaction(old, name) for name in ("first", "second"))
         first.commit_transaction(RECOVERY_SECONDS)
         records.commit(old.endpoints, "billing", ORDERS, 103)
-        wait_for("the upload", lambda: old.wait_for_backup([PAYMENTS])["topics"][0]["partitions"][0]["end_offset"], 101)
-        (saved,) = old.wait_for_backup([PAYMENTS])["topics"][0]["partitions"]
+        old.wait_for_backup([ORDERS, PAYMENTS])
+        (saved,) = old.json("backup", "status", "--latest")["topics"][0]["partitions"]
         assert [it["first_offset"] for it in saved["open_transactions"]] == [100]
         old.destroy()
 
+    # The checkpoint has that marker, and so keeps the first transaction.
+    with new_store(store.bucket) as other, run_cluster(tmp_path / "copy", other) as copy:
+        Guide(copy, URL=old.location).run(Section.RESTORE_TOPIC)
+        assert read_values(copy.endpoints, ORDERS) == [*orders, b"first"]
+        assert records.committed(copy.endpoints, "billing", ORDERS) == 103
+
     with run_cluster(tmp_path / "new", store) as new:
-        report = restore(partial(Guide(new).run, Section.RESTORE_TOPIC))
+        report = restore(partial(new.cli, "restore", "--from", new.location, "--topic", ORDERS, "--latest", "--yes"))
         assert f"{ORDERS}-0: producer {saved['open_transactions'][0]['producer_id']}, from offset 100" in report
         assert "lowered to their end: 1" in report
         assert [topic for topic in new.get("/topics") if not topic.startswith("__")] == [ORDERS]

@@ -97,9 +97,10 @@
  *   skipped_topics: {name: string, reason: string}[]}} Mirror
  *
  * @typedef {{partition: number, end_offset: Int, bytes: Int, complete_at: Int | null,
- *   error: string | null}} BackupPartition
+ *   uploaded_end_offset?: Int | null, error: string | null}} BackupPartition
  * @typedef {{name: string, topic_id: string, state: string, records: string, partitions: BackupPartition[]}} BackupTopic
- * @typedef {{url: string, is_own: boolean, contents: {cluster: string, metadata_at: Int, offsets_at: Int | null},
+ * @typedef {{url: string, is_own: boolean, contents: {cluster: string, metadata_at: Int, offsets_at: Int | null,
+ *   checkpoint?: {inconsistency: string | null} | null},
  *   topics: BackupTopic[]}} Backup
  * @typedef {{broker_id: number, problems: {kind: string, severity: "note" | "degraded" | "critical", summary: string,
  *   cause: string, remedy: string}[]}} BrokerProblems

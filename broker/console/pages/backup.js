@@ -21,7 +21,7 @@ const EXPLANATION =
   "and a lost cluster can be restored. Give all brokers this setting, or try it with trimaran dev --tiered.";
 
 /** @type {Record<string, string>} */
-const RECORDS = { tiered: "Tiered", copied: "Compacted copy", none: "Not backed up" };
+const RECORDS = { tiered: "Tiered", copied: "Copied", none: "Not backed up" };
 
 /** @param {import("../core/types.js").Int | null} milliseconds */
 function time(milliseconds) {
@@ -34,7 +34,7 @@ function time(milliseconds) {
  */
 function uploadLag({ records, partitions, live }) {
   if (records === "none" || !live || live.end_offsets === null || live.records === null) return null;
-  const lag = Number(BigInt(live.end_offsets) - (sum(partitions.map((row) => row.end_offset)) ?? 0n));
+  const lag = Number(BigInt(live.end_offsets) - (sum(partitions.map((row) => row.uploaded_end_offset ?? row.end_offset)) ?? 0n));
   // The two responses are not simultaneous, and records that expired before their upload are no lag.
   return Math.max(0, Math.min(lag, Number(live.records)));
 }
@@ -83,6 +83,7 @@ function contentsOf({ is_own, contents, topics }, liveTopics) {
   const errors = topics.flatMap(({ name, partitions }) =>
     partitions.flatMap(({ partition, error }) => (error ? [`${name}-${partition}: ${error}`] : [])),
   );
+  const inconsistency = contents.checkpoint?.inconsistency;
   const stats = [
     ["Metadata saved", time(contents.metadata_at)],
     ["Offsets saved", time(contents.offsets_at)],
@@ -90,6 +91,7 @@ function contentsOf({ is_own, contents, topics }, liveTopics) {
   ];
   const empty = html`<${Empty} icon="topics" title="The backup has no topics" />`;
   return html`${!is_own && html`<${Notice} tone="warning">This is the backup of another cluster, ${contents.cluster}.<//>`}
+    ${inconsistency && html`<${Notice} tone="warning">The last checkpoint is inconsistent: ${inconsistency}<//>`}
     ${errors.length > 0 && html`<${Notice} tone="danger">${errors.slice(0, 10).map((error) => html`<p>${error}</p>`)}<//>`}
     <${Stats} items=${stats} />
     <${Card}>${table({ label: "Topics in the backup", rows, columns: COLUMNS, rowKey: (row) => row.topic_id, empty })}<//>`;

@@ -284,6 +284,7 @@ impl Ops {
             groups: Arc::clone(&groups),
             queues: Arc::clone(&queues),
             router: Arc::clone(&router),
+            transactions: Arc::clone(&transactions),
             tiering: parts.tiering,
             writer: Arc::default(),
         });

@@ -145,7 +145,10 @@ fn start_directories(LogDirs { dirs, unusable }: LogDirs) -> Result<DataDirs, Fa
 fn tiering_config(remote: &RemoteConfig, store: Arc<dyn Store>) -> TieringConfig {
     TieringConfig {
         store,
-        location: remote.url.to_string(),
+        location: remote.url.clone(),
+        restore_url: remote.restore_url.clone(),
+        copy_rate: remote.copy_rate,
+        fetch_rate: remote.fetch_rate,
         task_interval: remote.task_interval,
         upload_interval: remote.upload_interval,
         cache_bytes: remote.cache_bytes,

@@ -1,15 +1,20 @@
 //! `trimaran backup` and `trimaran restore`: inspect the backup in a cluster's bucket, and restore it.
 
+mod checkpoints;
+mod repair;
 mod restore;
 mod status;
 mod verify;
 
-use clap::Subcommand;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
 use trimaran_api::paths;
-use trimaran_api::rest::backup::BackupStatus;
-use trimaran_types::TopicName;
+use trimaran_api::rest::backup::{BackupQuery, BackupStatus};
+use trimaran_types::{Timestamp, TopicName};
 
 use crate::connection::Connection;
+use crate::consume::parse_time;
 use crate::failure::Result;
 use crate::output::Printer;
 use crate::steps::STEP_TIMEOUT;
@@ -18,12 +23,24 @@ pub(crate) use restore::RestoreArguments;
 /// The examples in `trimaran backup --help`.
 pub(crate) const EXAMPLES: &str = "Examples:
   trimaran backup status                    what a restore would get
+  trimaran backup list                      the times to which it can go back
   trimaran backup verify --topic orders     read the topic's objects, and check their checksums
 
-The brokers need remote.log.storage.url. The guide is docs/operate/tiered-storage.md.";
+The brokers need remote.log.storage.url. The guide is docs/operate/backup.md.";
 
 /// The REST error code for a request that the state of the cluster or its bucket does not allow.
 const CONFLICT: u32 = 409;
+
+/// The options that select a point in time. By default, that is the newest checkpoint.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct PointInTime {
+    /// Use the last checkpoint at or before this time, such as 2026-11-21T10:00:00Z or -10m.
+    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
+    at: Option<Timestamp>,
+    /// Also use the records and offsets after the last checkpoint. Transactions may be torn.
+    #[arg(long, conflicts_with = "at")]
+    latest: bool,
+}
 
 /// The `backup` subcommands.
 #[derive(Debug, Subcommand)]
@@ -39,6 +56,32 @@ pub(crate) enum BackupCommand {
         /// Show every partition.
         #[arg(long)]
         partitions: bool,
+        #[command(flatten)]
+        point: PointInTime,
+    },
+    /// List the checkpoints, to which a restore can go back.
+    List {
+        /// List those in another prefix than this cluster's.
+        #[arg(long, value_name = "URL")]
+        from: Option<String>,
+        /// List those of an earlier owner of the prefix. Default: the current owner.
+        #[arg(long)]
+        cluster: Option<String>,
+    },
+    /// Write a checkpoint now, and wait for it. Exits with 1 unless it is consistent.
+    Checkpoint {
+        /// How long to wait.
+        #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
+        wait: Duration,
+    },
+    /// Rebuild manifests, and upload again what the brokers still have. Exits with 1 if damage remains.
+    Repair {
+        /// Repair only this topic.
+        #[arg(short, long)]
+        topic: Option<TopicName>,
+        /// Do not download the segments to find the corrupt ones.
+        #[arg(long)]
+        only_missing: bool,
     },
     /// Download every segment, and check its checksums. Exits with 1 if an object is missing or corrupt.
     Verify {
@@ -55,27 +98,59 @@ impl BackupCommand {
                 topic,
                 cluster,
                 partitions,
+                point: PointInTime { at, latest },
             } => {
-                let status = fetch_status(connection, topic.as_ref(), cluster.as_deref()).await?;
+                let status = fetch_status(
+                    connection,
+                    &BackupQuery {
+                        cluster,
+                        at,
+                        latest,
+                        ..topic_query(topic)
+                    },
+                )
+                .await?;
                 printer.result(&status, |it| status::format_status(it, partitions))
             }
+            Self::List { from, cluster } => {
+                let list = checkpoints::fetch(connection, from, cluster).await?;
+                printer.result(&list, checkpoints::format_list)
+            }
+            Self::Checkpoint { wait } => {
+                let checkpoint = checkpoints::write(connection, wait).await?;
+                printer.result(&checkpoint, checkpoints::format_written)
+            }
+            Self::Repair {
+                topic,
+                only_missing,
+            } => repair::run(topic_query(topic), only_missing, connection, &mut printer).await,
             Self::Verify { topic } => {
-                let status = fetch_status(connection, topic.as_ref(), None).await?;
+                let status = fetch_status(connection, &topic_query(topic)).await?;
                 verify::run(&status, connection, &mut printer).await
             }
         }
     }
 }
 
+fn topic_query(topic: Option<TopicName>) -> BackupQuery {
+    BackupQuery {
+        topic: topic.map(|name| name.to_string()),
+        ..BackupQuery::default()
+    }
+}
+
 /// The broker reads a manifest for each partition, which can take longer than an ordinary request.
-async fn fetch_status(
-    connection: &Connection,
-    topic: Option<&TopicName>,
-    cluster: Option<&str>,
-) -> Result<BackupStatus> {
-    let topic = topic.map(|it| ("topic", it.to_string()));
-    let cluster = cluster.map(|it| ("cluster", it.to_owned()));
-    let query: Vec<_> = topic.into_iter().chain(cluster).collect();
+async fn fetch_status(connection: &Connection, query: &BackupQuery) -> Result<BackupStatus> {
+    let parameters = [
+        ("topic", query.topic.clone()),
+        ("cluster", query.cluster.clone()),
+        ("at", query.at.map(|at| at.0.to_string())),
+        ("latest", query.latest.then(|| "true".to_owned())),
+    ];
+    let query: Vec<_> = parameters
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value?)))
+        .collect();
     connection
         .long_poll(paths::BACKUP, &query, STEP_TIMEOUT)
         .await

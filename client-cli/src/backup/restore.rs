@@ -3,18 +3,16 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use indicatif::ProgressBar;
-use reqwest::Url;
+use indicatif::{HumanBytes, ProgressBar};
 use trimaran_api::paths;
-use trimaran_api::rest::backup::{
-    BackupStatus, BackupTopic, BackupTopicState, Restoration, RestoreRequest,
-};
+use trimaran_api::rest::backup::{BackupTopic, Restoration, RestoreRequest};
 use trimaran_types::TopicName;
 
 use super::status::{
-    add_topics, format_status, metadata_line, offsets_line, topics_without_records, transactions,
+    add_topics, checkpoint_line, format_status, metadata_line, offsets_line,
+    topics_without_records, transactions,
 };
-use super::{CONFLICT, fetch_status};
+use super::{CONFLICT, PointInTime, checkpoints};
 use crate::confirmation::require_confirmation;
 use crate::connection::{Connection, RequestError};
 use crate::failure::{Failure, Result};
@@ -26,13 +24,15 @@ use crate::steps::post_step;
 #[command(after_help = "Examples:
   trimaran restore --from s3://BUCKET/PREFIX                   everything, into an empty cluster
   trimaran restore --from s3://BUCKET/PREFIX --topic orders    one topic, and the offsets in it
+  trimaran restore --topic orders --at -10m --as orders-old    a topic of this cluster, as it was
 
-Stop the old cluster first: this cluster takes its objects over. Repeating an interrupted restore \
-continues it. The guide is docs/operate/tiered-storage.md.")]
+A cluster with another prefix copies the objects, and only reads the backup. A cluster with the same \
+prefix takes it over, so stop the old one first. Repeating an interrupted restore continues it. The \
+guide is docs/operate/backup.md.")]
 pub(crate) struct RestoreArguments {
-    /// The backup's location, which must also be the remote.log.storage.url of this cluster's brokers.
-    #[arg(long, value_name = "URL")]
-    from: String,
+    /// The backup's location. With --topic, the default is this cluster's own.
+    #[arg(long, value_name = "URL", required_unless_present = "topics")]
+    from: Option<String>,
     /// Restore only this topic, and the offsets in it. Can be repeated.
     #[arg(short, long = "topic", value_name = "TOPIC")]
     topics: Vec<TopicName>,
@@ -43,6 +43,17 @@ pub(crate) struct RestoreArguments {
     /// Restore even though the old cluster wrote a backup moments ago, and may still be running.
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    point: PointInTime,
+    /// Give the topic this name. The offsets of groups are then not restored.
+    #[arg(long = "as", value_name = "NAME", requires = "topics")]
+    new_name: Option<TopicName>,
+    /// Restore the intact rest of a damaged backup, and accept an inconsistent checkpoint.
+    #[arg(long)]
+    partial: bool,
+    /// Check that the objects exist, and show what would be restored.
+    #[arg(long)]
+    dry_run: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -50,100 +61,102 @@ pub(crate) struct RestoreArguments {
 
 impl RestoreArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
-        let plan = self.plan(connection).await?;
-        if let Some(plan) = &plan {
-            if printer.format() == OutputFormat::Table || !self.yes {
-                notice(&format!("{}\n", format_status(plan, false)));
+        let request = self.request(connection).await?;
+        let needs_preview = self.dry_run || !self.yes;
+        let dry_run = RestoreRequest {
+            dry_run: true,
+            ..request.clone()
+        };
+        let mut planned = Vec::new();
+        match post_step::<_, Restoration>(connection, paths::RESTORE, &dry_run, |_| needs_preview)
+            .await
+        {
+            Ok(plan) if self.dry_run => return printer.result(&plan, format_preview),
+            Ok(plan) => {
+                if printer.format() == OutputFormat::Table || !self.yes {
+                    notice(&format!("{}\n", format_preview(&plan)));
+                }
+                self.confirm(&plan)?;
+                planned.extend(
+                    plan.preview
+                        .into_iter()
+                        .flat_map(|preview| preview.backup.topics),
+                );
             }
-            self.confirm(plan)?;
+            Err(error) if needs_preview => return Err(Failure::from_read_error(&error)),
+            // Earlier releases have no preview, and the restore itself reports any conflict.
+            Err(_) => {}
         }
         let bar = progress_bar();
-        let total = self.restore(connection, &bar).await;
+        let total = Self::restore(connection, &request, &bar).await;
         bar.finish_and_clear();
         let mut total = total?;
-        total
-            .warnings
-            .extend(plan.and_then(|it| unreported_topics(&it.topics, &total.topics)));
-        printer.result(&total, |it| format_restoration(it, self.topics.is_empty()))
+        if self.new_name.is_none() {
+            total
+                .warnings
+                .extend(unreported_topics(&planned, &total.topics));
+        }
+        printer.result(&total, |total| {
+            format_restoration(total, self.topics.is_empty())
+        })
     }
 
-    /// Returns the part of the backup that will be restored. With `--yes`, returns `None` instead of a
-    /// conflict, because the broker decides whether a restore is possible.
-    async fn plan(&self, connection: &Connection) -> Result<Option<BackupStatus>> {
-        let mut status = fetch_status(connection, None, self.cluster.as_deref()).await;
-        // After an earlier restore, the broker continues with the same source.
-        if let Ok(own) = &status
-            && let (true, None, Some(source)) = (own.is_own, &self.cluster, &own.restored_from)
-        {
-            status = fetch_status(connection, None, Some(source)).await;
-        }
-        match status {
-            Err(failure) if failure.error_code() != Some(CONFLICT) => Err(failure),
-            status if self.yes => Ok(status.and_then(|it| self.select(it)).ok()),
-            status => self.select(status?).map(Some),
-        }
-    }
-
-    /// Keeps the topics that the broker will select.
-    fn select(&self, mut status: BackupStatus) -> Result<BackupStatus> {
-        if location(&self.from).as_ref() != Some(&status.url) {
-            return Err(Failure::failed(format!(
-                "this cluster uses {}, and can restore only from there",
-                status.url
-            ))
-            .try_next("start its brokers with the backup's URL as remote.log.storage.url"));
-        }
-        let is_live = |it: &BackupTopic| it.state == BackupTopicState::Live;
-        if self.topics.is_empty() {
-            if status.is_own {
-                return Err(Failure::failed(
-                    "the backup is this cluster's own; a whole restore needs a new cluster",
-                ));
+    async fn request(&self, connection: &Connection) -> Result<RestoreRequest> {
+        let from = match &self.from {
+            Some(from) => from.clone(),
+            None => {
+                checkpoints::fetch(connection, None, self.cluster.clone())
+                    .await?
+                    .url
             }
-            status.topics.retain(is_live);
-            return Ok(status);
-        }
-        let mut selected = Vec::new();
-        for name in &self.topics {
-            let named = status.topics.iter().filter(|it| it.name == *name);
-            let topic = named.max_by_key(|it| is_live(it)).ok_or_else(|| {
-                Failure::failed(format!("the backup has no topic '{name}'"))
-                    .try_next("trimaran backup status")
-            })?;
-            selected.push(topic.topic_id);
-        }
-        status.topics.retain(|it| selected.contains(&it.topic_id));
-        Ok(status)
+        };
+        Ok(RestoreRequest {
+            from,
+            topics: self.topics.iter().map(ToString::to_string).collect(),
+            cluster: self.cluster.clone(),
+            force: self.force,
+            at: self.point.at,
+            latest: self.point.latest,
+            new_name: self.new_name.clone(),
+            partial: self.partial,
+            dry_run: false,
+        })
     }
 
-    fn confirm(&self, plan: &BackupStatus) -> Result {
-        let topics = counted(plan.topics.len() as u64, "topic");
-        let action = match self.topics.is_empty() {
-            true => format!("restore {topics}, the metadata and the offsets"),
-            false => format!("restore only {topics} and the offsets there"),
+    fn confirm(&self, plan: &Restoration) -> Result {
+        let preview = plan.preview.as_ref();
+        let topics = counted(
+            preview.map_or(0, |preview| preview.backup.topics.len() as u64),
+            "topic",
+        );
+        let action = match &self.new_name {
+            _ if plan.is_reclaim => "undo the other cluster's takeover".to_owned(),
+            Some(name) => format!("restore the topic as '{name}'"),
+            None if self.topics.is_empty() => {
+                format!("restore {topics}, the metadata and the offsets")
+            }
+            None => format!("restore only {topics} and the offsets there"),
         };
-        let effect = match plan.is_own {
-            true => "open transactions are aborted".to_owned(),
-            false => format!(
+        let effect = match preview.and_then(|preview| preview.displaced_cluster.as_ref()) {
+            Some(cluster) => format!(
                 "this cluster takes the prefix over, and cluster {} can no longer use it",
-                printable(&plan.contents.cluster)
+                printable(cluster)
             ),
+            None => "no other cluster is affected".to_owned(),
         };
         require_confirmation(self.yes, &action, &effect)
     }
 
     /// Returns the sum of all steps.
-    async fn restore(&self, connection: &Connection, bar: &ProgressBar) -> Result<Restoration> {
-        let request = RestoreRequest {
-            from: self.from.clone(),
-            topics: self.topics.iter().map(ToString::to_string).collect(),
-            cluster: self.cluster.clone(),
-            force: self.force,
-        };
+    async fn restore(
+        connection: &Connection,
+        request: &RestoreRequest,
+        bar: &ProgressBar,
+    ) -> Result<Restoration> {
         let mut total: Option<Restoration> = None;
         loop {
             let mut has_lost_response = false;
-            let step = post_step(connection, paths::RESTORE, &request, |error| {
+            let step = post_step(connection, paths::RESTORE, request, |error| {
                 has_lost_response |= !error.cause.is_surely_without_effect();
                 bar.set_message(format!("retrying: {}", printable(&error.cause.to_string())));
                 true
@@ -157,18 +170,23 @@ impl RestoreArguments {
             bar.set_length((sum.topics.len() + sum.remaining_topics) as u64);
             bar.set_position(sum.topics.len() as u64);
             let groups = counted(sum.restored_groups as u64, "group");
-            bar.set_message(format!("topics, {groups}"));
+            bar.set_message(format!(
+                "topics, {groups}, {} copied",
+                HumanBytes(sum.copied_bytes)
+            ));
             total = Some(sum);
         }
     }
 }
 
-/// Returns the URL as a broker reports it: without options and without a final slash.
-fn location(text: &str) -> Option<String> {
-    let mut url = Url::parse(text.trim()).ok()?;
-    url.set_query(None);
-    url.set_fragment(None);
-    Some(url.as_str().trim_end_matches('/').to_owned())
+fn format_preview(plan: &Restoration) -> String {
+    let mut report = Report::default();
+    match plan.preview.as_ref().filter(|_| !plan.is_reclaim) {
+        Some(preview) => report.paragraph(format_status(&preview.backup, false)),
+        None => report.paragraph("The prefix was this cluster's. It gets its own records back, and none of the other cluster's."),
+    }
+    report.section("Warnings", &plan.warnings);
+    report.finish()
 }
 
 fn step_failure(error: RequestError, has_begun: bool, has_lost_response: bool) -> Failure {
@@ -192,6 +210,7 @@ fn accumulate(earlier: Option<Restoration>, step: Restoration) -> Restoration {
     };
     total.topics.extend(step.topics);
     total.restored_groups += step.restored_groups;
+    total.copied_bytes += step.copied_bytes;
     total.lowered_offsets += step.lowered_offsets;
     // Every step tries a failing group again, and repeats its warning.
     for warning in step.warnings {
@@ -208,8 +227,10 @@ fn accumulate(earlier: Option<Restoration>, step: Restoration) -> Restoration {
 
 /// Returns a warning if no step has reported some of the planned topics.
 fn unreported_topics(planned: &[BackupTopic], restored: &[BackupTopic]) -> Option<String> {
-    let restored: BTreeSet<_> = restored.iter().map(|it| it.topic_id).collect();
-    let others = planned.iter().filter(|it| !restored.contains(&it.topic_id));
+    let restored: BTreeSet<_> = restored.iter().map(|topic| &topic.name).collect();
+    let others = planned
+        .iter()
+        .filter(|topic| !restored.contains(&topic.name));
     let names: Vec<_> = others.map(|it| it.name.as_str()).collect();
     (!names.is_empty()).then(|| {
         format!(
@@ -222,8 +243,18 @@ fn unreported_topics(planned: &[BackupTopic], restored: &[BackupTopic]) -> Optio
 
 fn format_restoration(total: &Restoration, is_whole: bool) -> String {
     let (mut report, contents) = (Report::default(), &total.contents);
+    if total.is_reclaim {
+        report.section("Warnings", &total.warnings);
+        report.paragraph(
+            "The prefix belongs to this cluster again. Check it with: trimaran health --wait 5m",
+        );
+        return report.finish();
+    }
     let cluster = printable(&contents.cluster);
-    let mut lines = vec![format!("restored  the backup of cluster {cluster}")];
+    let mut lines = vec![
+        format!("restored  the backup of cluster {cluster}"),
+        checkpoint_line(contents),
+    ];
     lines.extend(is_whole.then(|| metadata_line(contents)));
     lines.push(offsets_line(contents));
     report.paragraph(lines.join("\n"));
@@ -236,6 +267,12 @@ fn format_restoration(total: &Restoration, is_whole: bool) -> String {
         "Open transactions that were aborted",
         &transactions(&total.topics),
     );
+    if total.copied_bytes > 0 {
+        report.paragraph(format!(
+            "Copied and verified {}. The restored topics do not depend on their source.",
+            HumanBytes(total.copied_bytes)
+        ));
+    }
     if total.lowered_offsets > 0 {
         report.paragraph(format!(
             "Offsets that lay beyond the restored records, and were lowered to their end: {}",
@@ -259,27 +296,6 @@ mod tests {
     use super::super::status::example;
     use super::*;
 
-    fn selected(from: &str, topics: &[&str]) -> Result<Vec<String>> {
-        let arguments = RestoreArguments {
-            from: from.to_owned(),
-            topics: topics.iter().map(|it| it.parse().unwrap()).collect(),
-            cluster: None,
-            force: false,
-            yes: false,
-        };
-        let topics = arguments.select(example())?.topics;
-        Ok(topics.iter().map(|it| it.name.to_string()).collect())
-    }
-
-    #[test]
-    fn plan_has_a_deleted_topic_only_if_it_is_named() {
-        assert_eq!(selected("file:///b/", &[]).unwrap(), ["orders", "scratch"]);
-        assert_eq!(selected("file:///b?a=b", &["old"]).unwrap(), ["old"]);
-        let error = |from, topics| selected(from, topics).unwrap_err().text();
-        assert!(error("file:///b", &["new"]).contains("no topic 'new'"));
-        assert!(error("file:///c", &[]).contains("this cluster uses file:///b"));
-    }
-
     #[test]
     fn report_sums_the_steps_and_names_each_warning_once() {
         let backup = example();
@@ -289,6 +305,9 @@ mod tests {
             remaining_topics: 0,
             restored_groups: groups,
             lowered_offsets: groups,
+            copied_bytes: 0,
+            is_reclaim: false,
+            preview: None,
             warnings: vec!["group 'g' has members".to_owned()],
             is_complete,
         };

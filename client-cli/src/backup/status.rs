@@ -19,13 +19,21 @@ pub(super) fn format_status(status: &BackupStatus, with_partitions: bool) -> Str
     if let Some(source) = status.restored_from.as_ref().filter(|_| status.is_own) {
         lines.push(format!("origin    restored from cluster {source}"));
     }
-    lines.extend([metadata_line(contents), offsets_line(contents)]);
+    lines.extend([
+        checkpoint_line(contents),
+        metadata_line(contents),
+        offsets_line(contents),
+    ]);
     let lines: Vec<_> = lines.iter().map(|it| printable(it)).collect();
     report.paragraph(lines.join("\n"));
     add_topics(&mut report, &status.topics, with_partitions);
     report.section(
-        "Topics without remote.storage.enable, which a restore creates empty",
+        "Topics that need remote.storage.enable or remote.log.backup.all.topics, and that a restore creates empty",
         &topics_without_records(&status.topics),
+    );
+    report.section(
+        "Topics that were created after the checkpoint",
+        &later_topics(status),
     );
     report.section(
         "Open transactions, which a restore aborts",
@@ -36,6 +44,28 @@ pub(super) fn format_status(status: &BackupStatus, with_partitions: bool) -> Str
         &partition_errors(&status.topics),
     );
     report.finish()
+}
+
+pub(super) fn later_topics(status: &BackupStatus) -> Vec<String> {
+    status
+        .later_topics
+        .iter()
+        .map(ToString::to_string)
+        .collect()
+}
+
+pub(super) fn checkpoint_line(contents: &BackupContents) -> String {
+    let Some(checkpoint) = &contents.checkpoint else {
+        return "point     the latest uploads, which are not a consistent cut".to_owned();
+    };
+    let state = checkpoint.inconsistency.as_ref().map_or_else(
+        || "consistent".to_owned(),
+        |cause| format!("INCONSISTENT: {}", printable(cause)),
+    );
+    format!(
+        "point     the checkpoint of {}, {state}",
+        timestamp(Some(checkpoint.at))
+    )
 }
 
 pub(super) fn metadata_line(contents: &BackupContents) -> String {

@@ -8,22 +8,37 @@ use trimaran_api::rest::backup::{
 };
 
 use super::CONFLICT;
-use super::status::{partition_errors, partition_name, partitions, topics_without_records};
+use super::status::{
+    later_topics, partition_errors, partition_name, partitions, topics_without_records,
+};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, Report, byte_progress_bar, counted};
 use crate::steps::post_step;
 
 /// How many partitions are verified at once, which hides the store's latency.
-const PARTITIONS_AT_ONCE: usize = 4;
+pub(super) const PARTITIONS_AT_ONCE: usize = 4;
 
 pub(super) async fn run(
     status: &BackupStatus,
     connection: &Connection,
     printer: &mut Printer,
 ) -> Result {
+    let total = verify_all(status, connection).await?;
+    let printed = printer.result(&total, |it| format_verification(it, status));
+    match total.errors.is_empty() {
+        true => printed,
+        false => Err(Failure::verdict(1)),
+    }
+}
+
+pub(super) async fn verify_all(
+    status: &BackupStatus,
+    connection: &Connection,
+) -> Result<BackupVerification> {
     let bar = byte_progress_bar(partitions(&status.topics).map(|(_, it)| it.bytes).sum());
-    let stored = partitions(&status.topics).filter(|(_, it)| it.segments > 0);
+    let stored = partitions(&status.topics)
+        .filter(|(_, partition)| partition.segments > 0 || partition.uploaded_end_offset.is_some());
     let results = stream::iter(stored)
         .map(|(topic, partition)| verify_partition(topic, partition, connection, &bar))
         .buffer_unordered(PARTITIONS_AT_ONCE);
@@ -39,15 +54,11 @@ pub(super) async fn run(
         total.errors.extend(result.errors);
     }
     total.errors.sort();
-    let printed = printer.result(&total, |it| format_verification(it, status));
-    match total.errors.is_empty() {
-        true => printed,
-        false => Err(Failure::verdict(1)),
-    }
+    Ok(total)
 }
 
 /// Returns the sum of the partition's steps. Each error begins with the partition's name.
-async fn verify_partition(
+pub(super) async fn verify_partition(
     topic: &BackupTopic,
     partition: &BackupPartition,
     connection: &Connection,
@@ -58,6 +69,7 @@ async fn verify_partition(
         topic_id: topic.topic_id,
         partition: partition.partition,
         from_offset: None,
+        snapshot: partition.snapshot.clone(),
     };
     let mut total = BackupVerification::default();
     loop {
@@ -75,6 +87,7 @@ async fn verify_partition(
         bar.inc(step.bytes);
         total.segments += step.segments;
         total.bytes += step.bytes;
+        total.damaged_offsets.extend(step.damaged_offsets);
         let errors = step.errors.iter().map(|error| format!("{name}: {error}"));
         total.errors.extend(errors);
         if step.next_offset.is_none() {
@@ -90,7 +103,14 @@ fn format_verification(total: &BackupVerification, status: &BackupStatus) -> Str
         "Topics that have no records in the bucket",
         &topics_without_records(&status.topics),
     );
+    report.section(
+        "Topics that are newer than the checkpoint, and were not verified",
+        &later_topics(status),
+    );
     report.section("Errors", &total.errors);
+    if status.is_own && !total.errors.is_empty() {
+        report.paragraph("'trimaran backup repair' uploads again what the brokers still have.");
+    }
     report.paragraph(format!(
         "{} ({}) in {}; {}",
         counted(total.segments as u64, "segment"),

@@ -73,6 +73,7 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
         ),
         MetadataRecord::SchemaMode(set) => registry_setting(set.subject.as_ref(), "mode", set.mode),
         MetadataRecord::RemotePartition(it) => remote_partition(it, state),
+        MetadataRecord::PurgeBackup(it) => format!("backup of {} purged", it.topic_id),
         MetadataRecord::Mirror(it) => mirror(it),
         MetadataRecord::RemoveMirror(it) => format!("mirror {} deleted", it.name),
         MetadataRecord::MirrorTopic(it) => mirror_topic(it),

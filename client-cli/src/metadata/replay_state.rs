@@ -111,6 +111,7 @@ impl ReplayState {
             | MetadataRecord::ReservedSchemaIds(_)
             | MetadataRecord::SubjectVersion(_)
             | MetadataRecord::RemotePartition(_)
+            | MetadataRecord::PurgeBackup(_)
             | MetadataRecord::Mirror(_)
             | MetadataRecord::RemoveMirror(_)
             | MetadataRecord::MirrorTopic(_)

@@ -190,12 +190,12 @@ fn downgrade_records(
     let deleted = view.deleted_topics.iter().map(|it| &it.topic);
     let mut topics = view.topics.iter().chain(deleted);
     let uses_bucket = |topic: &&TopicImage| {
-        topic.has_remote_partitions() || RemoteMode::of(view, &topic.name) == RemoteMode::Tiered
+        // Earlier releases cannot read paged manifests, and would delete the objects of checkpoints.
+        let is_tiered = RemoteMode::of(view, &topic.name) == RemoteMode::Tiered;
+        (to < MetadataVersion::V11 && topic.has_remote_partitions())
+            || (to < MetadataVersion::V10 && is_tiered)
     };
-    if let Some(topic) = topics
-        .find(uses_bucket)
-        .filter(|_| to < MetadataVersion::V10)
-    {
+    if let Some(topic) = topics.find(uses_bucket) {
         return Err(update_failed(format!(
             "metadata.version {to} cannot store that topic '{}' has records in a bucket; turn tiered \
              storage off for it, or purge it, before the downgrade",

@@ -148,6 +148,12 @@ pub const MIRROR_CHANGES: &str = "/v1/mirror-changes";
 pub const BACKUP: &str = "/v1/backup";
 /// `POST` reads some segments of the backup, and checks their checksums.
 pub const BACKUP_VERIFY: &str = "/v1/backup/verify";
+/// `GET` lists the checkpoints of the backup, and `POST` requests one.
+pub const BACKUP_CHECKPOINTS: &str = "/v1/backup/checkpoints";
+/// `POST` has a partition's leader repair its objects.
+pub const BACKUP_REPAIR: &str = "/v1/backup/repair";
+/// `POST` runs one broker's part of a checkpoint or a repair, for another broker.
+pub const BACKUP_STEPS: &str = "/v1/backup-steps";
 /// `POST` performs the next step of a restore from the bucket.
 pub const RESTORE: &str = "/v1/restore";
 /// `POST` records a tiered partition, or restores a part of a backup. Only controllers serve it, and only

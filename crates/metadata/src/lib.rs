@@ -48,7 +48,10 @@ pub use record::{
 };
 pub use replay::{ApplyOutcome, EntryRejection, InvalidRecord};
 pub use settings::{ShareGroupSettings, ShareOffsetReset};
-pub use snapshot::{Snapshot, SnapshotError, image_to_records, is_portable, portable_records};
+pub use snapshot::{
+    RecordClass, Snapshot, SnapshotError, image_to_records, is_portable, portable_records,
+    record_class,
+};
 pub use snapshot_replay::SnapshotReplay;
 
 #[cfg(test)]

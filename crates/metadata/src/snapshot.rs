@@ -12,8 +12,8 @@ use crate::entry::{EntryError, decode_formatted, require_supported_records};
 use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRef, TopicImage};
 use crate::record::{
     AccessControlEntry, ClientQuota, Config, ConfigResourceType, DecodedRecord, FeatureLevel,
-    LogDirectories, MetadataRecord, Partition, ProducerIds, RegisterBroker, RemotePartition, Topic,
-    UserScramCredential,
+    LogDirectories, MetadataRecord, Partition, ProducerIds, PurgeBackup, RegisterBroker,
+    RemotePartition, Topic, UserScramCredential,
 };
 use crate::replay::InvalidRecord;
 use crate::snapshot_replay::SnapshotReplay;
@@ -164,6 +164,9 @@ pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     append_security_records(image, &mut records);
     image.schemas.append_records(&mut records);
     image.mirrors.append_records(&mut records);
+    for &topic_id in &image.purged_backups {
+        records.push(PurgeBackup { topic_id }.into());
+    }
     records
 }
 
@@ -180,15 +183,36 @@ pub fn portable_records(image: &MetadataImage) -> Vec<MetadataRecord> {
 
 /// Returns whether [`portable_records`] can return this record.
 pub fn is_portable(record: &MetadataRecord) -> bool {
+    matches!(
+        record_class(record),
+        RecordClass::BackedUp | RecordClass::Mirrored
+    )
+}
+
+/// Whether a record reaches other clusters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RecordClass {
+    /// It stays in its cluster.
+    Local,
+    /// Backups and mirrors describe the topic, and the other cluster writes records of its own.
+    OfTopic,
+    /// A backup has it, but no mirror copies it.
+    BackedUp,
+    /// A backup has it, and a mirror can copy it.
+    Mirrored,
+}
+
+/// Classifies a record. The match is exhaustive, so that no new record is omitted by accident.
+pub fn record_class(record: &MetadataRecord) -> RecordClass {
     use MetadataRecord as R;
     match record {
         R::Config(config) => match config.resource_type {
-            ConfigResourceType::Topic => false,
-            ConfigResourceType::Broker => config.resource_name.is_empty(),
-            ConfigResourceType::Group => true,
+            ConfigResourceType::Topic => RecordClass::OfTopic,
+            ConfigResourceType::Broker if !config.resource_name.is_empty() => RecordClass::Local,
+            ConfigResourceType::Broker | ConfigResourceType::Group => RecordClass::BackedUp,
         },
-        R::AccessControlEntry(_)
-        | R::UserScramCredential(_)
+        R::AccessControlEntry(_) => RecordClass::Mirrored,
+        R::UserScramCredential(_)
         | R::ClientQuota(_)
         | R::Schema(_)
         | R::RetiredSchemaId(_)
@@ -197,14 +221,12 @@ pub fn is_portable(record: &MetadataRecord) -> bool {
         | R::SubjectVersion(_)
         | R::DeleteSubjectVersions(_)
         | R::SchemaCompatibility(_)
-        | R::SchemaMode(_) => true,
-        // A backup describes topics without their replicas.
+        | R::SchemaMode(_) => RecordClass::BackedUp,
         R::Topic(_)
         | R::Partition(_)
         | R::RemotePartition(_)
         | R::SoftDeleteTopic(_)
-        | R::DeferredMarker(_) => false,
-        // These belong to one cluster.
+        | R::DeferredMarker(_) => RecordClass::OfTopic,
         R::RegisterBroker(_)
         | R::LogDirectories(_)
         | R::ProducerIds(_)
@@ -212,7 +234,8 @@ pub fn is_portable(record: &MetadataRecord) -> bool {
         | R::Mirror(_)
         | R::MirrorTopic(_)
         | R::MirrorPartition(_)
-        | R::MirrorAcl(_) => false,
+        | R::MirrorAcl(_)
+        | R::PurgeBackup(_) => RecordClass::Local,
         // A snapshot has only the results of these changes.
         R::UnregisterBroker(_)
         | R::BrokerRegistrationChange(_)
@@ -223,7 +246,7 @@ pub fn is_portable(record: &MetadataRecord) -> bool {
         | R::RemoveUserScramCredential(_)
         | R::RemoveMirror(_)
         | R::Annotation(_)
-        | R::NoOp(_) => false,
+        | R::NoOp(_) => RecordClass::Local,
     }
 }
 

@@ -1,5 +1,6 @@
 //! [`Bucket`]: the keys of a cluster's prefix, and the objects that are not segments.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, ClusterId, Offset, Timestamp, TopicId, TopicIdPartition};
 
 use crate::segment::{SegmentIndex, SegmentUpload};
-use crate::store::{Condition, Store, StoreError, Version};
-use crate::{Manifest, RemoteError, RemoteSegment, document};
+use crate::store::{Condition, Store, StoreError, StoreUrl, Version};
+use crate::{DatedId, Manifest, RemoteError, RemoteSegment, document};
 
 const OWNER_KEY: &str = "cluster";
 const PROBES_FOLDER: &str = "probes";
@@ -52,6 +53,41 @@ pub struct Restore {
     pub from: ClusterIdentity,
     /// How far it has come.
     pub stage: RestoreStage,
+    /// The backup's prefix, if it is another one.
+    #[serde(default)]
+    pub location: Option<String>,
+    /// When the cluster last took manifests over. It deletes no snapshot for one retention after that.
+    #[serde(default)]
+    pub adopted_at: Option<Timestamp>,
+}
+
+impl Owner {
+    /// Returns the restore, if its backup is in this prefix.
+    pub fn takeover(&self) -> Option<&Restore> {
+        self.restore
+            .as_ref()
+            .filter(|restore| restore.location.is_none())
+    }
+
+    /// Returns how far the restore has come.
+    pub fn stage(&self) -> Option<RestoreStage> {
+        self.restore.as_ref().map(|restore| restore.stage)
+    }
+
+    /// Returns the cluster that has written the prefix's latest complete backup.
+    pub fn backed_up_cluster(&self) -> &ClusterIdentity {
+        let running = self
+            .takeover()
+            .filter(|restore| restore.stage == RestoreStage::Running);
+        running.map_or(&self.cluster, |restore| &restore.from)
+    }
+}
+
+/// The place of a manifest that may be missing or corrupt.
+#[derive(Debug)]
+pub(crate) struct ManifestSlot {
+    pub manifest: Option<Manifest>,
+    pub version: Option<Version>,
 }
 
 /// How far a restore has come.
@@ -81,6 +117,11 @@ pub struct Bucket {
     store: Arc<dyn Store>,
     location: Arc<str>,
     cluster: ClusterIdentity,
+    is_read_only: bool,
+}
+
+fn snapshot_key(id: TopicIdPartition, snapshot: DatedId) -> String {
+    format!("{}/{}", partition_folder(id), snapshot.snapshot_name())
 }
 
 fn topic_folder(topic: TopicId) -> String {
@@ -106,6 +147,38 @@ impl Bucket {
             store,
             location: location.into(),
             cluster,
+            is_read_only: false,
+        }
+    }
+
+    /// Returns a view of another prefix, which rejects every write.
+    ///
+    /// # Errors
+    /// Fails if no client can be created for the URL.
+    pub fn open_read_only(&self, url: &StoreUrl) -> Result<Self, String> {
+        let view = Self::new(
+            self.store.open_other(url)?,
+            &url.to_string(),
+            self.cluster.clone(),
+        );
+        Ok(Self {
+            is_read_only: true,
+            ..view
+        })
+    }
+
+    /// Returns whether this is a view of another prefix than the cluster's.
+    pub const fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
+    fn writable_store(&self, key: &str) -> Result<&dyn Store, RemoteError> {
+        match self.is_read_only {
+            true => Err(self.error(
+                key,
+                StoreError::Denied("a restore only reads its source".to_owned()),
+            )),
+            false => Ok(&*self.store),
         }
     }
 
@@ -170,12 +243,46 @@ impl Bucket {
         &self,
         key: &str,
     ) -> Result<Option<Stored<T>>, RemoteError> {
-        let (bytes, version) = match self.store.get(key).await {
-            Err(StoreError::NotFound) => return Ok(None),
-            result => result.map_err(|error| self.error(key, error))?,
+        let Some(Stored {
+            value: bytes,
+            version,
+        }) = self.get(key).await?
+        else {
+            return Ok(None);
         };
         let value = document::decode(&bytes).map_err(|cause| self.corrupt(key, cause))?;
         Ok(Some(Stored { value, version }))
+    }
+
+    /// Reads a JSON object that must exist.
+    ///
+    /// # Errors
+    /// Fails if the store does, or the object is missing or corrupt.
+    pub async fn require<T: DeserializeOwned>(&self, key: &str) -> Result<T, RemoteError> {
+        let value = self.load(key).await?.map(|stored| stored.value);
+        value.ok_or_else(|| self.error(key, StoreError::NotFound))
+    }
+
+    /// Reads a JSON object that the caller can replace if it is corrupt. Such an object has only a version.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub async fn load_if_intact<T: DeserializeOwned>(
+        &self,
+        key: &str,
+    ) -> Result<(Option<T>, Option<Version>), RemoteError> {
+        Ok(match self.get(key).await? {
+            Some(stored) => (document::decode(&stored.value).ok(), Some(stored.version)),
+            None => (None, None),
+        })
+    }
+
+    pub(crate) async fn get(&self, key: &str) -> Result<Option<Stored<Bytes>>, RemoteError> {
+        match self.store.get(key).await {
+            Ok((value, version)) => Ok(Some(Stored { value, version })),
+            Err(StoreError::NotFound) => Ok(None),
+            Err(error) => Err(self.error(key, error)),
+        }
     }
 
     /// Writes a JSON object, if it still has the version `replaces`, or is still absent.
@@ -188,10 +295,38 @@ impl Bucket {
         value: &(impl Serialize + Sync),
         replaces: Option<Version>,
     ) -> Result<Version, RemoteError> {
+        self.put_document(key, document::encode(value, document::FORMAT), replaces)
+            .await
+    }
+
+    pub(crate) async fn save_manifest(
+        &self,
+        id: TopicIdPartition,
+        manifest: &Manifest,
+        replaces: Option<Version>,
+    ) -> Result<Version, RemoteError> {
+        let has_pages = manifest.segments.iter().any(|entry| entry.page.is_some());
+        let format = if has_pages {
+            document::PAGED_FORMAT
+        } else {
+            document::FORMAT
+        };
+        self.put_document(
+            &manifest_key(id),
+            document::encode(manifest, format),
+            replaces,
+        )
+        .await
+    }
+
+    async fn put_document(
+        &self,
+        key: &str,
+        content: Bytes,
+        replaces: Option<Version>,
+    ) -> Result<Version, RemoteError> {
         let condition = replaces.map_or(Condition::Absent, Condition::Matches);
-        let put = self
-            .store
-            .put(key, vec![document::encode(value)], condition);
+        let put = self.writable_store(key)?.put(key, vec![content], condition);
         put.await.map_err(|error| self.error(key, error))
     }
 
@@ -204,6 +339,38 @@ impl Bucket {
         id: TopicIdPartition,
     ) -> Result<Option<Stored<Manifest>>, RemoteError> {
         self.load(&manifest_key(id)).await
+    }
+
+    pub(crate) async fn manifest_slot(
+        &self,
+        id: TopicIdPartition,
+    ) -> Result<ManifestSlot, RemoteError> {
+        let (manifest, version) = self.load_if_intact(&manifest_key(id)).await?;
+        Ok(ManifestSlot { manifest, version })
+    }
+
+    /// Reads a snapshot of a partition's manifest.
+    ///
+    /// # Errors
+    /// Fails like [`Self::require`].
+    pub async fn snapshot(
+        &self,
+        id: TopicIdPartition,
+        snapshot: DatedId,
+    ) -> Result<Manifest, RemoteError> {
+        self.require(&snapshot_key(id, snapshot)).await
+    }
+
+    pub(crate) async fn save_snapshot(
+        &self,
+        id: TopicIdPartition,
+        manifest: &Manifest,
+        at: Timestamp,
+    ) -> Result<DatedId, RemoteError> {
+        let snapshot = DatedId::new(at);
+        self.save(&snapshot_key(id, snapshot), manifest, None)
+            .await?;
+        Ok(snapshot)
     }
 
     /// Reads the object that names the prefix's owner.
@@ -296,11 +463,32 @@ impl Bucket {
         id: TopicIdPartition,
         upload: &mut SegmentUpload,
     ) -> Result<(), RemoteError> {
-        let key = segment_key(id, &upload.segment);
+        let parts = upload.take_parts();
+        self.put_verified(id, &upload.segment, parts).await
+    }
+
+    pub(crate) async fn put_verified(
+        &self,
+        id: TopicIdPartition,
+        entry: &RemoteSegment,
+        parts: Vec<Bytes>,
+    ) -> Result<(), RemoteError> {
+        let key = segment_key(id, entry);
         // The name is unique, so the write needs no condition.
-        let put = self.store.put(&key, upload.take_parts(), Condition::Always);
+        let put = self
+            .writable_store(&key)?
+            .put(&key, parts, Condition::Always);
         put.await.map_err(|error| self.error(&key, error))?;
-        self.verify(id, &upload.segment).await
+        // No manifest lists the object yet, so even a corrupt one is only a failed attempt.
+        self.verify(id, entry)
+            .await
+            .map_err(|error| match error.is_damage() {
+                true => self.error(
+                    &key,
+                    StoreError::Unavailable(format!("after its upload, {error}")),
+                ),
+                false => error,
+            })
     }
 
     /// Reads a whole segment and checks all its checksums.
@@ -312,9 +500,18 @@ impl Bucket {
         id: TopicIdPartition,
         segment: &RemoteSegment,
     ) -> Result<(), RemoteError> {
+        self.download(id, segment).await.map(drop)
+    }
+
+    pub(crate) async fn download(
+        &self,
+        id: TopicIdPartition,
+        segment: &RemoteSegment,
+    ) -> Result<Bytes, RemoteError> {
         let key = segment_key(id, segment);
         let object = self.get_range(&key, 0..segment.index_range().end).await?;
-        SegmentIndex::verify_object(segment, &object).map_err(|cause| self.corrupt(&key, cause))
+        SegmentIndex::verify_object(segment, &object).map_err(|cause| self.corrupt(&key, cause))?;
+        Ok(object)
     }
 
     pub(crate) async fn get_range(
@@ -331,11 +528,26 @@ impl Bucket {
         keys.map_err(|error| self.error(folder, error))
     }
 
-    pub(crate) async fn delete(&self, keys: Vec<String>) -> Result<(), RemoteError> {
+    /// Returns the last parts of the keys in a folder.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub async fn names(&self, folder: &str) -> Result<BTreeSet<String>, RemoteError> {
+        let keys = self.list(folder).await?.into_iter();
+        Ok(keys
+            .filter_map(|key| Some(key.rsplit('/').next()?.to_owned()))
+            .collect())
+    }
+
+    /// Deletes objects.
+    ///
+    /// # Errors
+    /// Fails if the store does. Some objects may then remain.
+    pub async fn delete(&self, keys: Vec<String>) -> Result<(), RemoteError> {
         let Some(first) = keys.first().cloned() else {
             return Ok(());
         };
-        let deleted = self.store.delete(keys).await;
+        let deleted = self.writable_store(&first)?.delete(keys).await;
         deleted.map_err(|error| match self.error(&first, error) {
             RemoteError::Denied { object, cause } => RemoteError::DeletionDenied { object, cause },
             other => other,

@@ -5,7 +5,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const MAGIC: &str = "trimaran";
-const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 1;
+/// The format of a manifest with pages. An earlier release must reject it, or it would sweep their segments.
+pub(crate) const PAGED_FORMAT: u32 = 2;
 
 /// Returns the CRC-32C of `bytes`.
 pub(crate) fn checksum(bytes: &[u8]) -> u32 {
@@ -17,9 +19,9 @@ pub(crate) fn to_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_default()
 }
 
-pub(crate) fn encode(value: &impl Serialize) -> Bytes {
+pub(crate) fn encode(value: &impl Serialize, format: u32) -> Bytes {
     let json = to_json(value);
-    let header = format!("{MAGIC} {FORMAT} {:08x}\n", checksum(&json));
+    let header = format!("{MAGIC} {format} {:08x}\n", checksum(&json));
     [header.as_bytes(), &json].concat().into()
 }
 
@@ -30,9 +32,9 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let [MAGIC, format, sum] = header.splitn(3, ' ').collect::<Vec<_>>()[..] else {
         return Err("it does not begin with Trimaran's header".to_owned());
     };
-    if format.parse() != Ok(FORMAT) {
+    if !matches!(format.parse(), Ok(FORMAT | PAGED_FORMAT)) {
         return Err(format!(
-            "it has format {format:.8}, and this release reads only format {FORMAT}"
+            "it has format {format:.8}, and this release reads only formats up to {PAGED_FORMAT}"
         ));
     }
     if u32::from_str_radix(sum, 16) != Ok(checksum(json)) {

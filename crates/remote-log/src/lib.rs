@@ -2,27 +2,40 @@
 //!
 //! A partition's records are in immutable [`segment`] objects, and its [`Manifest`] lists them. Only the
 //! leader changes a manifest, through a [`ManifestWriter`], whose conditional writes fence earlier leaders.
-//! [`RemoteReader`] serves reads. The `manifest`, `segment` and `sweep` modules are pure, and all I/O goes through
-//! [`store::Store`].
+//! [`RemoteReader`] serves reads. A checkpoint keeps an immutable copy of each manifest, its `snapshot`, and
+//! only a `sweep` deletes objects (ADR 0064). The `manifest`, `page`, `segment`, `snapshot` and `sweep` modules are
+//! pure, and all I/O goes through [`store::Store`].
 //!
 //! This crate upholds the store's part of the invariant P-TIER.
 
+mod adoption;
 mod bucket;
 mod document;
 mod error;
+mod inventory;
 mod manifest;
+mod page;
+mod rate_limiter;
 mod reader;
+mod repair;
 pub mod segment;
+mod snapshot;
 pub mod store;
 mod sweep;
 mod writer;
 
 pub use bucket::{Bucket, ClusterIdentity, Owner, Restore, RestoreStage, Stored};
 pub use error::RemoteError;
+pub use inventory::Inventory;
 pub use manifest::{
-    EpochStart, LocalLog, Manifest, ManifestKind, OpenTransaction, RemoteSegment, Retention,
+    EpochStart, Lineage, LocalLog, Manifest, ManifestKind, OpenTransaction, RemoteSegment,
+    Retention,
 };
+pub use page::PageSummary;
+pub use rate_limiter::RateLimiter;
 pub use reader::{CACHE_BYTES_DEFAULT, RemoteReader, RemoteRecords};
+pub use repair::Repair;
+pub use snapshot::{DatedId, Horizon, SnapshotState, SnapshotSummary};
 pub use sweep::Sweep;
 pub use writer::ManifestWriter;
 

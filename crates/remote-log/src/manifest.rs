@@ -6,10 +6,11 @@ use serde::{Deserialize, Serialize};
 use trimaran_types::replica::AbortedRange;
 use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
-use crate::ClusterIdentity;
 use crate::segment::SegmentUpload;
+use crate::{ClusterIdentity, DatedId, PageSummary};
 
-const SEGMENT_SUFFIX: &str = ".segment";
+pub(crate) const SEGMENT_SUFFIX: &str = ".segment";
+const PAGE_SUFFIX: &str = ".page";
 
 /// A last segment below this size is uploaded again with the next records, so that a slow partition's
 /// manifest stays short.
@@ -21,11 +22,12 @@ const SMALL_SEGMENT_BYTES: u64 = 1 << 20;
 pub enum ManifestKind {
     /// They are the older part of the log, and brokers delete their own copies.
     Tiered,
-    /// They are a backup of a compacted log, which stays on the brokers.
+    /// They are a backup of a log that stays on the brokers.
     Copy,
 }
 
-/// One object with consecutive batches.
+/// One object with consecutive batches, or a page of such objects. A page's sizes and times summarise its
+/// segments, and its whole content is its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoteSegment {
     /// The first offset that the segment covers.
@@ -46,28 +48,42 @@ pub struct RemoteSegment {
     pub max_timestamp: Timestamp,
     /// When it was uploaded.
     pub uploaded_at: Timestamp,
+    /// Set if the object is a page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page: Option<PageSummary>,
 }
 
 impl RemoteSegment {
     /// Returns the last part of the object's key.
     pub fn name(&self) -> String {
         let (base, epoch, nonce) = (self.base.0, self.leader_epoch.0, self.nonce);
-        format!("{base:020}-{epoch}-{nonce:08x}{SEGMENT_SUFFIX}")
+        let suffix = self.page.map_or(SEGMENT_SUFFIX, |_| PAGE_SUFFIX);
+        format!("{base:020}-{epoch}-{nonce:08x}{suffix}")
     }
 
-    /// Returns the base offset and the uploader's epoch if `name` is that of a segment.
-    pub(crate) fn parse_name(name: &str) -> Option<(Offset, LeaderEpoch)> {
-        let mut fields = name.strip_suffix(SEGMENT_SUFFIX)?.split('-');
+    /// Returns the number of segments that the entry stands for.
+    pub fn count(&self) -> usize {
+        self.page.map_or(1, |page| page.segments)
+    }
+
+    /// Returns the base offset, the uploader's epoch and the nonce if `name` is that of a segment or a page.
+    pub(crate) fn parse_name(name: &str) -> Option<(Offset, LeaderEpoch, u32)> {
+        let mut fields = name
+            .strip_suffix(SEGMENT_SUFFIX)
+            .or_else(|| name.strip_suffix(PAGE_SUFFIX))?
+            .split('-');
         let base = Offset(fields.next()?.parse().ok()?);
-        Some((base, LeaderEpoch(fields.next()?.parse().ok()?)))
+        let epoch = LeaderEpoch(fields.next()?.parse().ok()?);
+        Some((base, epoch, u32::from_str_radix(fields.next()?, 16).ok()?))
     }
 
     pub(crate) const fn index_range(&self) -> Range<u64> {
-        self.bytes..self.bytes.saturating_add(self.index_bytes)
+        let start = if self.page.is_some() { 0 } else { self.bytes };
+        start..start.saturating_add(self.index_bytes)
     }
 
     /// As in a local log, a missing or future timestamp does not keep a segment for ever.
-    fn is_older_than(&self, age_ms: u64, now: Timestamp) -> bool {
+    pub fn is_older_than(&self, age_ms: u64, now: Timestamp) -> bool {
         let is_plausible = (0..=now.0).contains(&self.max_timestamp.0);
         let newest = match is_plausible {
             true => self.max_timestamp,
@@ -115,6 +131,15 @@ pub struct LocalLog {
     pub epochs: Vec<EpochStart>,
 }
 
+/// How a manifest came to its cluster. Every later version keeps it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lineage {
+    /// The restore that wrote it.
+    pub restore: Option<DatedId>,
+    /// The snapshot of the previous cluster's manifest, with which that cluster can take the partition back.
+    pub replaced: Option<DatedId>,
+}
+
 /// The part of a partition that is in the bucket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -132,7 +157,7 @@ pub struct Manifest {
     pub end: Offset,
     /// The latest time at which every record below the last stable offset was uploaded.
     pub complete_at: Option<Timestamp>,
-    /// The segments, oldest first.
+    /// The segments and pages, oldest first.
     pub segments: Vec<RemoteSegment>,
     /// The leader epochs of the records, oldest first.
     pub epochs: Vec<EpochStart>,
@@ -142,6 +167,15 @@ pub struct Manifest {
     pub aborted: Vec<AbortedRange>,
     /// For a copy, the local log's purged end offset at the last upload.
     pub purged_end: Offset,
+    /// For a copy, that offset at the first upload of its generation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_purged_end: Option<Offset>,
+    /// For a snapshot, the offset from which its segments were uploaded before their transactions had ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unstable_from: Option<Offset>,
+    /// How it came to its cluster.
+    #[serde(default)]
+    pub lineage: Lineage,
 }
 
 impl Manifest {
@@ -160,6 +194,12 @@ impl Manifest {
             open_transactions: Vec::new(),
             aborted: Vec::new(),
             purged_end: Offset::ZERO,
+            first_purged_end: None,
+            unstable_from: None,
+            lineage: Lineage {
+                restore: None,
+                replaced: None,
+            },
         }
     }
 
@@ -168,7 +208,13 @@ impl Manifest {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    /// Returns the segments that end after `offset`.
+    /// Returns the leader epoch of the record at `offset`.
+    pub(crate) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        let entry = self.epochs.iter().rfind(|entry| entry.start <= offset);
+        entry.map(|entry| entry.epoch)
+    }
+
+    /// Returns the segments and pages that end after `offset`.
     pub fn segments_from(&self, offset: Offset) -> &[RemoteSegment] {
         &self.segments[self.segments.partition_point(|it| it.end <= offset)..]
     }
@@ -185,7 +231,9 @@ impl Manifest {
     /// replace a small last segment, which must lie within the local segment that begins at `local_base`.
     pub fn next_base(&self, local_start: Offset, local_base: Offset) -> Offset {
         let is_replaceable = |last: &&RemoteSegment| {
-            last.bytes < SMALL_SEGMENT_BYTES && last.base >= local_base.max(local_start)
+            last.page.is_none()
+                && last.bytes < SMALL_SEGMENT_BYTES
+                && last.base >= local_base.max(local_start)
         };
         let last = self.segments.last().filter(is_replaceable);
         last.map_or(self.end.max(local_start), |last| last.base)
@@ -238,7 +286,8 @@ impl Manifest {
         let mut start = self.start;
         for segment in &self.segments {
             let is_old = (limits.age_ms).is_some_and(|age| segment.is_older_than(age, now));
-            if !is_old && excess < segment.bytes {
+            // The next write replaces a first page with its entries.
+            if segment.page.is_some() || (!is_old && excess < segment.bytes) {
                 break;
             }
             excess = excess.saturating_sub(segment.bytes);

@@ -14,11 +14,11 @@ use trimaran_types::{
 };
 
 use crate::bucket::{manifest_key, partition_folder, segment_key};
-use crate::segment::{SegmentBuilder, SegmentUpload, batches};
+use crate::segment::{Origin, SegmentBuilder, SegmentUpload, batches};
 use crate::store::{Condition, Store, StoreClient};
 use crate::{
-    Bucket, ClusterIdentity, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter,
-    RemoteError, RemoteReader, Retention, Sweep,
+    Bucket, ClusterIdentity, DatedId, EpochStart, Horizon, LocalLog, Manifest, ManifestKind,
+    ManifestWriter, RemoteError, RemoteReader, Repair, Retention, Sweep,
 };
 
 const ID: TopicIdPartition = TopicIdPartition {
@@ -56,7 +56,7 @@ fn in_transaction(batch: &RecordBatch, producer: i64) -> RecordBatch {
 
 /// Returns a segment with two batches in each chunk.
 fn segment_of(all: &[RecordBatch], epoch: i32) -> SegmentUpload {
-    let mut builder = SegmentBuilder::new(all[0].header().base_offset);
+    let mut builder = SegmentBuilder::new(all[0].header().base_offset, Origin::Unknown);
     for pair in all.chunks(2) {
         builder.push(pair.iter().flat_map(|it| it.bytes().to_vec()).collect());
     }
@@ -83,6 +83,7 @@ async fn append(
     bucket.upload(ID, &mut upload).await?;
     let mut next = Manifest::clone(writer.manifest());
     next.append(&upload);
+    writer.paginate(&mut next).await?;
     writer.commit(next).await
 }
 
@@ -245,17 +246,16 @@ async fn deposed_leader_can_neither_overwrite_nor_delete() {
             claim(&bucket, 1).await,
             Err(RemoteError::Fenced { .. })
         ));
-        // It finds only its own orphan.
-        let sweep = old.sweep(&[], Offset(30)).await.unwrap();
-        assert!(matches!(sweep, Sweep::Orphans(keys) if keys.len() == 1));
+        old.sweep(&[], Offset(30), None).await.unwrap_err();
         for segment in &new.manifest().segments {
             bucket.verify(ID, segment).await.unwrap();
         }
         let mut next = Manifest::clone(new.manifest());
         next.advance_start(Offset(25));
         new.commit(next).await.unwrap();
-        new.delete_dropped().await.unwrap();
+        new.sweep(&[], Offset(40), None).await.unwrap();
         assert_eq!(store.list(&partition_folder(ID)).await.unwrap().len(), 3);
+        old.save_snapshot(old.manifest(), NOW).await.unwrap_err();
     }
 }
 
@@ -281,10 +281,15 @@ async fn adoption_fences_the_old_cluster_and_aborts_its_open_transactions() {
         Err(RemoteError::Foreign { .. })
     ));
     let stored = bucket.manifest(ID).await.unwrap().unwrap();
-    let new = ManifestWriter::adopt(&bucket, ID, &stored, NOW)
+    let restore = DatedId::new(NOW);
+    let manifest = &bucket
+        .adopt(ID, stored.value.clone(), restore)
         .await
         .unwrap();
-    let manifest = new.manifest();
+    assert_eq!(
+        &bucket.adopt(ID, stored.value, restore).await.unwrap(),
+        manifest
+    );
     assert_eq!(
         (manifest.end, &manifest.open_transactions[..]),
         (Offset(33), &[][..])
@@ -304,6 +309,9 @@ async fn adoption_fences_the_old_cluster_and_aborts_its_open_transactions() {
         claim(&old_bucket, 9).await,
         Err(RemoteError::Foreign { .. })
     ));
+    assert!(old_bucket.reclaim(ID, None, NOW).await.unwrap());
+    let reclaimed = claim(&old_bucket, 1).await.unwrap();
+    assert_eq!(reclaimed.manifest().segments, old.manifest().segments);
 }
 
 fn manifest_of(uploads: &[SegmentUpload]) -> Manifest {
@@ -382,38 +390,150 @@ fn unclean_election_explains_a_loss_only_until_the_manifest_is_claimed() {
     }
 }
 
-#[test]
-fn sweep_deletes_nothing_unless_every_record_has_another_copy() {
-    let empty = Manifest::empty(
-        ClusterIdentity("a".to_owned()),
-        ManifestKind::Tiered,
-        Offset::ZERO,
-    );
-    let uploads = [segment(0..10, 0), segment(0..15, 0), segment(10..20, 0)];
-    let mut manifest = empty.clone();
-    manifest.append(&uploads[0]);
-    let [listed, longer, next] = uploads
-        .each_ref()
-        .map(|upload| segment_key(ID, &upload.segment));
-    let outdated = |start, end| Sweep::StaleManifest(Offset(start)..Offset(end));
-    for (manifest, keys, local_start, expected) in [
-        (
-            &manifest,
-            vec![&listed, &next],
-            10,
-            Sweep::Orphans(vec![next.clone()]),
-        ),
-        (&manifest, vec![&listed, &next], 20, outdated(10, 20)),
-        (&manifest, vec![&longer], 15, outdated(10, 15)),
-        (&manifest, vec![&longer], 5, Sweep::Incomplete),
-        (&manifest, vec![&listed], 20, Sweep::Incomplete),
-        (&empty, vec![&listed], 10, outdated(0, 10)),
-        (&empty, vec![], 10, Sweep::Orphans(Vec::new())),
+#[tokio::test]
+async fn sweep_deletes_nothing_unless_every_record_has_another_copy() {
+    // The objects are the manifest's only segment, a longer version of it, and its successor.
+    for (existing, local_start, expected, remaining) in [
+        (&[0, 2][..], 10, "Intact", 1),
+        (&[0, 2], 20, "StaleManifest", 2),
+        (&[1], 15, "StaleManifest", 1),
+        (&[1], 5, "Incomplete", 1),
+        (&[0], 20, "Incomplete", 1),
     ] {
-        let keys = keys.into_iter().cloned().collect();
-        assert_eq!(
-            Sweep::decide(manifest, &[], keys, Offset(local_start)),
-            expected
-        );
+        let bucket = bucket_of(&StoreClient::in_memory(), "a");
+        let mut uploads = [segment(0..10, 0), segment(0..15, 0), segment(10..20, 0)];
+        let mut writer = claim(&bucket, 0).await.unwrap();
+        writer.commit(manifest_of(&uploads[..1])).await.unwrap();
+        for index in existing {
+            bucket.upload(ID, &mut uploads[*index]).await.unwrap();
+        }
+        let result = writer.sweep(&[], Offset(local_start), None).await.unwrap();
+        assert!(format!("{result:?}").starts_with(expected), "{result:?}");
+        assert_eq!(count_objects(&bucket, ".segment").await, remaining);
     }
+}
+
+async fn count_objects(bucket: &Bucket, suffix: &str) -> usize {
+    let names = bucket.object_names(ID).await.unwrap();
+    names.iter().filter(|name| name.ends_with(suffix)).count()
+}
+
+/// Returns a bucket whose segments have two offsets each, and their writer.
+async fn with_segments(count: i64) -> (Bucket, ManifestWriter) {
+    let bucket = bucket_of(&StoreClient::in_memory(), "a");
+    let mut writer = claim(&bucket, 1).await.unwrap();
+    for index in 0..count {
+        append(&bucket, &mut writer, segment(2 * index..2 * index + 2, 1))
+            .await
+            .unwrap();
+    }
+    (bucket, writer)
+}
+
+async fn advance_start(writer: &mut ManifestWriter, start: i64) {
+    let mut next = Manifest::clone(writer.manifest());
+    next.advance_start(Offset(start));
+    writer.paginate(&mut next).await.unwrap();
+    writer.commit(next).await.unwrap();
+}
+
+#[tokio::test]
+async fn objects_stay_until_the_horizon_has_passed_their_last_snapshot() {
+    let (bucket, mut writer) = with_segments(100).await;
+    let first = writer
+        .save_snapshot(writer.manifest(), Timestamp(1))
+        .await
+        .unwrap();
+    advance_start(&mut writer, 100).await;
+    writer
+        .save_snapshot(writer.manifest(), Timestamp(5))
+        .await
+        .unwrap();
+    advance_start(&mut writer, 200).await;
+    let horizon = |at, snapshot| {
+        Some(Horizon {
+            at: Timestamp(at),
+            snapshot,
+        })
+    };
+    for (horizon, segments) in [
+        (None, 100),
+        (horizon(3, Some(first.id)), 100),
+        (horizon(5, None), 50),
+        (horizon(6, None), 0),
+    ] {
+        let result = writer.sweep(&[], Offset(200), horizon).await.unwrap();
+        assert_eq!(
+            result,
+            Sweep::Intact {
+                has_snapshots: segments > 0
+            }
+        );
+        assert_eq!(count_objects(&bucket, ".segment").await, segments);
+    }
+    assert_eq!(count_objects(&bucket, "").await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_levels_of_pages_are_read_searched_trimmed_and_truncated() {
+    let (bucket, mut writer) = with_segments(1_100).await;
+    assert!(writer.manifest().segments.len() < 20);
+    let reader = RemoteReader::new(bucket, 64 << 20);
+    for offset in [1, 3, 65, 67, 1_001, 2_049, 2_051, 2_199] {
+        assert_eq!(
+            read(&reader, writer.manifest(), offset).await.unwrap(),
+            [offset]
+        );
+        for (query, end) in [
+            (TimestampQuery::AtLeast(Timestamp(offset * 10 - 1)), 2_200),
+            (TimestampQuery::Max, offset + 1),
+        ] {
+            let found = reader
+                .search(ID, writer.manifest(), Offset(end), query)
+                .await
+                .unwrap();
+            assert_eq!(found.unwrap().1, Offset(offset));
+        }
+    }
+    advance_start(&mut writer, 501).await;
+    let mut manifest = Manifest::clone(writer.manifest());
+    assert_eq!(
+        (manifest.segments[0].base, manifest.segments[0].page),
+        (Offset(500), None)
+    );
+    assert_eq!(manifest.bytes(), 850 * manifest.segments[0].bytes);
+    manifest.truncate(Offset(1_001));
+    manifest.append(&segment(1_001..1_003, 2));
+    assert_eq!(read(&reader, &manifest, 1_000).await.unwrap(), [1_000]);
+}
+
+#[tokio::test]
+async fn repair_rebuilds_a_lost_manifest_and_a_lost_page_from_the_segments() {
+    let (bucket, mut writer) = with_segments(40).await;
+    writer.save_snapshot(writer.manifest(), NOW).await.unwrap();
+    for offsets in [78..81, 81..85, 81..90] {
+        append(&bucket, &mut writer, segment(offsets, 1))
+            .await
+            .unwrap();
+    }
+    let entries = writer.manifest().segments.clone();
+    let expected = bucket
+        .expand(ID, entries.clone(), Offset::ZERO)
+        .await
+        .unwrap()
+        .leaves;
+    bucket
+        .delete(vec![manifest_key(ID), segment_key(ID, &entries[1])])
+        .await
+        .unwrap();
+
+    let mut repair = Repair::begin(&bucket, ID, LeaderEpoch(2), ManifestKind::Tiered, NOW)
+        .await
+        .unwrap();
+    repair.extend(Offset(90)).await.unwrap();
+    for (page, _) in repair.find_damage(&[]).await.unwrap() {
+        let substitutes = repair.find_substitutes(&page).await.unwrap();
+        repair.replace(&page, substitutes);
+    }
+    assert_eq!(repair.finish().await.unwrap().segments, expected);
 }

@@ -8,13 +8,13 @@ use std::ops::Range;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use trimaran_records::{
-    BatchHeader, DecompressLimits, EndMarker, RecordBatch, TransactionEnd, decompress,
+    BatchHeader, DecompressLimits, EndMarker, RecordBatch, TransactionEnd, decompress, fillers,
 };
 use trimaran_types::replica::AbortedRange;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::document::{checksum, to_json};
-use crate::{EpochStart, Manifest, OpenTransaction, RemoteSegment};
+use crate::{ClusterIdentity, EpochStart, Manifest, OpenTransaction, RemoteSegment};
 
 /// The size of a chunk, unless one batch is larger.
 pub const CHUNK_BYTES: usize = 1 << 20;
@@ -49,12 +49,27 @@ impl Chunk {
     }
 }
 
+/// Where a segment's batches come from, which decides whether a repair may list it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Origin {
+    /// An earlier release has uploaded them.
+    #[default]
+    Unknown,
+    /// They are stable records of this cluster's log.
+    Log(ClusterIdentity),
+    /// They are valid only in the snapshot or the restore for which they were written.
+    Derived,
+}
+
 /// The index of a segment.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SegmentIndex {
     pub chunks: Vec<Chunk>,
     /// The aborted transactions that overlap the segment, even if their markers come later.
     pub aborted: Vec<AbortedRange>,
+    #[serde(default)]
+    pub origin: Origin,
 }
 
 impl SegmentIndex {
@@ -67,6 +82,9 @@ impl SegmentIndex {
 
     /// Checks the index and every chunk of a whole object.
     pub(crate) fn verify_object(segment: &RemoteSegment, object: &[u8]) -> Result<(), String> {
+        if segment.page.is_some() {
+            return crate::page::decode(segment, object).map(drop);
+        }
         let part = |range: Range<u64>| {
             let range = usize::try_from(range.start).ok()?..usize::try_from(range.end).ok()?;
             object.get(range)
@@ -120,6 +138,7 @@ impl SegmentUpload {
 /// Collects the chunks of a segment.
 #[derive(Debug)]
 pub struct SegmentBuilder {
+    origin: Origin,
     base: Offset,
     parts: Vec<Bytes>,
     chunks: Vec<Chunk>,
@@ -129,8 +148,9 @@ pub struct SegmentBuilder {
 
 impl SegmentBuilder {
     /// Starts a segment that covers the offsets from `base` on.
-    pub const fn new(base: Offset) -> Self {
+    pub const fn new(base: Offset, origin: Origin) -> Self {
         Self {
+            origin,
             base,
             parts: Vec::new(),
             chunks: Vec::new(),
@@ -200,7 +220,11 @@ impl SegmentBuilder {
     ) -> SegmentUpload {
         let (end, bytes, chunks) = (self.end(), self.bytes(), self.chunks);
         let max_timestamp = chunks.iter().map(|chunk| chunk.max_timestamp).max();
-        let index = to_json(&SegmentIndex { chunks, aborted });
+        let index = to_json(&SegmentIndex {
+            chunks,
+            aborted,
+            origin: self.origin,
+        });
         let segment = RemoteSegment {
             base: self.base,
             end,
@@ -211,6 +235,7 @@ impl SegmentBuilder {
             index_crc: checksum(&index),
             max_timestamp: max_timestamp.unwrap_or(Timestamp(-1)),
             uploaded_at: now,
+            page: None,
         };
         self.parts.push(index.into());
         SegmentUpload {
@@ -233,7 +258,10 @@ pub(crate) fn abort_markers(
         coordinator_epoch: 0,
         timestamp: now,
     };
-    let (mut builder, mut aborted) = (SegmentBuilder::new(manifest.end), Vec::new());
+    let (mut builder, mut aborted) = (
+        SegmentBuilder::new(manifest.end, Origin::Derived),
+        Vec::new(),
+    );
     for open in &manifest.open_transactions {
         let last = builder.end();
         let batch = marker.to_batch(open.producer, open.epoch);
@@ -245,4 +273,45 @@ pub(crate) fn abort_markers(
         });
     }
     (builder.finish(Vec::new(), leader_epoch, now), aborted)
+}
+
+/// Returns a segment without records, which takes the place of a lost object.
+pub(crate) fn filler(manifest: &Manifest, lost: &RemoteSegment) -> SegmentUpload {
+    let epoch = manifest.epoch_at(lost.base).unwrap_or(LeaderEpoch(0));
+    let mut builder = SegmentBuilder::new(lost.base, Origin::Derived);
+    for batch in fillers(lost.base, lost.end) {
+        builder.push(batch.stamped(builder.end(), epoch).into_bytes());
+    }
+    builder.finish(Vec::new(), manifest.leader_epoch, lost.uploaded_at)
+}
+
+/// Describes an object that no manifest lists. Returns `None` if it is not an intact segment.
+pub(crate) fn recover(
+    name: &str,
+    object: &Bytes,
+    now: Timestamp,
+) -> Option<(SegmentUpload, Origin)> {
+    const INDEX_START: &[u8] = br#"{"chunks":["#;
+    let (base, leader_epoch, nonce) = RemoteSegment::parse_name(name)?;
+    let position = object
+        .windows(INDEX_START.len())
+        .rposition(|window| window == INDEX_START)?;
+    let encoded = &object[position..];
+    let index: SegmentIndex = serde_json::from_slice(encoded).ok()?;
+    let mut builder = SegmentBuilder::new(base, Origin::Unknown);
+    for chunk in &index.chunks {
+        let range =
+            usize::try_from(chunk.position).ok()?..usize::try_from(chunk.range().end).ok()?;
+        chunk.verify(object.get(range.clone())?).ok()?;
+        builder.push(object.slice(range));
+    }
+    if builder.chunks != index.chunks || builder.bytes() != position as u64 {
+        return None;
+    }
+    let mut upload = builder.finish(Vec::new(), leader_epoch, now);
+    upload.parts.clear();
+    upload.segment.nonce = nonce;
+    upload.segment.index_bytes = encoded.len() as u64;
+    upload.segment.index_crc = checksum(encoded);
+    Some((upload, index.origin))
 }

@@ -12,7 +12,8 @@ use trimaran_tests::checker;
 
 use crate::checks::replicas::{self, Writes};
 use crate::checks::{
-    MetadataModel, Probe, WRITE_LIMIT, check_in_sync, growth, hygiene, placement, tiering, wait_for,
+    MetadataModel, Probe, WRITE_LIMIT, check_in_sync, growth, hygiene, placement, restore, tiering,
+    wait_for,
 };
 use crate::cluster::{Cluster, KAFKA_PORT, Settings};
 use crate::faults::{FaultKind, Injector};
@@ -34,7 +35,10 @@ pub(crate) async fn run(
 ) -> Result<(), Violation> {
     // The seed's subsets are drawn even if options replace them, so that later draws stay the same.
     let faults = scenario.faults.clone().unwrap_or(draw_faults(&settings));
-    let enabled = scenario.workloads.clone().unwrap_or(draw_workloads(seed));
+    let enabled = scenario
+        .workloads
+        .clone()
+        .unwrap_or(draw_workloads(seed, &settings));
     tracing::info!(target: "simulation", ?faults, workloads = ?enabled, ?settings, "seed {seed}");
 
     let cluster = Cluster::start(settings);
@@ -49,7 +53,10 @@ pub(crate) async fn run(
     }
     let probe = Probe::create(&cluster).await?;
     probe.start();
-    let workloads = Workloads::new(plan(seed, &cluster, enabled), results.recorder.clone());
+    let workloads = Workloads::new(
+        plan(seed, &cluster, enabled.clone()),
+        results.recorder.clone(),
+    );
     results.workloads.borrow_mut().push(workloads.clone());
     let (has_topics, has_read_back) = start_clients(&cluster, workloads.clone());
     wait_for_clients(has_topics).await?;
@@ -86,7 +93,11 @@ pub(crate) async fn run(
         let detail = "the brokers' disks have no batches to compare".to_owned();
         return Err(Violation::new("P-ACKED equal-replicas", detail));
     }
-    injector.check_admissions()
+    injector.check_admissions()?;
+    if cluster.settings.is_tiered {
+        Box::pin(restore::check(&cluster, &enabled, results)).await?;
+    }
+    Ok(())
 }
 
 /// Draws the faults. A tiered cluster has at least one fault of the store.
@@ -101,11 +112,13 @@ fn draw_faults(settings: &Settings) -> Vec<FaultKind> {
 }
 
 /// Draws the workloads. The seed's remainders add the last two, which takes no random number.
-fn draw_workloads(seed: u64) -> Vec<Workload> {
+fn draw_workloads(seed: u64, settings: &Settings) -> Vec<Workload> {
     let mut workloads = draw_subset(&Workload::DRAWN);
     workloads.extend(seed.is_multiple_of(2).then_some(Workload::Queues));
     workloads.extend((seed % 3 == 1).then_some(Workload::Accounting));
     workloads.extend((seed % 3 == 2).then_some(Workload::Undelete));
+    // Restores are judged by an exactly-once pipeline.
+    workloads.extend(settings.is_tiered.then_some(Workload::Transactions));
     workloads
 }
 

@@ -50,6 +50,7 @@ const ROUTES: &[(Method, &str, Caller)] = &[
     (Method::POST, paths::PARTITION_DELETE_RECORDS, Caller::Broker),
     (Method::POST, paths::TRANSACTION_PARTITION, Caller::Broker),
     (Method::POST, paths::RUNNING_TRANSACTIONS, Caller::Broker),
+    (Method::POST, paths::BACKUP_STEPS, Caller::Broker),
     (Method::POST, paths::END_HANGING_TRANSACTION, Caller::Broker),
     (Method::POST, paths::MISSING_MARKERS, Caller::Controller),
     (Method::GET, paths::COORDINATED_GROUPS, Caller::Broker),

@@ -85,7 +85,7 @@ async fn restore_asks_first_and_reports_what_each_run_restored() -> Result<()> {
     let parts = ["(another cluster)", "restore 3 topics", "with --yes"];
     expect(&dev, &restore("--force"), 2, &parts)?;
     let elsewhere = "trimaran restore --from file:///elsewhere --yes";
-    expect(&dev, elsewhere, 1, &["can restore only from there"])?;
+    expect(&dev, elsewhere, 1, &["belongs to cluster"])?;
 
     let output = expect(&dev, &restore("-t audit --force --yes --json"), 0, &[])?;
     let first: Restoration = serde_json::from_str(&output)?;

@@ -7,6 +7,7 @@ mod backup_commands;
 mod broker_disk_wiped;
 mod brokers_added_and_removed;
 mod browser_requests;
+mod checkpoints;
 mod client_limits;
 mod compacted_topic;
 mod compressed_topics;

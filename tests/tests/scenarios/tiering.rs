@@ -16,9 +16,9 @@ use trimaran_tests::until;
 
 use super::outdated_disk::{copy_disk, restart_from_the_copy};
 
-const TIMEOUT: Duration = Duration::from_secs(90);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(90);
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-const TOPIC: &str = "events";
+pub(super) const TOPIC: &str = "events";
 const TIERED: [(&str, &str); 3] = [
     ("remote.storage.enable", "true"),
     ("internal.segment.bytes", "1024"),
@@ -44,11 +44,11 @@ pub(super) fn with_bucket(brokers: u32, test: impl AsyncFnOnce(&mut Cluster, &Pa
     scenario(&spec, async |cluster| test(cluster, bucket.path()).await);
 }
 
-fn url_of(bucket: &Path) -> String {
+pub(super) fn url_of(bucket: &Path) -> String {
     format!("file://{}", bucket.display())
 }
 
-async fn run(cluster: &Cluster, line: &str) -> Result<String> {
+pub(super) async fn run(cluster: &Cluster, line: &str) -> Result<String> {
     cluster.trimaran(&line.split(' ').collect::<Vec<_>>()).await
 }
 
@@ -75,7 +75,7 @@ async fn write_as(cluster: &Cluster, topic: &str, values: Range<i64>, key: &str)
     })
 }
 
-async fn write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result<()> {
+pub(super) async fn write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result<()> {
     for start in values.step_by(10) {
         write_as(cluster, topic, start..start + 10, &format!("key-{start}")).await?;
     }
@@ -91,7 +91,11 @@ async fn read(cluster: &Cluster, topic: &str, offset: &str) -> Result<JsonRespon
 }
 
 /// Waits until the partition has exactly these offsets, with equal values.
-async fn expect_records(cluster: &Cluster, topic: &str, expected: Range<i64>) -> Result<()> {
+pub(super) async fn expect_records(
+    cluster: &Cluster,
+    topic: &str,
+    expected: Range<i64>,
+) -> Result<()> {
     until(&format!("{expected:?} in {topic}"), TIMEOUT, async || {
         let (mut from, mut seen) = ("earliest".to_owned(), Vec::new());
         loop {
@@ -152,7 +156,7 @@ pub(super) fn objects(directory: &Path, suffix: &str) -> Vec<PathBuf> {
     found
 }
 
-async fn expect_no_objects(bucket: &Path, suffix: &str) -> Result<()> {
+pub(super) async fn expect_no_objects(bucket: &Path, suffix: &str) -> Result<()> {
     until("the deletion of objects", TIMEOUT, async || {
         let remaining = objects(bucket, suffix);
         ensure!(remaining.is_empty(), "{remaining:?}");
@@ -162,7 +166,7 @@ async fn expect_no_objects(bucket: &Path, suffix: &str) -> Result<()> {
 }
 
 /// Creates the topic, and waits until its 100 records are only in the bucket.
-async fn fill_bucket(cluster: &Cluster, replicas: u32) -> Result<()> {
+pub(super) async fn fill_bucket(cluster: &Cluster, replicas: u32) -> Result<()> {
     let admin = cluster.clients()?.1;
     admin.create_topic(TOPIC, 1, replicas, &TIERED).await?;
     write(cluster, TOPIC, 0..100).await?;
@@ -190,6 +194,7 @@ fn remote_records_outlive_a_leader_and_end_with_their_retention() {
         );
         run(cluster, "topic alter events --set retention.bytes=0").await?;
         expect_offset(cluster, EARLIEST, 100).await?;
+        run(cluster, "config set remote.log.backup.retention.ms=0").await?;
         expect_no_objects(bucket, ".segment").await?;
         run(cluster, "topic delete events --purge").await?;
         expect_no_objects(bucket, "manifest").await
@@ -305,6 +310,7 @@ fn missing_objects_are_errors_until_the_operator_gives_them_up() {
         )
         .await?;
         expect_records(cluster, TOPIC, 100..110).await?;
+        run(cluster, "config set remote.log.backup.retention.ms=0").await?;
         expect_no_objects(bucket, ".segment").await?;
         cluster.wait_for_health(1, "HEALTHY", &[]).await.map(drop)
     });
@@ -322,7 +328,7 @@ pub(super) async fn wait_for_backup(cluster: &Cluster, ends: &[i64]) -> Result<B
 }
 
 /// Starts an empty cluster with the same bucket.
-async fn replace_cluster(cluster: &mut Cluster) -> Result<()> {
+pub(super) async fn replace_cluster(cluster: &mut Cluster) -> Result<()> {
     cluster.kill_all()?;
     for name in cluster.names() {
         cluster.node_mut(name)?.wipe()?;
@@ -334,7 +340,7 @@ async fn replace_cluster(cluster: &mut Cluster) -> Result<()> {
         .map(drop)
 }
 
-async fn restore_everything(cluster: &Cluster, bucket: &Path) -> Result<String> {
+pub(super) async fn restore_everything(cluster: &Cluster, bucket: &Path) -> Result<String> {
     run(
         cluster,
         &format!("restore --from {} --yes --force", url_of(bucket)),

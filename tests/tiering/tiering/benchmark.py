@@ -12,9 +12,11 @@ import statistics
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from chaos import records
+from chaos.records import wait_for
 from chaos.waiting import RECOVERY_SECONDS
 from confluent_kafka import Consumer, Producer, TopicPartition
 from launcher import bin_directory, exit_on_sigterm, scratch_directory
@@ -27,6 +29,8 @@ MIB = 1 << 20
 RECORD_BYTES = 16 << 10
 RECORDS_PER_MIB = MIB // RECORD_BYTES
 FIRST_BYTE_SECONDS = 0.1
+ROUND_SECONDS = 10
+PAGE_ENTRIES = 32
 # The baseline downloads as many ranges of 1 MiB at once as a broker prefetches.
 PARALLEL_DOWNLOADS = 32
 # Unlike in the tests, only complete segments are uploaded.
@@ -164,17 +168,85 @@ def measure_replacement(mib: int, segment_mib: int, rounds: int) -> tuple[float,
     return statistics.median(memory), statistics.median(times)
 
 
+def transaction_rate(cluster: TieredCluster, seconds: float) -> float:
+    """Returns the transactions per second of one producer, each with one record."""
+    producer = Producer(records.client_settings(cluster.endpoints, {"transactional.id": "rate", "linger.ms": 0}))
+    producer.init_transactions(RECOVERY_SECONDS)
+    producer.list_topics("ledger", RECOVERY_SECONDS)
+    started = time.monotonic()
+    count = 0
+    while time.monotonic() < started + seconds:
+        producer.begin_transaction()
+        producer.produce("ledger", b"entry")
+        producer.commit_transaction(RECOVERY_SECONDS)
+        count += 1
+    return count / (time.monotonic() - started)
+
+
+def measure_checkpoints(rounds: int) -> None:
+    """Compares the transaction rate with one checkpoint in each round and with none, in alternating rounds."""
+    with_one, without = [], []
+    with deployment(3, PRODUCE_URLS["a directory"]) as (cluster, _), ThreadPoolExecutor(1) as pool:
+        cluster.create_topic("ledger", {"remote.storage.enable": "true"}, partitions=12)
+        transaction_rate(cluster, ROUND_SECONDS)
+        for _ in range(rounds):
+            checkpoint = pool.submit(cluster.cli, "backup", "checkpoint")
+            with_one.append(transaction_rate(cluster, ROUND_SECONDS))
+            assert checkpoint.done() and checkpoint.result()
+            without.append(transaction_rate(cluster, ROUND_SECONDS))
+    name = f"transactions, with a checkpoint every {ROUND_SECONDS} s to none"
+    report(name, statistics.median(with_one), statistics.median(without), "per second", "at least 0.95")
+
+
+def measure_manifest(segments: int) -> tuple[float, float]:
+    """Returns the mean KB of manifest and pages that a further segment causes, and the MB of a restarted leader."""
+    with deployment(url=PRODUCE_URLS["a directory"]) as (cluster, _):
+        (broker,) = cluster.brokers
+        cluster.create_topic("history", {"remote.storage.enable": "true", "segment.bytes": 2000, "local.retention.bytes": 1})
+        for _ in range(0, segments, 100):
+            cluster.fill("history", 100, batch_bytes=1)
+        cluster.cli("backup", "checkpoint")
+        (manifest,) = cluster.directory.parent.glob("bucket/topics/*/0/manifest")
+        pages = set(manifest.parent.glob("*.page"))
+        cluster.fill("history", 1)
+        written = 0
+        for _ in range(PAGE_ENTRIES):
+            before = manifest.read_bytes()
+            cluster.fill("history", 1)
+            wait_for("the upload", partial(has_changed, manifest, before), True)
+            written += manifest.stat().st_size
+        written += sum(page.stat().st_size for page in set(manifest.parent.glob("*.page")) - pages)
+        cluster.wait_until_trimmed("history")
+        broker.terminate()
+        broker.start()
+        broker.wait_until_ready()
+        cluster.cli("backup", "checkpoint")
+        return written / PAGE_ENTRIES / 1000, broker.anonymous_megabytes()
+
+
+def has_changed(path: Path, content: bytes) -> bool:
+    """Returns whether a file no longer has this content."""
+    return path.read_bytes() != content
+
+
 def main() -> None:
     parser = argparse.ArgumentParser("tests/tiering/bench", description=__doc__)
     parser.add_argument("--mib", type=int, default=512, help="the MiB of each write and read; default: %(default)s")
     parser.add_argument("--history-mib", type=int, default=128, help="the smaller history; default: %(default)s")
     parser.add_argument("--segment-mib", type=int, default=32, help="segment.bytes and local retention; default: %(default)s")
     parser.add_argument("--rounds", type=int, default=3, help="the samples of each median; default: %(default)s")
+    parser.add_argument("--backup", action="store_true", help="measure checkpoints and manifests instead")
     options = parser.parse_args()
     if min(options.mib, options.history_mib) <= 2 * options.segment_mib:
         parser.error("--mib and --history-mib must exceed two segments")
     exit_on_sigterm()
     print(f"Programs in {bin_directory()}, {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}", flush=True)
+    if options.backup:
+        measure_checkpoints(options.rounds)
+        few, many = (measure_manifest(segments) for segments in (100, 10_000))
+        report("an upload's manifest, 100 times the segments to once", many[0], few[0], "KB", "at most 2")
+        report("a leader's memory, 100 times the segments to once", many[1], few[1], "MB", "at most 2")
+        return
     for store in PRODUCE_URLS:
         measure_produce(store, options.mib, options.segment_mib, options.rounds)
     measure_read(options.mib, options.segment_mib)

@@ -23,11 +23,12 @@ from tiering.azure import ACCOUNT, Container, account_key
 from tiering.proxy import Proxy, run_proxy
 from tiering.s3 import ACCESS_KEY, BUCKET, REGION, SECRET_KEY, Bucket
 
-# The default intervals are minutes.
+# The default intervals are minutes, and deletions wait for a day.
 SETTINGS = {
     "remote.log.manager.task.interval.ms": 200,
     "remote.log.upload.interval.ms": 1000,
     "remote.log.backup.interval.ms": 1000,
+    "remote.log.backup.retention.ms": 0,
     "log.retention.check.interval.ms": 300,
     "log.segment.delete.delay.ms": 0,
 }

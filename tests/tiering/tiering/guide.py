@@ -1,4 +1,4 @@
-"""Runs the commands of docs/operate/tiered-storage.md."""
+"""Runs the commands of docs/operate/tiered-storage.md and backup.md."""
 
 from enum import StrEnum
 
@@ -6,7 +6,7 @@ from chaos.guide import Page, Shell
 
 from tiering.cluster import TieredCluster
 
-PAGE = Page("tiered-storage.md")
+PAGES = [Page("tiered-storage.md"), Page("backup.md")]
 
 
 class Section(StrEnum):
@@ -14,14 +14,23 @@ class Section(StrEnum):
 
     ENABLE = "Tier a topic"
     DISABLE = "Stop tiering a topic"
+    ALL_TOPICS = "Back up every topic"
+    UNDO = "Undo a mistake"
+    REPAIR = "Repair the backup"
     CHECK = "Check the backup"
     RESTORE = "Restore a cluster"
     RESTORE_TOPIC = "Restore one topic"
     ACCEPT_LOSS = "A missing or corrupt object"
 
 
-class Guide(Shell):
-    """A `Shell` for this page."""
+class Guide:
+    """A `Shell` for each of these pages."""
 
     def __init__(self, cluster: TieredCluster, **variables: str) -> None:
-        super().__init__(PAGE, cluster, {"URL": cluster.location, **variables})
+        self._cluster = cluster
+        self._variables = {"URL": cluster.location, **variables}
+
+    def run(self, section: Section) -> str:
+        """Runs the commands of a section, and returns their output."""
+        (page,) = (page for page in PAGES if section in page.scripts)
+        return Shell(page, self._cluster, self._variables).run(section)

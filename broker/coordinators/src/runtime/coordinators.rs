@@ -163,6 +163,29 @@ impl<S: CoordinatedState> Coordinators<S> {
         self.local_for_partition(partition?)
     }
 
+    /// Sends a request to the coordinator of each partition, even if some of them fail.
+    ///
+    /// # Errors
+    /// Fails unless all these coordinators run on this broker and respond.
+    pub async fn send_to_each<R: super::Request<S> + Clone>(
+        &self,
+        partitions: &[TopicIdPartition],
+        request: R,
+    ) -> Result<Vec<R::Response>, super::CoordinationError> {
+        let mut responses = Vec::new();
+        for partition in partitions {
+            let handle = self
+                .local_for_partition(*partition)
+                .ok_or(super::CoordinationError::NotCoordinator);
+            let request = request.clone();
+            responses.push(async move { handle?.send(request).await });
+        }
+        futures_util::future::join_all(responses)
+            .await
+            .into_iter()
+            .collect()
+    }
+
     /// Returns the coordinator of `partition`, if it runs on this broker.
     pub(crate) fn local_for_partition(&self, partition: TopicIdPartition) -> Option<Handle<S>> {
         let image = Arc::clone(&self.images.borrow());

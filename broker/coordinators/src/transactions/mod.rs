@@ -6,8 +6,9 @@
 //! markers are written to every partition of a transaction.
 //!
 //! Reading order: `shard` (the transactional ids of one partition), `requests`, `markers`,
-//! `verification`, `connection_order`.
+//! `verification`, `connection_order`, `commit_hold`.
 
+mod commit_hold;
 mod connection_order;
 mod markers;
 mod metrics;

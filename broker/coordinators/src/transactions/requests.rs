@@ -7,6 +7,7 @@ use trimaran_coordinator::{
     EndTransaction, Initialize, Pattern, ProducerIdentity, Transaction, TransactionError,
     TransactionState, TransactionVersion, TransactionalId,
 };
+use trimaran_records::TransactionEnd;
 use trimaran_types::{ProducerId, Timestamp, TopicName, TopicPartition};
 
 use super::connection_order::ConnectionId;
@@ -119,6 +120,9 @@ impl Request<TransactionShard> for PrepareEnd {
 
     fn apply(self, shard: &mut TransactionShard) -> Result<ProducerIdentity, CoordinationError> {
         let (request, id) = (&self.request, &self.request.id);
+        if request.end == TransactionEnd::Commit && !shard.commit_hold.admit() {
+            return Err(TransactionError::ConcurrentTransactions { id: id.clone() }.into());
+        }
         let producer = shard.transactions.get(id).map(Transaction::identity);
         // With KIP-890, a delayed request has an old epoch.
         if request.protocol < TransactionVersion::V2
@@ -245,7 +249,7 @@ impl Request<TransactionShard> for ListTopicWriters {
 
 /// Selects the open transactions that this coordinator will end. Each is given by its producer and
 /// one of its partitions.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct SelectRunning(pub(super) Arc<BTreeSet<(ProducerId, TopicPartition)>>);
 
 impl Request<TransactionShard> for SelectRunning {

@@ -10,6 +10,7 @@ use trimaran_coordinator::{
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{LeaderEpoch, MonotonicTime, Timestamp};
 
+use super::commit_hold::CommitHold;
 use super::connection_order::{ConnectionId, ConnectionOrder};
 use super::markers::MarkerSender;
 use super::metrics::{OutcomeCounts, TransactionCounts};
@@ -64,6 +65,7 @@ impl TransactionsContext {
 pub struct TransactionShard {
     pub(super) transactions: Transactions,
     pub(super) connections: ConnectionOrder,
+    pub(super) commit_hold: CommitHold,
     /// An id greater than that of every connection that was open before this state began to load.
     /// It also distinguishes this state from earlier loads of the partition.
     pub(super) load_start: ConnectionId,
@@ -105,6 +107,7 @@ impl CoordinatedState for TransactionShard {
         Self {
             transactions: Transactions::new(config.transactions.clone()),
             connections: ConnectionOrder::default(),
+            commit_hold: CommitHold::default(),
             load_start: ConnectionId(Instant::now()),
             now: MonotonicTime(0),
             wall_time: Timestamp(0),

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
 use tokio::time::Instant;
 use trimaran_api::replica::{RunningTransactionsQuery, TransactionPartition};
 use trimaran_api::rpc::{CallError, Request};
@@ -141,13 +140,11 @@ impl TransactionCoordinators {
         &self,
         query: RunningTransactionsQuery,
     ) -> Result<Vec<(ProducerId, TopicPartition)>, CoordinationError> {
-        let open = &Arc::new(query.open);
-        let selections = query.coordinators.iter().map(|partition| async move {
-            let handle = self.local_for_partition(*partition);
-            let handle = handle.ok_or(CoordinationError::NotCoordinator)?;
-            handle.send(SelectRunning(Arc::clone(open))).await
-        });
-        Ok(try_join_all(selections).await?.concat())
+        let request = SelectRunning(Arc::new(query.open));
+        Ok(self
+            .send_to_each(&query.coordinators, request)
+            .await?
+            .concat())
     }
 }
 

@@ -10,12 +10,13 @@ use trimaran_metadata::settings::{COORDINATOR_TOPICS, RemoteMode};
 use trimaran_metadata::{
     MetadataImage, MetadataRecord, NO_FINGERPRINT, RECOVERY_GAP, TopicImage, portable_records,
 };
-use trimaran_remote_log::ClusterIdentity;
+use trimaran_remote_log::{ClusterIdentity, DatedId};
 use trimaran_types::schemas::{ContextName, SchemaId};
 use trimaran_types::{
     MetadataOffset, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
 };
 
+use super::checkpoint::{Checkpoint, History};
 use super::settings::inherited_retention;
 
 /// How long the objects of a purged topic are deleted again, in case a leader was still uploading.
@@ -39,6 +40,9 @@ pub(super) struct Backup {
     /// The purged topics whose objects are being deleted, each with the time of its purge.
     pub purges: Vec<(TopicId, Timestamp)>,
     pub offsets: Option<SavedOffsets>,
+    /// Empty inside a checkpoint.
+    #[serde(default)]
+    pub history: History,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +59,12 @@ pub(super) struct SavedTopic {
     pub inherited: BTreeMap<String, String>,
     /// The partitions that must have a manifest.
     pub uploaded: BTreeSet<PartitionIndex>,
+    /// When the backup's writer noticed the deletion.
+    #[serde(default)]
+    pub deleted_at: Option<Timestamp>,
+    /// The newest checkpoint with records of the topic. Unset inside a checkpoint.
+    #[serde(default)]
+    pub last_checkpoint: Option<DatedId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,6 +101,8 @@ impl SavedTopic {
             replication_factor: replicas.max().unwrap_or(1),
             inherited: inherited_retention(image, topic),
             configs,
+            deleted_at: None,
+            last_checkpoint: None,
             uploaded: indexes
                 .filter(|it| topic.remote_state(*it).is_some())
                 .collect(),
@@ -107,50 +119,124 @@ impl SavedTopic {
 }
 
 impl Backup {
-    /// Returns the backup of `image` that follows `previous`, with the offsets of `previous`. `purged` are
-    /// the topics that this broker has seen being purged.
-    ///
-    /// Only a known deletion deletes objects (P-TOMBSTONE). A topic that is missing for another reason
-    /// is set aside.
-    pub(super) fn of(
-        image: &MetadataImage,
-        previous: Option<Self>,
-        purged: &BTreeSet<TopicId>,
-        (now, interval_ms): (Timestamp, u64),
-    ) -> Self {
-        let (earlier, mut purges, offsets) =
-            previous.map_or_else(Default::default, |it| (it.topics, it.purges, it.offsets));
-        let live = image.topics.iter();
-        let live = live.filter(|it| !COORDINATOR_TOPICS.contains(&it.name.as_str()));
-        let mut topics: Vec<_> = live.map(|it| SavedTopic::live(image, it)).collect();
-        let mut purged = purged.clone();
-        for mut topic in earlier {
-            let id = topic.topic_id;
-            if image.deleted_topics.get(id).is_some() {
-                topic.state = BackupTopicState::Deleted;
-                topics.push(topic);
-            } else if image.topics.get(id).is_some() {
-                // Its current state is in the list.
-            } else if topic.state == BackupTopicState::Deleted || purged.contains(&id) {
-                purged.insert(id);
-            } else if topic.records != BackupRecords::None {
-                topic.state = BackupTopicState::SetAside;
-                topics.push(topic);
-            }
-        }
-        purges.retain(|(id, _)| !purged.contains(id));
-        purges.extend(purged.into_iter().map(|id| (id, now)));
-        purges.retain(|(id, _)| image.live_or_deleted_topic(*id).is_none());
-        topics.sort_by(|a, b| a.name.cmp(&b.name));
+    /// Returns the live topics and the metadata of `image`.
+    pub(super) fn of(image: &MetadataImage, now: Timestamp) -> Self {
+        let live = image
+            .topics
+            .iter()
+            .filter(|topic| !COORDINATOR_TOPICS.contains(&topic.name.as_str()));
+        let mut topics: Vec<_> = live.map(|topic| SavedTopic::live(image, topic)).collect();
+        topics.sort_by(|left, right| left.name.cmp(&right.name));
         Self {
             taken_at: now,
-            interval_ms,
+            interval_ms: 0,
             metadata_end: image.position.next_offset,
             records: portable_records(image),
             topics,
-            purges,
-            offsets,
+            purges: Vec::new(),
+            offsets: None,
+            history: History::default(),
         }
+    }
+
+    /// Adds a checkpoint to the history, and keeps the objects of its topics for as long as it is retained.
+    pub(super) fn add_checkpoint(&mut self, checkpoint: &Checkpoint) {
+        self.history.push(checkpoint.entry());
+        let topics = self.topics.iter().map(|topic| topic.topic_id);
+        let known: BTreeSet<TopicId> = topics
+            .chain(self.purges.iter().map(|(id, _)| *id))
+            .collect();
+        let new = checkpoint
+            .backup
+            .topics
+            .iter()
+            .filter(|topic| !known.contains(&topic.topic_id));
+        self.topics.extend(new.cloned());
+        for topic in &mut self.topics {
+            if checkpoint.has_records_of(topic.topic_id) {
+                topic.last_checkpoint = Some(checkpoint.id);
+            }
+        }
+    }
+
+    /// Returns the backup of `image` that follows this one, with the same offsets. `removed` are the topics
+    /// that this broker has seen leaving the metadata. No restore goes back further than `earliest`.
+    ///
+    /// Only a known deletion deletes objects (P-TOMBSTONE). A topic that is missing for another reason
+    /// is set aside.
+    pub(super) fn follow(
+        self,
+        image: &MetadataImage,
+        removed: &BTreeSet<TopicId>,
+        now: Timestamp,
+        earliest: Timestamp,
+    ) -> Self {
+        let mut next = Self {
+            purges: self.purges,
+            offsets: self.offsets,
+            history: self.history,
+            ..Self::of(image, now)
+        };
+        next.history.expire(earliest);
+        let mut earlier: BTreeMap<TopicId, SavedTopic> = self
+            .topics
+            .into_iter()
+            .map(|topic| (topic.topic_id, topic))
+            .collect();
+        let mut purged: BTreeSet<TopicId> = removed
+            .iter()
+            .copied()
+            .filter(|id| !earlier.contains_key(id))
+            .collect();
+        for topic in &mut next.topics {
+            topic.last_checkpoint = earlier
+                .remove(&topic.topic_id)
+                .and_then(|saved| saved.last_checkpoint);
+        }
+        for (id, mut topic) in earlier {
+            let is_restorable = image.deleted_topics.get(id).is_some();
+            let is_purged = image.purged_backups.contains(&id);
+            let has_objects =
+                topic.records != BackupRecords::None || topic.last_checkpoint.is_some();
+            if is_restorable
+                || is_purged
+                || removed.contains(&id)
+                || topic.state == BackupTopicState::Deleted
+            {
+                topic.state = BackupTopicState::Deleted;
+                let is_recent = *topic.deleted_at.get_or_insert(now) > earliest;
+                let is_needed = topic
+                    .last_checkpoint
+                    .is_some_and(|last| next.history.oldest().is_some_and(|oldest| oldest <= last));
+                match is_restorable || (has_objects && !is_purged && (is_recent || is_needed)) {
+                    true => next.topics.push(topic),
+                    false => drop(purged.insert(id)),
+                }
+            } else if has_objects {
+                topic.state = BackupTopicState::SetAside;
+                next.topics.push(topic);
+            }
+        }
+        next.purges.retain(|(id, _)| !purged.contains(id));
+        next.purges.extend(purged.into_iter().map(|id| (id, now)));
+        next.purges
+            .retain(|(id, _)| image.live_or_deleted_topic(*id).is_none());
+        next.topics.sort_by(|left, right| {
+            (&left.name, left.deleted_at).cmp(&(&right.name, right.deleted_at))
+        });
+        assert!(
+            next.purges.iter().all(|(id, _)| next.topic(*id).is_none()),
+            "a listed topic would lose its objects"
+        );
+        next
+    }
+
+    pub(super) fn topic(&self, id: TopicId) -> Option<&SavedTopic> {
+        self.topics.iter().find(|topic| topic.topic_id == id)
+    }
+
+    pub(super) fn groups(&self) -> &[SavedGroup] {
+        self.offsets.as_ref().map_or(&[], |offsets| &offsets.groups)
     }
 
     /// Forgets the purges that are old enough. Call it after deleting the objects of all.
@@ -194,9 +280,10 @@ impl Backup {
             MetadataRecord::UserScramCredential(it) => Some(&it.name),
             _ => None,
         });
-        let groups = self.offsets.iter().flat_map(|it| &it.groups);
+        let groups = self.groups().iter();
         BackupContents {
             cluster: cluster.to_string(),
+            checkpoint: None,
             metadata_at: self.taken_at,
             offsets_at: self.offsets.as_ref().map(|it| it.taken_at),
             users: users.collect::<BTreeSet<_>>().len(),
@@ -205,6 +292,42 @@ impl Backup {
             schemas: count(|it| matches!(it, MetadataRecord::Schema(_))),
             groups: groups.clone().filter(|it| !it.is_queue).count(),
             queues: groups.filter(|it| it.is_queue).count(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::checkpoint::history_at;
+    use super::*;
+
+    #[test]
+    fn deleted_topic_keeps_its_objects_until_its_checkpoints_expire_or_it_is_purged() {
+        use BackupTopicState::{Deleted, SetAside};
+        let mut backup = Backup::of(
+            &trimaran_test_replicas::image("t", &[Some(1)]),
+            Timestamp(10),
+        );
+        backup.history = history_at(&[10, 30]);
+        backup.topics[0].last_checkpoint = backup.history.oldest();
+        let id = backup.topics[0].topic_id;
+        for (is_seen, is_purged, earliest, expected) in [
+            (true, false, 15, Some(Deleted)),
+            (true, false, 29, Some(Deleted)),
+            (true, false, 30, None),
+            (false, false, 30, Some(SetAside)),
+            (false, true, 0, None),
+        ] {
+            let mut image = MetadataImage::default();
+            image.purged_backups.extend(is_purged.then_some(id));
+            let removed = is_seen.then_some(id).into_iter().collect();
+            let noticed = backup
+                .clone()
+                .follow(&image, &removed, Timestamp(20), Timestamp(0));
+            let later =
+                noticed.follow(&image, &BTreeSet::new(), Timestamp(40), Timestamp(earliest));
+            assert_eq!(later.topic(id).map(|topic| topic.state), expected);
+            assert_eq!(later.purges.is_empty(), expected.is_some());
         }
     }
 }

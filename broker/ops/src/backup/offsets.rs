@@ -24,6 +24,15 @@ use crate::{OpResult, RequestContext};
 /// How many groups are queried at once.
 const GROUPS_AT_ONCE: usize = 16;
 
+/// The topics in which a restore sets offsets.
+#[derive(Debug, Default)]
+pub(super) struct RestoredTopics {
+    /// Each topic's id in this cluster, by its id in the backup.
+    pub ids: BTreeMap<TopicId, TopicId>,
+    /// The ids in this cluster of those that are downloaded from a copy.
+    pub copied: BTreeSet<TopicId>,
+}
+
 impl BackupOps {
     pub(super) async fn save_offsets(&self) -> OpResult<SavedOffsets> {
         let (taken_at, context) = (
@@ -33,7 +42,14 @@ impl BackupOps {
         let listed = self.groups.list_groups(&context).await?;
         let saved = stream::iter(listed).map(|it| Box::pin(self.save_group(it.overview.group_id)));
         let mut groups: Vec<_> = saved.buffered(GROUPS_AT_ONCE).try_collect().await?;
+        groups.extend(self.save_queues().await?);
+        groups.retain(|group| !group.offsets.is_empty());
+        Ok(SavedOffsets { taken_at, groups })
+    }
+
+    pub(super) async fn save_queues(&self) -> OpResult<Vec<SavedGroup>> {
         let image = self.metadata.image();
+        let mut groups = Vec::new();
         for queue in self.queues.all_queues().await? {
             let offsets = queue.partitions.into_iter().filter_map(|it| {
                 let (topic, partition) = (it.topic, it.partition);
@@ -46,8 +62,7 @@ impl BackupOps {
                 offsets: offsets.collect(),
             });
         }
-        groups.retain(|group| !group.offsets.is_empty());
-        Ok(SavedOffsets { taken_at, groups })
+        Ok(groups)
     }
 
     async fn save_group(&self, id: String) -> OpResult<SavedGroup> {
@@ -84,19 +99,25 @@ impl BackupOps {
     pub(super) async fn restore_group(
         &self,
         saved: &SavedGroup,
-        topics: &BTreeSet<TopicId>,
+        topics: &RestoredTopics,
     ) -> OpResult<Option<usize>> {
         let group = parse_group_id_allowing_empty(&saved.id)?;
-        let mut wanted = saved.offsets.clone();
-        wanted.retain(|(id, ..)| topics.contains(&id.topic_id));
-        if !saved.is_queue && !wanted.is_empty() {
+        let mut selected = saved.offsets.clone();
+        selected.retain(|(id, ..)| topics.ids.contains_key(&id.topic_id));
+        for (id, ..) in &mut selected {
+            id.topic_id = topics.ids[&id.topic_id];
+        }
+        if !saved.is_queue && !selected.is_empty() {
             let existing = self.committed(&group).await?;
-            wanted.retain(|(id, ..)| !existing.contains_key(id));
+            selected.retain(|(id, ..)| !existing.contains_key(id));
         }
         let (mut offsets, mut lowered) = (Vec::new(), 0);
-        for (id, offset, metadata) in wanted {
+        for (id, offset, metadata) in selected {
             // A higher offset would skip the records that are produced after the restore.
-            if let Some((partition, end)) = self.restored_end(id).await? {
+            if let Some((partition, end)) = self
+                .restored_end(id, topics.copied.contains(&id.topic_id))
+                .await?
+            {
                 lowered += usize::from(offset > end);
                 let offset = OffsetToCommit {
                     next_offset: offset.min(end),
@@ -127,6 +148,7 @@ impl BackupOps {
     async fn restored_end(
         &self,
         id: TopicIdPartition,
+        was_copied: bool,
     ) -> OpResult<Option<(TopicPartition, Offset)>> {
         let image = self.metadata.image();
         let Some(topic) = image
@@ -138,8 +160,11 @@ impl BackupOps {
         };
         let end = match topic.remote_state(id.partition) {
             Some(RemoteState::RestoredAt(end) | RemoteState::LoadingUntil(end)) => end,
-            Some(RemoteState::Uploaded) => self.router.offsets(id, None).await?.high_watermark,
-            None => Offset::ZERO,
+            None if !was_copied => Offset::ZERO,
+            // A copy may have left this cluster's bucket after its download.
+            Some(RemoteState::Uploaded) | None => {
+                self.router.offsets(id, None).await?.high_watermark
+            }
         };
         let (topic, partition) = (topic.name.clone(), id.partition);
         Ok(Some((TopicPartition { topic, partition }, end)))

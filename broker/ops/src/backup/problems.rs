@@ -6,13 +6,16 @@ use std::time::Duration;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_data_plane::failures::REPORT_AFTER;
 use trimaran_data_plane::log_tiering::{Failing, LogTiering, UploadStatus};
-use trimaran_metadata::settings::RemoteMode;
+use trimaran_metadata::settings::{REMOTE_COPY_DISABLE, RemoteMode, backs_up_all_topics};
 use trimaran_remote_log::RemoteError;
 
 use super::BackupOps;
 
 /// How long records may wait beyond the upload interval before uploads count as behind.
 const LAG_ALLOWANCE: Duration = Duration::from_secs(60);
+
+/// How long cuts may fail before that is reported. Every election abandons one.
+const CHECKPOINT_ALLOWANCE: Duration = Duration::from_secs(45);
 
 const OUTDATED_REMEDY: &str = "stop the producers, and save the leader's newer records with 'trimaran log dump --records --json'; \
     then start the other replicas and follow their advice, or restore the leader's current disk; to give up the bucket's records \
@@ -50,6 +53,8 @@ impl BackupOps {
         problems.extend(partition_problems(tiering));
         let writer = self.writer.lock().clone();
         problems.extend(deletion_problem(tiering, writer.denied_deletion));
+        problems.extend(checkpoint_problem(writer.checkpoint_failing));
+        problems.extend(self.frozen_topic_problem());
         if let Some(failing) = writer.failing.filter(persists) {
             let summary = "the backup of metadata and offsets is not being written".to_owned();
             let remedy =
@@ -87,25 +92,75 @@ impl BackupOps {
         problems
     }
 
-    fn missing_url_problem(&self) -> Option<Problem> {
-        let (image, broker) = (self.metadata.image(), self.metadata.broker_id());
-        let topic = image.topics.iter().find(|topic| {
-            RemoteMode::of(&image, &topic.name) == RemoteMode::Tiered
-                && topic
-                    .partitions()
-                    .any(|(_, it)| it.replicas.contains(&broker))
-        })?;
+    fn frozen_topic_problem(&self) -> Option<Problem> {
+        let image = self.metadata.image();
+        if super::writer::writer_of(&image) != Some(self.metadata.broker_id()) {
+            return None;
+        }
+        let mut frozen = image.topics.iter().filter(|topic| {
+            topic.has_remote_partitions()
+                && image.effective_config(&topic.name, REMOTE_COPY_DISABLE) == Some("true")
+        });
+        let name = &frozen.next()?.name;
+        let summary = format!(
+            "the backup gets no new records of some topics: {}, such as '{name}'",
+            frozen.count() + 1
+        );
         Some(problem(
-            Severity::Degraded,
-            format!(
-                "this broker can neither upload nor read the tiered topic '{}'",
-                topic.name
-            ),
-            "it has no remote.log.storage.url",
-            "give all brokers the same remote.log.storage.url",
+            Severity::Note,
+            summary,
+            "they have remote.log.copy.disable=true",
+            "remove that setting to continue their uploads",
             0,
         ))
     }
+
+    fn missing_url_problem(&self) -> Option<Problem> {
+        let (image, broker) = (self.metadata.image(), self.metadata.broker_id());
+        let hosted = image.topics.iter().filter_map(|topic| {
+            let name = &topic.name;
+            let summary = match RemoteMode::of(&image, name) {
+                RemoteMode::Tiered => {
+                    format!("this broker can neither upload nor read the tiered topic '{name}'")
+                }
+                RemoteMode::Copied
+                    if image.effective_config(name, REMOTE_COPY_DISABLE) == Some("true") =>
+                {
+                    return None;
+                }
+                RemoteMode::Copied
+                    if topic.has_remote_partitions() || backs_up_all_topics(&image) =>
+                {
+                    format!("this broker cannot back up topic '{name}'")
+                }
+                _ => return None,
+            };
+            topic
+                .partitions()
+                .any(|(_, state)| state.replicas.contains(&broker))
+                .then_some(summary)
+        });
+        Some(problem(
+            Severity::Degraded,
+            hosted.min()?,
+            "it has no remote.log.storage.url",
+            "give all brokers the same remote.log.storage.url, or end the backup of a topic with remote.log.copy.disable=true",
+            0,
+        ))
+    }
+}
+
+fn checkpoint_problem(failing: Option<Failing>) -> Option<Problem> {
+    let failing = failing.filter(|failing| failing.since.elapsed() >= CHECKPOINT_ALLOWANCE)?;
+    let summary = "the backup gets no consistent checkpoints".to_owned();
+    let remedy = "remove the cause; 'trimaran backup list' shows the last consistent checkpoint";
+    Some(problem(
+        Severity::Degraded,
+        summary,
+        &failing.cause,
+        remedy,
+        0,
+    ))
 }
 
 fn store_problem(tiering: &LogTiering) -> Option<Problem> {
@@ -123,7 +178,9 @@ fn store_problem(tiering: &LogTiering) -> Option<Problem> {
         RemoteError::Unavailable { .. } | RemoteError::Conflict { .. } if !persists(&failing) => {
             return None;
         }
-        RemoteError::Foreign { .. } => "restore the backup, or use another prefix",
+        RemoteError::Foreign { .. } => {
+            "use another prefix, or run 'trimaran restore', which also takes back a prefix that was this cluster's"
+        }
         RemoteError::Denied { .. } => {
             "correct the credentials in the broker's environment, and restart it"
         }
@@ -208,8 +265,8 @@ fn partition_problems(tiering: &LogTiering) -> Vec<Problem> {
     let damage = group(
         Severity::Critical,
         "has records in the bucket that cannot be read",
-        "put the object back, or give those records up with 'trimaran topic delete-records'; without \
-         a manifest, turn remote.storage.enable off",
+        "run 'trimaran backup repair'; if that fails, put the object back, or give those records up with \
+         'trimaran topic delete-records' or by turning remote.storage.enable off",
         &|it| it.damage.first().cloned(),
     );
     let outdated = group(

@@ -6,8 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_metadata::record::ConfigResourceType;
-use trimaran_metadata::settings::{SettingClass, TOPIC_SETTINGS, TopicSetting, topic_setting};
+use trimaran_metadata::settings::{
+    REMOTE_COPY_DISABLE, SettingClass, TOPIC_SETTINGS, TopicSetting, topic_setting,
+};
 use trimaran_metadata::{MetadataImage, MetadataRecord, TopicImage};
+use trimaran_remote_log::Manifest;
+use trimaran_types::{Timestamp, TopicName};
 
 use super::document::SavedTopic;
 
@@ -75,6 +79,77 @@ pub(super) fn restored_settings(
     settings
 }
 
+/// Turns off each retention limit that would delete most of the restored records at once, as it does with an old
+/// backup or a mistaken limit. Returns a warning with the command that turns it on again.
+pub(super) fn suspend_retention(
+    name: &TopicName,
+    settings: &mut BTreeMap<String, String>,
+    image: &MetadataImage,
+    manifests: &[Option<Manifest>],
+    now: Timestamp,
+) -> Vec<String> {
+    let value = |key: &str| {
+        let own = settings.get(key).map(String::as_str);
+        own.or_else(|| image.effective_config(name, key))
+            .or_else(|| topic_setting(key)?.default)
+    };
+    if !value("cleanup.policy").is_some_and(|policy| policy.contains("delete")) {
+        return Vec::new();
+    }
+    let is_frozen = value(REMOTE_COPY_DISABLE) == Some("true");
+    let manifests = manifests.iter().flatten();
+    let total: u64 = manifests.clone().map(Manifest::bytes).sum();
+    let limit = |key: &str| value(key)?.parse::<u64>().ok();
+    let by_age = limit("retention.ms").map(|age_ms| {
+        let expired = manifests.clone().flat_map(|manifest| {
+            manifest
+                .segments
+                .iter()
+                .take_while(move |entry| entry.is_older_than(age_ms, now))
+        });
+        (
+            "retention.ms",
+            age_ms,
+            expired.map(|entry| entry.bytes).sum::<u64>(),
+        )
+    });
+    let by_size = limit("retention.bytes").map(|bytes| {
+        // Retention keeps a segment that is partly within the limit.
+        let kept = |manifest: &Manifest| {
+            manifest
+                .segments
+                .first()
+                .map_or(0, |first| first.bytes.saturating_sub(1))
+                .saturating_add(bytes)
+        };
+        let over = manifests
+            .clone()
+            .filter(|manifest| manifest.bytes() > kept(manifest));
+        (
+            "retention.bytes",
+            bytes,
+            over.map(|manifest| manifest.bytes() - bytes).sum::<u64>(),
+        )
+    });
+    let mut warnings = Vec::new();
+    for (key, limit, deleted) in by_age
+        .into_iter()
+        .chain(by_size)
+        .filter(|(.., deleted)| *deleted > total / 2)
+    {
+        settings.insert(key.to_owned(), "-1".to_owned());
+        if is_frozen {
+            settings.insert(format!("local.{key}"), "-2".to_owned());
+        }
+        warnings.push(format!(
+            "{key}={limit} would delete about {} % of '{name}' at once, so it is turned off; to apply it: \
+             trimaran config set --topic {name} {key}={limit}",
+            deleted * 100 / total
+        ));
+    }
+    warnings
+}
+
 fn cluster_value<'a>(records: &'a [MetadataRecord], setting: &TopicSetting) -> Option<&'a str> {
     records.iter().find_map(|record| match record {
         MetadataRecord::Config(config)
@@ -85,4 +160,52 @@ fn cluster_value<'a>(records: &'a [MetadataRecord], setting: &TopicSetting) -> O
         }
         _ => None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_remote_log::segment::{Origin, SegmentBuilder};
+    use trimaran_remote_log::{ClusterIdentity, ManifestKind, RemoteSegment};
+    use trimaran_types::{LeaderEpoch, Offset};
+
+    use super::*;
+
+    #[test]
+    fn only_a_limit_that_deletes_most_restored_records_is_turned_off() {
+        let mut manifest = Manifest::empty(
+            ClusterIdentity(String::new()),
+            ManifestKind::Tiered,
+            Offset::ZERO,
+        );
+        for uploaded_at in [10, 20, 30] {
+            let upload = SegmentBuilder::new(Offset::ZERO, Origin::Unknown).finish(
+                Vec::new(),
+                LeaderEpoch(0),
+                Timestamp(uploaded_at),
+            );
+            manifest.segments.push(RemoteSegment {
+                bytes: 100,
+                ..upload.segment
+            });
+        }
+        let manifests = [Some(manifest)];
+        let name = TopicName::new("t").unwrap();
+        for (key, limit, expected) in [
+            ("retention.ms", "25", "25"),
+            ("retention.ms", "15", "-1"),
+            ("retention.bytes", "200", "200"),
+            ("retention.bytes", "100", "-1"),
+        ] {
+            let mut settings = BTreeMap::from([(key.to_owned(), limit.to_owned())]);
+            let warnings = suspend_retention(
+                &name,
+                &mut settings,
+                &MetadataImage::default(),
+                &manifests,
+                Timestamp(40),
+            );
+            assert_eq!(settings[key], expected);
+            assert_eq!(warnings.is_empty(), limit == expected);
+        }
+    }
 }

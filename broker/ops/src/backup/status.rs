@@ -1,27 +1,30 @@
-//! Describes and verifies a backup. Both read only the bucket, so they show what a restore would get.
+//! Describes a backup and its checkpoints. That reads only the bucket, so it shows what a restore would get.
 
-use std::time::Duration;
-
-use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use tokio::time::Instant;
 use trimaran_api::rest::backup::{
-    BackupPartition, BackupQuery, BackupRecords, BackupStatus, BackupTopic, BackupTransaction,
-    BackupVerification, VerifyBackupRequest,
+    BackupPartition, BackupQuery, BackupStatus, BackupTopic, BackupTransaction, CheckpointList,
+    RequestedCheckpoint,
 };
-use trimaran_remote_log::{
-    Bucket, ClusterIdentity, Manifest, ManifestKind, RemoteError, RestoreStage, Stored,
-};
+use trimaran_metadata::settings::has_checkpoints;
+use trimaran_remote_log::{Manifest, Owner, RemoteError, RemoteSegment, RestoreStage};
 use trimaran_security::acl::Operation;
-use trimaran_types::{Offset, PartitionIndex, TopicIdPartition};
+use trimaran_types::{Offset, PartitionIndex, TopicIdPartition, TopicName};
 
-use super::document::{Backup, SavedTopic, backup_key};
-use super::{BackupOps, MANIFESTS_AT_ONCE, conflict};
+use super::document::SavedTopic;
+use super::participant::BackupStep;
+use super::source::{Source, select_cluster};
+use super::writer::writer_of;
+use super::{BackupOps, MANIFESTS_AT_ONCE, conflict, unavailable};
 use crate::security::is_topic_visible;
 use crate::{OpResult, RequestContext};
 
-/// After this time, a verification begins no further segment.
-const VERIFY_STEP: Duration = Duration::from_secs(2);
+/// How closely a description looks for damage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Depth {
+    Manifests,
+    /// It also checks that all objects exist.
+    Objects,
+}
 
 impl BackupOps {
     /// Describes the backup in this broker's bucket, whichever cluster wrote it. It needs Describe on
@@ -37,167 +40,200 @@ impl BackupOps {
         self.authorizer
             .require_on_cluster(context, Operation::Describe)?;
         let bucket = self.bucket()?;
-        let owner = bucket.owner().await?;
-        let restore = owner.as_ref().and_then(|it| it.value.restore.as_ref());
-        let restored_from = restore.map(|it| it.from.to_string());
-        let cluster = match (query.cluster, owner) {
-            (Some(cluster), _) => ClusterIdentity(cluster),
-            (None, Some(Stored { value: owner, .. })) => match owner.restore {
-                Some(restore) if restore.stage == RestoreStage::Running => restore.from,
-                _ => owner.cluster,
-            },
-            (None, None) => bucket.cluster().clone(),
-        };
-        let mut backup = load_backup(bucket, &cluster).await?;
+        let owner = bucket.owner().await?.map(|stored| stored.value);
+        let cluster = select_cluster(bucket, owner.as_ref(), query.cluster.as_deref())?;
+        let mut source = Source::open(bucket.clone(), cluster).await?;
+        source
+            .select(
+                source.find_checkpoint(query.at, query.latest)?,
+                query.at.is_none(),
+            )
+            .await?;
         let access = self.authorizer.access(context);
-        backup.topics.retain(|it| {
-            is_topic_visible(&access, &it.name)
+        let is_shown = |name: &TopicName| {
+            is_topic_visible(&access, name)
                 && query
                     .topic
                     .as_ref()
-                    .is_none_or(|name| name == it.name.as_str())
-        });
-        if let Some(name) = query.topic.filter(|_| backup.topics.is_empty()) {
-            return Err(conflict(format!("the backup has no topic '{name:.300}'")));
-        }
-        let ids = backup.topics.iter().enumerate();
-        let ids: Vec<_> = ids
-            .flat_map(|(index, topic)| topic.partition_ids().map(move |id| (index, id)))
-            .collect();
-        let saved = &backup.topics;
-        let described =
-            stream::iter(ids).map(|(index, id)| describe_partition(bucket, &saved[index], id));
-        let partitions: Vec<_> = described.buffered(MANIFESTS_AT_ONCE).try_collect().await?;
-        let mut partitions = partitions.into_iter();
-        let describe = |it: &SavedTopic| {
-            describe_topic(
-                it,
-                partitions.by_ref().take(it.partitions as usize).collect(),
-            )
+                    .is_none_or(|requested| requested == name.as_str())
         };
-        Ok(BackupStatus {
-            url: bucket.location().to_owned(),
-            is_own: cluster == *bucket.cluster(),
-            restored_from,
-            contents: backup.contents(&cluster),
-            topics: saved.iter().map(describe).collect(),
+        let topics: Vec<&SavedTopic> = source
+            .topics
+            .iter()
+            .filter(|topic| is_shown(&topic.name))
+            .collect();
+        let mut status = Box::pin(source.describe(&topics, Depth::Manifests)).await?;
+        status.later_topics.retain(is_shown);
+        status.restored_from = owner
+            .as_ref()
+            .and_then(Owner::takeover)
+            .filter(|restore| restore.from != *bucket.cluster())
+            .map(|restore| restore.from.to_string());
+        match &query.topic {
+            Some(name) if topics.is_empty() && status.later_topics.is_empty() => {
+                Err(conflict(format!("the backup has no topic '{name:.300}'")))
+            }
+            _ => Ok(status),
+        }
+    }
+
+    /// Lists the checkpoints in this broker's bucket, or in the prefix `from`. It needs Describe on the cluster, or
+    /// Alter for `from`.
+    ///
+    /// # Errors
+    /// Fails like [`Self::backup_status`].
+    pub async fn list_checkpoints(
+        &self,
+        context: &RequestContext,
+        from: Option<&str>,
+        cluster: Option<&str>,
+    ) -> OpResult<CheckpointList> {
+        self.authorizer.require_on_cluster(
+            context,
+            from.map_or(Operation::Describe, |_| Operation::Alter),
+        )?;
+        let bucket = match from {
+            Some(url) => self.open_prefix(url).await?,
+            None => self.bucket()?.clone(),
+        };
+        let owner = bucket.owner().await?.map(|stored| stored.value);
+        let cluster = select_cluster(&bucket, owner.as_ref(), cluster)?;
+        let source = Source::open(bucket, cluster).await?;
+        Ok(CheckpointList {
+            url: source.bucket.location().to_owned(),
+            cluster: source.cluster.to_string(),
+            checkpoints: source
+                .latest
+                .history
+                .entries()
+                .iter()
+                .map(|entry| entry.summary.clone())
+                .collect(),
         })
     }
 
-    /// Reads some segments of a partition and checks their checksums. It needs Alter on the cluster.
+    /// Makes the backup's writer take a cut soon. It needs Alter on the cluster.
     ///
     /// # Errors
-    /// Fails if the broker has no bucket, or the store fails.
-    pub async fn verify_backup(
+    /// Fails if the cluster writes no checkpoints, or the writer is unavailable.
+    pub async fn request_checkpoint(
         &self,
         context: &RequestContext,
-        request: VerifyBackupRequest,
-    ) -> OpResult<BackupVerification> {
+    ) -> OpResult<RequestedCheckpoint> {
         self.authorizer
             .require_on_cluster(context, Operation::Alter)?;
-        let (bucket, deadline) = (self.bucket()?, Instant::now() + VERIFY_STEP);
-        let id = TopicIdPartition {
-            topic_id: request.topic_id,
-            partition: request.partition,
-        };
-        let Some(Stored {
-            value: manifest, ..
-        }) = bucket.manifest(id).await?
-        else {
-            let object = bucket.manifest_url(id);
-            return Err(RemoteError::Missing { object }.into());
-        };
-        let mut result = BackupVerification::default();
-        for segment in manifest.segments_from(request.from_offset.unwrap_or(Offset::ZERO)) {
-            if result.segments > 0 && Instant::now() > deadline {
-                result.next_offset = Some(segment.base);
-                break;
-            }
-            match bucket.verify(id, segment).await {
-                Ok(()) => {}
-                Err(error) if error.is_damage() => {
-                    let current = bucket.manifest(id).await?;
-                    if !current.is_some_and(|it| it.value.segments.contains(segment)) {
-                        // The leader has replaced or deleted the segment meanwhile.
-                        result.next_offset = Some(segment.base);
-                        break;
-                    }
-                    result.errors.push(error.to_string());
-                }
-                Err(error) => return Err(error.into()),
-            }
-            result.segments += 1;
-            result.bytes += segment.bytes;
-        }
-        Ok(result)
-    }
-}
-
-pub(super) fn load_backup<'a>(
-    bucket: &'a Bucket,
-    cluster: &'a ClusterIdentity,
-) -> BoxFuture<'a, OpResult<Backup>> {
-    Box::pin(async move {
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
-        if !cluster.0.chars().all(is_plain) || !(3..100).contains(&cluster.0.len()) {
+        if self.bucket()?.check_owner().await?.stage() == Some(RestoreStage::Running) {
             return Err(conflict(
-                "a cluster is named as 'trimaran backup status' shows it",
+                "a restore is unfinished; run 'trimaran restore' again",
             ));
         }
-        let key = backup_key(cluster);
-        let stored = bucket.load(&key).await?.ok_or_else(|| {
-            conflict(format!(
-                "there is no backup at {}; a cluster writes its first one a few seconds after it starts",
-                bucket.url(&key)
-            ))
-        })?;
-        Ok(stored.value)
-    })
-}
-
-/// Returns the manifest that a restore of the partition uses, or `None` if it has no records.
-pub(super) async fn usable_manifest(
-    bucket: &Bucket,
-    topic: &SavedTopic,
-    id: TopicIdPartition,
-) -> Result<Option<Stored<Manifest>>, RemoteError> {
-    let kind = match topic.records {
-        BackupRecords::Tiered => ManifestKind::Tiered,
-        BackupRecords::Copied => ManifestKind::Copy,
-        BackupRecords::None => return Ok(None),
-    };
-    let stored = bucket.manifest(id).await?;
-    if stored.is_none() && topic.uploaded.contains(&id.partition) {
-        let object = bucket.manifest_url(id);
-        return Err(RemoteError::Missing { object });
-    }
-    Ok(stored.filter(|it| it.value.kind == kind))
-}
-
-async fn describe_partition(
-    bucket: &Bucket,
-    topic: &SavedTopic,
-    id: TopicIdPartition,
-) -> OpResult<BackupPartition> {
-    let (manifest, error) = match usable_manifest(bucket, topic, id).await {
-        Ok(Some(Stored { value, .. })) => {
-            let gap = bucket.check_gaps(id, &value, value.end).err();
-            (Some(value), gap)
+        let image = self.metadata.image();
+        if !has_checkpoints(&image) {
+            return Err(conflict(
+                "checkpoints need metadata.version 11; run: trimaran features upgrade",
+            ));
         }
-        Ok(None) => (None, None),
-        Err(error) if error.is_damage() => (None, Some(error)),
-        Err(error) => return Err(error.into()),
-    };
-    Ok(BackupPartition {
-        error: error.map(|it| it.to_string()),
-        ..describe_manifest(id.partition, manifest.as_ref())
-    })
+        let writer = writer_of(&image).ok_or_else(|| unavailable("no broker is in service"))?;
+        let result = self
+            .run_step_at(writer, BackupStep::RequestCheckpoint)
+            .await?;
+        Ok(RequestedCheckpoint {
+            requested_at: result.at,
+        })
+    }
 }
 
-pub(super) fn describe_manifest(
-    partition: PartitionIndex,
-    manifest: Option<&Manifest>,
-) -> BackupPartition {
+impl Source {
+    pub(super) async fn describe(
+        &self,
+        topics: &[&SavedTopic],
+        depth: Depth,
+    ) -> OpResult<BackupStatus> {
+        let mut ids = Vec::new();
+        for (index, topic) in topics.iter().enumerate() {
+            ids.extend(topic.partition_ids().map(|id| (index, id)));
+        }
+        let described =
+            stream::iter(ids).map(|(index, id)| self.describe_partition(topics[index], id, depth));
+        let partitions: Vec<_> = described
+            .buffered(MANIFESTS_AT_ONCE)
+            .boxed()
+            .try_collect()
+            .await?;
+        let mut partitions = partitions.into_iter();
+        let described = topics.iter().map(|topic| {
+            describe_topic(
+                topic,
+                partitions
+                    .by_ref()
+                    .take(topic.partitions as usize)
+                    .collect(),
+            )
+        });
+        Ok(BackupStatus {
+            url: self.bucket.location().to_owned(),
+            is_own: self.is_own(),
+            restored_from: None,
+            contents: self.contents(),
+            topics: described.collect(),
+            later_topics: self
+                .omitted(&self.latest)
+                .into_iter()
+                .map(|topic| topic.name.clone())
+                .collect(),
+        })
+    }
+
+    async fn describe_partition(
+        &self,
+        topic: &SavedTopic,
+        id: TopicIdPartition,
+        depth: Depth,
+    ) -> Result<BackupPartition, RemoteError> {
+        let (manifest, mut error) = match self.manifest(topic, id).await {
+            Err(error) if error.is_damage() => (None, Some(error)),
+            result => (result?, None),
+        };
+        if let Some(manifest) = &manifest {
+            error = self.bucket.check_gaps(id, manifest, manifest.end).err();
+            if depth == Depth::Objects {
+                let existing = self.bucket.object_names(id).await?;
+                let damage = self.bucket.examine(id, manifest, &existing).await?.damage;
+                error = damage.into_iter().next().map(|(_, error)| error).or(error);
+            }
+        }
+        let mut partition = self.describe_selected(topic, id, manifest.as_ref());
+        partition.error = error.map(|error| error.to_string());
+        if self.checkpoint_of(topic).is_some() {
+            let uploaded = match self.latest_manifest(topic, id).await {
+                Err(error) if error.is_damage() => None,
+                result => result?,
+            };
+            partition.uploaded_end_offset = uploaded
+                .map(|manifest| manifest.end)
+                .filter(|end| *end > partition.end_offset);
+        }
+        Ok(partition)
+    }
+
+    /// Describes a manifest that comes from the selected point.
+    pub(super) fn describe_selected(
+        &self,
+        topic: &SavedTopic,
+        id: TopicIdPartition,
+        manifest: Option<&Manifest>,
+    ) -> BackupPartition {
+        let mut partition = describe_manifest(id.partition, manifest);
+        if let Some((_, checkpoint)) = self.checkpoint_of(topic) {
+            partition.snapshot = checkpoint
+                .snapshot(id)
+                .map(|snapshot| snapshot.id.to_string());
+        }
+        partition
+    }
+}
+
+fn describe_manifest(partition: PartitionIndex, manifest: Option<&Manifest>) -> BackupPartition {
     let open = manifest.iter().flat_map(|it| &it.open_transactions);
     let open = open.map(|it| BackupTransaction {
         producer_id: it.producer,
@@ -208,10 +244,14 @@ pub(super) fn describe_manifest(
         start_offset: manifest.map_or(Offset::ZERO, |it| it.start),
         end_offset: manifest.map_or(Offset::ZERO, |it| it.end),
         bytes: manifest.map_or(0, Manifest::bytes),
-        segments: manifest.map_or(0, |it| it.segments.len()),
+        segments: manifest.map_or(0, |manifest| {
+            manifest.segments.iter().map(RemoteSegment::count).sum()
+        }),
         complete_at: manifest.and_then(|it| it.complete_at),
         open_transactions: open.collect(),
         error: None,
+        uploaded_end_offset: None,
+        snapshot: None,
     }
 }
 

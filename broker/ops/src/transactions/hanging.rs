@@ -340,7 +340,7 @@ impl TransactionOps {
         Ok(by_broker)
     }
 
-    async fn call_broker<T: serde::de::DeserializeOwned>(
+    pub(crate) async fn call_broker<T: serde::de::DeserializeOwned>(
         &self,
         broker: BrokerId,
         request: Request,

@@ -1,6 +1,7 @@
 //! The routes for the requests of other nodes that need the operations.
 //!
 //! - `access` checks the certificate of every caller of the listener.
+//! - `backup` takes part in checkpoints and repairs.
 //! - `deleted_topics` reports the clients and the sizes that concern deleted topics.
 //! - `forwarded` runs the operations on groups and consumers that another broker forwards to their
 //!   coordinator.
@@ -11,6 +12,7 @@
 //! listener. Requests are never forwarded from here.
 
 mod access;
+mod backup;
 mod deleted_topics;
 mod forwarded;
 mod queries;
@@ -41,6 +43,7 @@ pub fn router(app: &Arc<App>) -> Router {
         .routes_with(
             forwarded::routes()
                 .merge(queries::routes())
+                .merge(backup::routes())
                 .merge(deleted_topics::routes())
                 .merge(transactions::routes())
                 .nest(paths::COORDINATOR, group_routes),

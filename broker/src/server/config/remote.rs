@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use trimaran_config::{ConfigError, Resources, Settings};
+use trimaran_metadata::settings::{REMOTE_COPY_RATE, REMOTE_FETCH_RATE};
 use trimaran_remote_log::CACHE_BYTES_DEFAULT;
 use trimaran_remote_log::segment::SEGMENT_BYTES;
 use trimaran_remote_log::store::StoreUrl;
@@ -12,6 +13,7 @@ use super::duration_setting;
 const URL: &str = "remote.log.storage.url";
 const KAFKA_SWITCH: &str = "remote.log.storage.system.enable";
 const DAY_MS: u64 = 24 * 3_600_000;
+const RATE_MAX: u64 = i64::MAX.unsigned_abs();
 const CACHE_BYTES_MIN: u64 = 4 << 20;
 
 /// The settings of a broker that has a bucket.
@@ -19,6 +21,12 @@ const CACHE_BYTES_MIN: u64 = 4 << 20;
 pub struct RemoteConfig {
     /// `remote.log.storage.url`: the cluster's prefix in an object store.
     pub url: StoreUrl,
+    /// `remote.log.restore.url`: another prefix from which the cluster may restore.
+    pub restore_url: Option<StoreUrl>,
+    /// `remote.log.manager.copy.max.bytes.per.second`.
+    pub copy_rate: u64,
+    /// `remote.log.manager.fetch.max.bytes.per.second`.
+    pub fetch_rate: u64,
     /// `remote.log.manager.task.interval.ms`: how often a leader checks for work.
     pub task_interval: Duration,
     /// `remote.log.upload.interval.ms`: how long a committed record may await its upload.
@@ -47,16 +55,11 @@ pub(super) fn remote_config(
         CACHE_BYTES_MIN,
         1 << 40,
     )?;
-    let unusable = |key: &str, cause: String| ConfigError::Unusable {
-        key: key.to_owned(),
-        cause,
-    };
-    // The text is not quoted in the error, because it may hold a password.
-    let text = settings
-        .optional::<String>(URL)?
-        .filter(|it| !it.trim().is_empty());
-    let url = text.map(|text| text.parse::<StoreUrl>()).transpose();
-    let url = url.map_err(|expected| unusable(URL, format!("expected {expected}")))?;
+    let rate = |key| settings.bounded(key, RATE_MAX, 1, RATE_MAX);
+    let copy_rate = rate(REMOTE_COPY_RATE.name)?;
+    let fetch_rate = rate(REMOTE_FETCH_RATE.name)?;
+    let restore_url = store_url(settings, "remote.log.restore.url")?;
+    let url = store_url(settings, URL)?;
     match (settings.optional::<bool>(KAFKA_SWITCH)?, url) {
         (Some(true), None) => Err(unusable(
             KAFKA_SWITCH,
@@ -68,6 +71,9 @@ pub(super) fn remote_config(
         )),
         (_, url) => Ok(url.map(|url| RemoteConfig {
             url,
+            restore_url,
+            copy_rate,
+            fetch_rate,
             task_interval,
             upload_interval,
             backup_interval,
@@ -76,4 +82,20 @@ pub(super) fn remote_config(
                 as usize,
         })),
     }
+}
+
+fn unusable(key: &str, cause: String) -> ConfigError {
+    ConfigError::Unusable {
+        key: key.to_owned(),
+        cause,
+    }
+}
+
+/// The text is not quoted in the error, because it may hold a password.
+fn store_url(settings: &Settings, key: &str) -> Result<Option<StoreUrl>, ConfigError> {
+    let text = settings
+        .optional::<String>(key)?
+        .filter(|text| !text.trim().is_empty());
+    let url = text.map(|text| text.parse::<StoreUrl>()).transpose();
+    url.map_err(|expected| unusable(key, format!("expected {expected}")))
 }

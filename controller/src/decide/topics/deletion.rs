@@ -2,9 +2,9 @@
 
 use trimaran_api::controller::{DeletedTopicStatus, DeletedTopics, UndeleteTopicRequest};
 use trimaran_metadata::record::{
-    Annotation, DeferredMarker, RemoveTopic, RestoreTopic, SoftDeleteTopic,
+    Annotation, DeferredMarker, PurgeBackup, RemoveTopic, RestoreTopic, SoftDeleteTopic,
 };
-use trimaran_metadata::settings::{DELETION_PROTECTION, MaintenanceSettings};
+use trimaran_metadata::settings::{DELETION_PROTECTION, MaintenanceSettings, has_checkpoints};
 use trimaran_metadata::{DeletedTopic, MetadataImage, MetadataRecord, PartitionRef, TopicImage};
 use trimaran_types::heartbeat::SpaceLevel;
 use trimaran_types::{KafkaError, Timestamp, TopicId, TopicName};
@@ -60,7 +60,7 @@ pub(crate) fn delete_topic(
     );
     // The coordinators recreate their topics at once, and older state must not replace theirs.
     let is_internal = matches!(name.as_str(), "__consumer_offsets" | "__transaction_state");
-    let records = match deletion {
+    let mut records = match deletion {
         Deletion::Restorable(deleted_at) if grace_ms > 0 && !is_internal => {
             let deletion = SoftDeleteTopic {
                 topic_id,
@@ -73,10 +73,20 @@ pub(crate) fn delete_topic(
         }
         _ => vec![RemoveTopic { topic_id }.into()],
     };
+    if deletion == Deletion::Permanent {
+        records.extend(purge_backup(view, topic));
+    }
     Ok(Decision {
         records,
         response: topic_id,
     })
+}
+
+/// Returns the evidence for deleting a topic's objects while checkpoints still name them.
+fn purge_backup(view: &MetadataImage, topic: &TopicImage) -> Option<MetadataRecord> {
+    let topic_id = topic.topic_id;
+    (has_checkpoints(view) && topic.has_remote_partitions())
+        .then(|| PurgeBackup { topic_id }.into())
 }
 
 /// Restores a deleted topic, and elects the leaders of its partitions.
@@ -172,7 +182,12 @@ pub(crate) fn purge_deleted(
     Ok(Decision {
         records: deleted
             .iter()
-            .flat_map(|it| purge(&it.topic, "a client has requested it"))
+            .flat_map(|deleted| {
+                let removal = purge(&deleted.topic, "a client has requested it");
+                removal
+                    .into_iter()
+                    .chain(purge_backup(view, &deleted.topic))
+            })
             .collect(),
         response: DeletedTopics {
             topics: deleted.into_iter().map(Into::into).collect(),

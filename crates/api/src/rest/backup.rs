@@ -11,6 +11,45 @@ pub struct BackupQuery {
     pub topic: Option<String>,
     /// The cluster whose backup is meant, as `cluster` names it. By default, the prefix's owner.
     pub cluster: Option<String>,
+    /// Describes the last checkpoint that was complete at this time. By default, the newest one.
+    pub at: Option<Timestamp>,
+    /// Describes everything that is uploaded, instead of a checkpoint.
+    pub latest: bool,
+}
+
+/// The points in time to which a backup can be restored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CheckpointList {
+    /// The prefix in the store.
+    pub url: String,
+    /// The cluster that wrote the backup.
+    pub cluster: String,
+    /// The retained checkpoints, oldest first. An idle cluster adds none.
+    pub checkpoints: Vec<BackupCheckpoint>,
+}
+
+/// A cut through all records, offsets and metadata.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupCheckpoint {
+    /// When it was written. It reflects no later change, and a restore selects it by this time.
+    pub at: Timestamp,
+    /// It has everything that was committed before this time, which advances while the cluster is idle.
+    pub complete_at: Timestamp,
+    /// The number of topics.
+    pub topics: usize,
+    /// The number of offsets between the starts and the ends of all partitions.
+    pub offsets: u64,
+    /// The size of the records.
+    pub bytes: u64,
+    /// Why some parts are older than the rest, so that transactions may be torn.
+    pub inconsistency: Option<String>,
+}
+
+/// Response of `POST /v1/backup/checkpoints`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RequestedCheckpoint {
+    /// The request is fulfilled once the newest checkpoint's `complete_at` is later than this.
+    pub requested_at: Timestamp,
 }
 
 /// What a restore would get.
@@ -27,6 +66,9 @@ pub struct BackupStatus {
     pub contents: BackupContents,
     /// The topics that the caller may describe, sorted by name.
     pub topics: Vec<BackupTopic>,
+    /// The topics that were created after the checkpoint.
+    #[serde(default)]
+    pub later_topics: Vec<TopicName>,
 }
 
 /// The parts of a backup other than its topics.
@@ -34,6 +76,9 @@ pub struct BackupStatus {
 pub struct BackupContents {
     /// The cluster that wrote the backup: its id, a dot, and the time of its creation.
     pub cluster: String,
+    /// The checkpoint. Without one, the parts of the backup are from different times.
+    #[serde(default)]
+    pub checkpoint: Option<BackupCheckpoint>,
     /// When the list of topics, the settings, users, ACLs, quotas and schemas were saved.
     pub metadata_at: Timestamp,
     /// When the offsets of groups and queues were saved, if ever.
@@ -58,7 +103,7 @@ pub struct BackupContents {
 pub enum BackupRecords {
     /// The topic uses tiered storage, and a restore serves its records from the bucket.
     Tiered,
-    /// The topic is compacted, and a restore downloads its copy.
+    /// The brokers have the whole topic, and a restore downloads its copy.
     Copied,
     /// None. A restore creates the topic empty.
     None,
@@ -70,7 +115,7 @@ pub enum BackupRecords {
 pub enum BackupTopicState {
     /// It existed.
     Live,
-    /// It was deleted and within its grace period. Only a restore that names it brings it back.
+    /// It was deleted, and its objects have not expired. Only a restore that names it brings it back.
     Deleted,
     /// It vanished without a known deletion, as in a recovery of the controllers. Its objects are kept,
     /// and only a restore that names it brings it back.
@@ -99,8 +144,14 @@ pub struct BackupPartition {
     pub partition: PartitionIndex,
     /// The first offset in the bucket.
     pub start_offset: Offset,
-    /// The first offset after those in the bucket.
+    /// The first offset after those that a restore gets.
     pub end_offset: Offset,
+    /// The first offset that is not uploaded, if that is beyond the checkpoint.
+    #[serde(default)]
+    pub uploaded_end_offset: Option<Offset>,
+    /// The object in which the checkpoint lists the partition's segments.
+    #[serde(default)]
+    pub snapshot: Option<String>,
     /// The size of its segments.
     pub bytes: u64,
     /// The number of its segments.
@@ -133,6 +184,29 @@ pub struct VerifyBackupRequest {
     /// Where to continue: `next_offset` of the previous response.
     #[serde(default)]
     pub from_offset: Option<Offset>,
+    /// The partition's `snapshot`, whose segments are verified too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<String>,
+}
+
+/// Body of `POST /v1/backup/repair`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RepairBackupRequest {
+    /// The topic.
+    pub topic_id: TopicId,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// The `damaged_offsets` of a verification. Without them, a repair finds only missing objects.
+    #[serde(default)]
+    pub damaged_offsets: Vec<Offset>,
+}
+
+/// The result of a partition's repair.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupRepair {
+    /// The damage that remains, because neither the leader nor another object has the records.
+    pub errors: Vec<String>,
 }
 
 /// The result of one step of a verification, which takes some seconds.
@@ -144,6 +218,9 @@ pub struct BackupVerification {
     pub bytes: u64,
     /// What is missing or corrupt, with the names of the objects.
     pub errors: Vec<String>,
+    /// The first offsets of the damaged objects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged_offsets: Vec<Offset>,
     /// Where the next step continues, unless the partition is finished.
     pub next_offset: Option<Offset>,
 }
@@ -152,7 +229,7 @@ pub struct BackupVerification {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RestoreRequest {
-    /// The URL of the backup, which must name the prefix of the brokers' `remote.log.storage.url`.
+    /// The URL of the backup. The cluster takes its own prefix over, and only reads any other.
     pub from: String,
     /// Restores only these topics and the offsets in them. By default, everything is restored.
     #[serde(default)]
@@ -163,6 +240,30 @@ pub struct RestoreRequest {
     /// Takes the prefix over even though its owner has written a backup moments ago.
     #[serde(default)]
     pub force: bool,
+    /// Restores the last checkpoint that was complete at this time. By default, the newest one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<Timestamp>,
+    /// Restores everything that is uploaded, instead of a checkpoint. Transactions may be torn.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub latest: bool,
+    /// Restores a single topic under this name, without the offsets of groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_name: Option<TopicName>,
+    /// Restores the intact rest of a damaged backup, and accepts an inconsistent checkpoint.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
+    /// Checks the restore and returns its `preview`, without any change.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+/// What a restore would do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RestorePreview {
+    /// The selected part of the backup.
+    pub backup: BackupStatus,
+    /// The cluster that would lose the prefix.
+    pub displaced_cluster: Option<String>,
 }
 
 /// The result of one step of a restore. Repeat the request until `is_complete` is set.
@@ -178,6 +279,15 @@ pub struct Restoration {
     pub restored_groups: usize,
     /// The number of those offsets that lay beyond the restored records, and were moved to their end.
     pub lowered_offsets: usize,
+    /// The size of the objects that this step has copied.
+    #[serde(default)]
+    pub copied_bytes: u64,
+    /// Whether the cluster only takes its own prefix back from another cluster.
+    #[serde(default)]
+    pub is_reclaim: bool,
+    /// The result of a dry run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preview: Option<RestorePreview>,
     /// What was not restored, and why.
     pub warnings: Vec<String>,
     /// Whether the restore has ended.

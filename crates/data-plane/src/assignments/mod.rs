@@ -398,7 +398,8 @@ fn changes(
             hosted_partition.removed.push(change.partition);
         }
     }
-    let for_all_topics = delta.cluster_config || delta.broker_configs.contains(&local_id);
+    let for_all_topics =
+        delta.cluster_config || delta.features || delta.broker_configs.contains(&local_id);
     hosted_partition.have_settings_changed = for_all_topics || !delta.topic_configs.is_empty();
     if hosted_partition.have_settings_changed {
         let affected = new

@@ -78,6 +78,10 @@ impl Shared {
             // Compact only committed, flushed records below the first unstable offset.
             let limit = status.high_watermark.min(status.flushed_end);
             let limit = status.first_unstable.map_or(limit, |at| limit.min(at));
+            // A record after a checkpoint's cut must not supersede one that the checkpoint has yet to upload.
+            let limit = handle
+                .checkpoint_cut()
+                .map_or(limit, |cut| limit.min(cut.stable_end));
             let plan = handle.reader().plan_cleaning(limit, &settings, now)?;
             ratio_max = ratio_max.max(plan.dirty_ratio());
             if !plan.is_due(&settings) {

@@ -4,32 +4,25 @@
 //! may delete the local segments that it lists. After any failed write, it claims the manifest again.
 //! Cancelling the task at any point leaves at most orphans, which the next leader sweeps.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::Instant;
 use trimaran_metadata::record::RemoteState;
-use trimaran_metadata::settings::RemoteMode;
+use trimaran_metadata::settings::{RemoteMode, has_checkpoints};
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_remote_log::{
-    Bucket, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter, RemoteError, Stored,
-    Sweep,
+    Bucket, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter, RemoteError,
+    SnapshotState, SnapshotSummary, Stored,
 };
 use trimaran_types::Offset;
 
+use super::cleanup::CleanupSchedule;
 use super::{Failing, Leadership, LogTiering, RETRY_PAUSE_MAX};
 use crate::partition::{
     Clock, Deposed, Event, PartitionError, PartitionHandle, PartitionRole, RemoteEvent,
     RemoteSettings, remote_error,
 };
 use crate::replicas::leads_in;
-
-/// How often a leader looks for objects that a deposed one has uploaded late.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
-
-/// The longest pause before a deletion that the store has denied is tried again.
-const DELETION_PAUSE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// How often a task without work checks whether its leadership has ended.
 const IDLE_PAUSE: Duration = Duration::from_secs(30);
@@ -71,7 +64,9 @@ pub(super) struct LeaderTask {
     pub(super) writer: Option<ManifestWriter>,
     /// The new generation of a copy, which replaces the manifest once it is complete.
     pub(super) generation: Option<Manifest>,
-    sweep_at: Instant,
+    pub(super) cleanup: CleanupSchedule,
+    /// The latest snapshot of this claim, with the revision and the cut that determine its content.
+    pub(super) last_snapshot: Option<((u64, Option<Offset>), SnapshotSummary)>,
 }
 
 impl LeaderTask {
@@ -86,7 +81,8 @@ impl LeaderTask {
             leadership,
             writer: None,
             generation: None,
-            sweep_at: Instant::now(),
+            cleanup: CleanupSchedule::default(),
+            last_snapshot: None,
         }
     }
 
@@ -155,15 +151,18 @@ impl LeaderTask {
         for request in link.deletions.drain(..) {
             let _ = request.reply.send(Err(remote_error(handle.name(), &error)));
         }
-        match error {
-            StepError::Remote(RemoteError::Denied { .. } | RemoteError::DeletionDenied { .. }) => {
-                backoff(progress.failing.as_ref(), IDLE_PAUSE)
-            }
-            _ => interval.min(RETRY_PAUSE_MAX),
+        let is_brief = progress
+            .failing
+            .as_ref()
+            .is_some_and(|failing| failing.since.elapsed() < RETRY_PAUSE_MAX);
+        match is_brief {
+            true => interval.min(RETRY_PAUSE_MAX),
+            false => backoff(progress.failing.as_ref(), IDLE_PAUSE),
         }
     }
 
     async fn step(&mut self) -> Result<Next, StepError> {
+        let cut = self.live_cut();
         let settings = self.handle().remote().state.lock().settings;
         self.observe_lag(settings);
         self.wait_for_prefix().await?;
@@ -171,12 +170,19 @@ impl LeaderTask {
         if let Some(RemoteState::LoadingUntil(end)) = registered {
             return self.load(end).await;
         }
+        if settings.mode == RemoteMode::Local {
+            self.finish_cut(
+                cut,
+                SnapshotState::Failed("it has just left the bucket".to_owned()),
+            );
+        }
         let kind = match settings.mode {
             RemoteMode::Tiered => ManifestKind::Tiered,
             RemoteMode::Copied => ManifestKind::Copy,
             RemoteMode::Local if registered.is_some() => return self.leave_bucket().await,
             RemoteMode::Local => return Ok(Next::OnRequest),
         };
+        self.repair_on_request(kind).await;
         if self
             .writer
             .as_ref()
@@ -185,16 +191,25 @@ impl LeaderTask {
             let status = self.handle().status();
             let is_unused = status.local_start == status.log_end
                 || (settings.is_frozen && kind == ManifestKind::Copy);
-            if (registered.is_none() && is_unused) || !self.take_over(kind, registered).await? {
+            if registered.is_none() && is_unused {
+                self.finish_cut(cut, SnapshotState::Empty);
+                return Ok(Next::Later);
+            }
+            if !self.take_over(kind, registered).await? {
                 return Ok(Next::Later);
             }
         }
         self.apply_retention(settings).await?;
-        self.sweep().await?;
-        match settings.is_frozen {
-            true => Ok(Next::Later),
-            false => self.upload(settings).await,
+        self.check_objects().await?;
+        let next = match settings.is_frozen {
+            true => Next::Later,
+            false => self.upload(settings).await?,
+        };
+        if let Some(cut) = cut.filter(|_| next == Next::Later) {
+            self.save_snapshot(cut, settings.is_frozen).await?;
         }
+        self.sweep().await?;
+        Ok(next)
     }
 
     /// Fails unless the prefix belongs to this cluster. Waits for the broker's first check.
@@ -238,7 +253,8 @@ impl LeaderTask {
     ) -> Result<&mut ManifestWriter, StepError> {
         let claim = (self.handle().id(), self.leadership.epoch);
         let writer = ManifestWriter::claim(&self.bucket, claim, stored, manifest).await?;
-        self.sweep_at = Instant::now();
+        self.cleanup.check_at = None;
+        self.last_snapshot = None;
         Ok(self.writer.insert(writer))
     }
 
@@ -253,17 +269,22 @@ impl LeaderTask {
         let _turn = tiering.claims.acquire().await;
         let (id, epoch) = (self.handle().id(), self.leadership.epoch);
         let mut stored = self.bucket.manifest(id).await?;
-        let current = stored.as_ref().map(|it| it.value.clone());
-        let mut current = current.filter(|it| it.kind == kind);
-        if let Some(Stored { value, .. }) = &mut stored
-            && registered.is_none()
-            && value.cluster != *self.bucket.cluster()
+        if registered.is_none()
+            && stored
+                .as_ref()
+                .is_some_and(|stored| stored.value.cluster != *self.bucket.cluster())
         {
             // The restore of this topic had no use for the manifest, so it is replaced.
             self.bucket.check_owner().await?;
-            (value.cluster, value.leader_epoch) = (self.bucket.cluster().clone(), epoch);
-            current = None;
+            self.bucket
+                .reclaim(id, Some(self.empty_manifest(kind)), Clock::wall())
+                .await?;
+            stored = self.bucket.manifest(id).await?;
         }
+        let current = stored
+            .as_ref()
+            .map(|stored| stored.value.clone())
+            .filter(|manifest| manifest.kind == kind);
         if stored.is_none() && registered.is_some() && kind == ManifestKind::Tiered {
             let object = self.bucket.manifest_url(id);
             return Err(RemoteError::Missing { object }.into());
@@ -295,8 +316,7 @@ impl LeaderTask {
                 if is_ahead || has_unclaimed_records(&local, &manifest) {
                     self.require_accepted_loss(&manifest, agreed)?;
                 }
-                let empty = self.empty_manifest(kind);
-                self.generation.get_or_insert(empty);
+                self.begin_generation();
             }
             (agreed, ManifestKind::Tiered) => {
                 self.require_accepted_loss(&manifest, agreed)?;
@@ -358,7 +378,7 @@ impl LeaderTask {
     }
 
     /// Describes the log of this leadership. That of a later role is no evidence against the bucket.
-    fn local_log(&self) -> Result<LocalLog, Deposed> {
+    pub(super) fn local_log(&self) -> Result<LocalLog, Deposed> {
         let reader = self.handle().reader();
         let offsets = reader.log_start()..reader.log_end();
         let epochs = reader.epochs();
@@ -377,8 +397,15 @@ impl LeaderTask {
         let reader = self.handle().reader();
         Manifest {
             purged_end: reader.purged_end(),
+            first_purged_end: Some(reader.purged_end()),
             ..Manifest::empty(self.bucket.cluster().clone(), kind, reader.log_start())
         }
+    }
+
+    /// Starts to upload the whole log again, unless that is under way.
+    pub(super) fn begin_generation(&mut self) {
+        let empty = self.empty_manifest(ManifestKind::Copy);
+        self.generation.get_or_insert(empty);
     }
 
     pub(super) fn manifest(&self) -> Result<Arc<Manifest>, StepError> {
@@ -395,18 +422,14 @@ impl LeaderTask {
         Ok(())
     }
 
-    /// Writes the manifest, shows it to the owner, and deletes the segments that it no longer lists.
-    pub(super) async fn commit(&mut self, next: Manifest) -> Result<(), StepError> {
-        if let Some(writer) = &mut self.writer {
-            writer.commit(next).await?;
+    /// Writes the manifest, and shows it to the owner.
+    pub(super) async fn commit(&mut self, mut next: Manifest) -> Result<(), StepError> {
+        let writer = self.writer.as_mut().ok_or(Deposed)?;
+        if has_checkpoints(&self.tiering.replicas.context().current_image()) {
+            writer.paginate(&mut next).await?;
         }
-        self.show_manifest().await?;
-        if let Some(writer) = &mut self.writer
-            && let Err(error) = writer.delete_dropped().await
-        {
-            return self.postpone_deletions(error);
-        }
-        Ok(())
+        writer.commit(next).await?;
+        self.show_manifest().await
     }
 
     /// Raises the manifest's start offset for retention and for the waiting deletions.
@@ -429,6 +452,9 @@ impl LeaderTask {
         if start > manifest.start {
             let mut next = Manifest::clone(&manifest);
             next.advance_start(start);
+            if self.leadership.progress.lock().missing.is_some() {
+                self.cleanup.check_at = None;
+            }
             self.commit(next).await?;
         } else if manifest.start > status.local_start {
             // The owner raises its start offset only up to its high watermark.
@@ -446,84 +472,12 @@ impl LeaderTask {
         }
         Ok(())
     }
-
-    async fn sweep(&mut self) -> Result<(), StepError> {
-        let Some(writer) = self
-            .writer
-            .as_ref()
-            .filter(|_| Instant::now() >= self.sweep_at)
-        else {
-            return Ok(());
-        };
-        let pending = self.generation.as_ref().map(|it| &it.segments[..]);
-        let (id, partition) = (self.handle().id(), self.handle().topic());
-        let local_start = self.handle().reader().log_start();
-        match writer.sweep(pending.unwrap_or_default(), local_start).await {
-            Ok(Sweep::Orphans(orphans)) if orphans.is_empty() => {}
-            Ok(Sweep::Orphans(orphans)) => {
-                tracing::info!(%partition, orphans = orphans.len(), "deleted objects that no manifest lists");
-            }
-            Ok(Sweep::Incomplete) if writer.manifest().kind == ManifestKind::Copy => {
-                tracing::warn!(%partition, "the bucket's copy lacks an object; uploading the log again");
-                let empty = self.empty_manifest(ManifestKind::Copy);
-                self.generation.get_or_insert(empty);
-            }
-            Ok(Sweep::Incomplete) => {}
-            Ok(Sweep::StaleManifest(Range { start, end })) => {
-                let object = self.bucket.manifest_url(id);
-                let stored = self.bucket.manifest(id).await?;
-                if stored.is_none_or(|stored| stored.value != **writer.manifest()) {
-                    return Err(RemoteError::Conflict { object }.into());
-                }
-                return Err(RemoteError::StaleManifest { object, start, end }.into());
-            }
-            Err(error) => return self.postpone_deletions(error),
-        }
-        self.leadership.progress.lock().denied_deletion = None;
-        self.sweep_at = Instant::now() + SWEEP_INTERVAL;
-        Ok(())
-    }
-
-    /// Leaves a denied deletion to a later sweep, so that uploads continue. Returns any other error.
-    fn postpone_deletions(&mut self, error: RemoteError) -> Result<(), StepError> {
-        if !matches!(error, RemoteError::DeletionDenied { .. }) {
-            return Err(error.into());
-        }
-        let denial = &mut self.leadership.progress.lock().denied_deletion;
-        if Failing::record(denial, error.to_string()) {
-            tracing::warn!(partition = %self.leadership.handle.topic(), %error, "cannot delete objects; trying again later");
-        }
-        let now = Instant::now();
-        let retry_at = now + backoff(denial.as_ref(), DELETION_PAUSE_MAX);
-        if !(now..retry_at).contains(&self.sweep_at) {
-            self.sweep_at = retry_at;
-        }
-        Ok(())
-    }
-
-    /// Deletes the segments of a topic that no longer uses the bucket. The empty manifest stays, as the
-    /// fence against earlier leaders.
-    async fn leave_bucket(&mut self) -> Result<Next, StepError> {
-        let (handle, epoch) = (self.handle().clone(), self.leadership.epoch);
-        handle
-            .notify_owner(RemoteEvent::Written(None), epoch)
-            .await?;
-        // Segments may remain even if the manifest is lost.
-        let stored = self.bucket.manifest(handle.id()).await?;
-        let kind = (stored.as_ref()).map_or(ManifestKind::Tiered, |it| it.value.kind);
-        let empty = self.empty_manifest(kind);
-        let writer = self.claim(stored.as_ref(), empty).await?;
-        writer.sweep(&[], writer.manifest().end).await?;
-        self.leadership.progress.lock().denied_deletion = None;
-        (self.writer, self.generation) = (None, None);
-        self.register(None).await.map(|()| Next::OnRequest)
-    }
 }
 
-/// Returns a pause as long as the failure has lasted, which doubles it with each attempt.
-fn backoff(failing: Option<&Failing>, pause_max: Duration) -> Duration {
+/// Returns a pause that grows with the duration of the failure, and delays the recovery by a fraction of that.
+pub(super) fn backoff(failing: Option<&Failing>, pause_max: Duration) -> Duration {
     let lasted = failing.map_or(Duration::ZERO, |failing| failing.since.elapsed());
-    lasted.clamp(RETRY_PAUSE_MAX, pause_max)
+    (lasted / 4).clamp(RETRY_PAUSE_MAX, pause_max)
 }
 
 /// Returns whether a leader has written at uploaded offsets without claiming the manifest. The epochs of a copy

@@ -1,10 +1,14 @@
 //! [`LogTiering`]: keeps the partitions that this broker leads in the bucket (ADR 0058).
 //!
-//! Each leadership of a tiered or compacted partition has a task, which ends with it. `leader` is that
-//! task, `upload` moves records to the bucket, and `load` moves those of a restored copy back.
+//! Each leadership of a tiered or copied partition has a task, which ends with it. `leader` is that
+//! task, `upload` moves records to the bucket, and `load` moves those of a restored copy back. `checkpoint`
+//! saves snapshots, `cleanup` deletes objects, and `repair` replaces damaged ones.
 
+mod checkpoint;
+mod cleanup;
 mod leader;
 mod load;
+mod repair;
 mod upload;
 
 use std::collections::BTreeMap;
@@ -19,9 +23,13 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 use trimaran_metadata::record::RemoteState;
+use trimaran_metadata::settings::{REMOTE_COPY_RATE, REMOTE_FETCH_RATE, RemoteMode};
 use trimaran_metadata::{MetadataImage, MetadataVersion};
-use trimaran_remote_log::store::Store;
-use trimaran_remote_log::{Bucket, ClusterIdentity, Owner, RemoteError, RemoteReader};
+use trimaran_remote_log::store::{Store, StoreUrl};
+use trimaran_remote_log::{
+    Bucket, ClusterIdentity, DatedId, Horizon, Owner, RateLimiter, RemoteError, RemoteReader,
+    SnapshotState,
+};
 use trimaran_types::{BrokerId, ClusterId, LeaderEpoch, TopicIdPartition, TopicPartition};
 
 use crate::network::RpcError;
@@ -31,6 +39,9 @@ use leader::LeaderTask;
 
 /// The most manifests that a broker claims at once.
 const CLAIMS_MAX: usize = 32;
+
+/// The most partitions that a broker sweeps at once.
+const SWEEPS_MAX: usize = 4;
 
 /// How often a broker checks that the prefix still belongs to its cluster.
 const OWNER_CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -46,8 +57,14 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 pub struct TieringConfig {
     /// The store.
     pub store: Arc<dyn Store>,
-    /// The URL of the cluster's prefix, for messages.
-    pub location: String,
+    /// The URL of the cluster's prefix.
+    pub location: StoreUrl,
+    /// `remote.log.restore.url`.
+    pub restore_url: Option<StoreUrl>,
+    /// The configured `remote.log.manager.copy.max.bytes.per.second`, which a dynamic value overrides.
+    pub copy_rate: u64,
+    /// The configured `remote.log.manager.fetch.max.bytes.per.second`, which a dynamic value overrides.
+    pub fetch_rate: u64,
     /// `remote.log.manager.task.interval.ms`.
     pub task_interval: Duration,
     /// `remote.log.upload.interval.ms`.
@@ -111,13 +128,19 @@ pub struct UploadStatus {
     pub damage: Vec<String>,
 }
 
-/// What a task shares with [`LogTiering::statuses`].
+/// What a task shares with [`LogTiering`].
 #[derive(Debug, Default)]
 struct Progress {
     /// Since when the oldest stable record has not been uploaded.
     pending_since: Option<Instant>,
     failing: Option<Failing>,
-    denied_deletion: Option<Failing>,
+    denied_deletion: Option<String>,
+    /// The damage that the latest check of the objects has found.
+    missing: Option<Failing>,
+    /// The latest finished cut, and its result.
+    snapshot: Option<(DatedId, SnapshotState)>,
+    horizon: Option<Horizon>,
+    repair: Option<repair::RepairRequest>,
     /// Whether the failure is a missing or corrupt manifest.
     is_damaged: bool,
     /// Whether the failure is that the leader lacks uploaded records.
@@ -146,6 +169,8 @@ pub struct LogTiering {
     leaderships: Mutex<BTreeMap<TopicIdPartition, Arc<Leadership>>>,
     uploads: Arc<Semaphore>,
     claims: Semaphore,
+    sweeps: Semaphore,
+    copy_rate: RateLimiter,
     uploaded_bytes: AtomicU64,
 }
 
@@ -168,6 +193,8 @@ impl LogTiering {
             unshared_bucket: Mutex::default(),
             leaderships: Mutex::default(),
             claims: Semaphore::new(CLAIMS_MAX),
+            sweeps: Semaphore::new(SWEEPS_MAX),
+            copy_rate: RateLimiter::default(),
             uploaded_bytes: AtomicU64::new(0),
         })
     }
@@ -207,6 +234,18 @@ impl LogTiering {
         current.map(status).collect()
     }
 
+    fn leadership(&self, id: TopicIdPartition) -> Result<Arc<Leadership>, String> {
+        let leadership = self.leaderships.lock().get(&id).cloned();
+        let current =
+            leadership.filter(|leadership| leads_in(&leadership.handle, leadership.epoch));
+        current.ok_or_else(|| {
+            format!(
+                "broker {} does not upload it now",
+                self.replicas.context().broker_id
+            )
+        })
+    }
+
     fn shared(&self) -> &RemoteShared {
         self.replicas.remote_shared()
     }
@@ -224,16 +263,36 @@ impl LogTiering {
         };
         let identity = ClusterIdentity::new(cluster_id, origin.at);
         let config = &self.config;
-        let bucket = Bucket::new(Arc::clone(&config.store), &config.location, identity);
-        self.shared().storage.get_or_init(|| RemoteStorage {
+        let bucket = Bucket::new(
+            Arc::clone(&config.store),
+            &config.location.to_string(),
+            identity,
+        );
+        let storage = self.shared().storage.get_or_init(|| RemoteStorage {
             bucket: bucket.clone(),
             reader: RemoteReader::new(bucket.clone(), config.cache_bytes),
         });
         tokio::join!(
+            self.follow_rates(&storage.reader),
             self.watch_owner(&bucket),
             self.watch_brokers(&bucket),
             self.supervise(&bucket)
         );
+    }
+
+    async fn follow_rates(&self, reader: &RemoteReader) {
+        let context = self.replicas.context();
+        let mut images = context.image.clone();
+        images.mark_changed();
+        while images.changed().await.is_ok() {
+            let image = images.borrow_and_update();
+            let dynamic = |name| image.broker_config(context.broker_id, name)?.parse().ok();
+            self.copy_rate
+                .set(dynamic(REMOTE_COPY_RATE.name).unwrap_or(self.config.copy_rate));
+            reader
+                .rate()
+                .set(dynamic(REMOTE_FETCH_RATE.name).unwrap_or(self.config.fetch_rate));
+        }
     }
 
     /// Checks the store and the prefix's owner periodically.
@@ -392,9 +451,18 @@ impl Leadership {
             });
             damage.extend(errors.chain(gap).map(|error| error.to_string()));
         }
+        if let Some(missing) = progress
+            .missing
+            .as_ref()
+            .filter(|missing| !damage.contains(&missing.cause))
+        {
+            damage.push(missing.cause.clone());
+        }
         let uploaded_end = manifest.as_ref().map_or(status.local_start, |it| it.end);
         let lag = upload::stable_end(&status).distance_from(uploaded_end.max(status.local_start));
-        let lag = u64::try_from(lag).ok().filter(|_| !settings.is_frozen);
+        let lag = u64::try_from(lag)
+            .ok()
+            .filter(|_| !settings.is_frozen && settings.mode != RemoteMode::Local);
         UploadStatus {
             partition: handle.topic().clone(),
             lag: lag.unwrap_or(0),
@@ -405,7 +473,7 @@ impl Leadership {
             is_restoring: status.is_restoring,
             failing: progress.failing.clone(),
             is_outdated: progress.is_outdated,
-            denied_deletion: progress.denied_deletion.clone().map(|denial| denial.cause),
+            denied_deletion: progress.denied_deletion.clone(),
             damage,
         }
     }

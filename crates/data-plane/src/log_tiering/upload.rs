@@ -1,18 +1,21 @@
 //! Uploads the records below the last stable offset.
 //!
 //! A segment object is built from verified reads of the log, so it does not depend on how this replica
-//! has divided its files. An upload is due when a local segment is complete, or by the timer.
+//! has divided its files. An upload is due when a local segment is complete, by the timer, or for a checkpoint.
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use trimaran_commit_log::{LogReader, ReadError};
-use trimaran_metadata::settings::RemoteMode;
-use trimaran_remote_log::segment::{CHUNK_BYTES, SEGMENT_BYTES, SegmentBuilder, SegmentUpload};
+use trimaran_metadata::settings::{RemoteMode, is_compacted};
+use trimaran_remote_log::segment::{
+    CHUNK_BYTES, Origin, SEGMENT_BYTES, SegmentBuilder, SegmentUpload,
+};
 use trimaran_remote_log::{Manifest, ManifestKind};
 use trimaran_types::replica::Isolation;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
@@ -29,6 +32,9 @@ const COPY_GROWTH_MAX: u64 = 2;
 
 /// A smaller copy is not worth a new generation.
 const COPY_BYTES_MIN: u64 = 1 << 20;
+
+/// How long a copy may keep erased records, unless `max.compaction.lag.ms` is shorter.
+const COPY_AGE_MS_MAX: u64 = 24 * 3_600_000;
 
 /// A segment in memory, and its share of the broker's limit.
 type Built = (SegmentUpload, Option<OwnedSemaphorePermit>);
@@ -53,14 +59,15 @@ impl LeaderTask {
     /// Uploads a few segments, if any are due, and records them in the manifest.
     pub(super) async fn upload(&mut self, settings: RemoteSettings) -> Result<Next, StepError> {
         let (started, now, current) = (Instant::now(), Clock::wall(), self.manifest()?);
-        let (reader, stable) = (
-            self.handle().reader().clone(),
-            stable_end(&self.handle().status()),
-        );
-        let is_bloated = current.bytes() > (reader.bytes() * COPY_GROWTH_MAX).max(COPY_BYTES_MIN);
-        let is_timer_due = self.is_timer_due(&current, now);
-        if current.kind == ManifestKind::Copy && is_bloated && self.generation.is_none() {
-            self.generation = Some(self.empty_manifest(ManifestKind::Copy));
+        let reader = self.handle().reader().clone();
+        let stable = stable_end(&self.handle().status());
+        let cut = self.handle().checkpoint_cut();
+        let (stable, complete_at) = cut
+            .filter(|cut| cut.end < stable)
+            .map_or((stable, now), |cut| (cut.end, cut.id.at));
+        let is_due = cut.is_some() || self.is_timer_due(&current, now);
+        if current.kind == ManifestKind::Copy && self.is_outdated_copy(&current, now) {
+            self.begin_generation();
         }
         let is_generation = self.generation.is_some();
         let target = self.generation.as_ref().unwrap_or(&current);
@@ -68,7 +75,7 @@ impl LeaderTask {
         let from = target.end.max(local_start);
         let mut bases = segments.iter().map(|(base, _)| *base);
         let sealed_end = bases.clone().rfind(|base| *base <= stable);
-        let until = match is_timer_due || is_generation {
+        let until = match is_due || is_generation {
             true => stable,
             false => sealed_end.unwrap_or(from),
         };
@@ -78,7 +85,8 @@ impl LeaderTask {
         let local_base = bases.rfind(|base| *base <= from).unwrap_or(from);
         let (base, mut next) = (target.next_base(local_start, local_base), target.clone());
         let (purged_before, purged_now) = (next.purged_end, reader.purged_end());
-        let uploads = self.upload_segments(base..until, stable).await?;
+        let origin = Origin::Log(self.bucket.cluster().clone());
+        let uploads = self.upload_segments(base..until, stable, &origin).await?;
         // The cleaner may have removed a tombstone for a record that the copy has, before its upload.
         let purged = reader.purged_end();
         let has_missed_purge = purged > from && (purged != purged_now || purged != purged_before);
@@ -97,7 +105,7 @@ impl LeaderTask {
             return Ok(Next::Now);
         }
         if !has_more && until == stable {
-            next.complete_at = Some(now);
+            next.complete_at = Some(complete_at);
         }
         self.generation = None;
         self.commit(next).await?;
@@ -106,6 +114,27 @@ impl LeaderTask {
             self.observe_lag(settings);
         }
         Ok(if has_more { Next::Now } else { Next::Later })
+    }
+
+    /// Returns whether a copy is too large, or has kept records for too long that compaction has erased.
+    fn is_outdated_copy(&self, copy: &Manifest, now: Timestamp) -> bool {
+        let log = self.handle().reader();
+        let has_erased_records = copy.bytes() > log.bytes()
+            || copy.first_purged_end.unwrap_or(Offset::ZERO) < log.purged_end();
+        let Some(first) = copy.segments.first().filter(|_| has_erased_records) else {
+            return false;
+        };
+        let context = self.tiering.replicas.context();
+        let image = context.current_image();
+        let topic = &self.handle().topic().topic;
+        let lag =
+            image.effective_config_on_broker(context.broker_id, topic, "max.compaction.lag.ms");
+        let lag_ms = lag.and_then(|text| text.parse().ok()).unwrap_or(u64::MAX);
+        let age_max = Duration::from_millis(lag_ms.min(COPY_AGE_MS_MAX))
+            .max(self.tiering.config.upload_interval);
+        let is_old = Duration::from_millis(now.0.abs_diff(first.uploaded_at.0)) >= age_max;
+        let is_bloated = copy.bytes() > (log.bytes() * COPY_GROWTH_MAX).max(COPY_BYTES_MIN);
+        is_compacted(&image, topic) && (is_old || is_bloated)
     }
 
     /// The timer runs from the last complete upload of any leader, so that elections cannot postpone it.
@@ -117,13 +146,14 @@ impl LeaderTask {
     }
 
     /// Builds the first segments of `offsets` in order, and uploads them concurrently.
-    async fn upload_segments(
+    pub(super) async fn upload_segments(
         &self,
         offsets: Range<Offset>,
         stable: Offset,
+        origin: &Origin,
     ) -> Result<Vec<SegmentUpload>, StepError> {
         let until = offsets.end;
-        let build = move |base| self.build_next(base..until, stable).boxed();
+        let build = move |base| self.build_next(base..until, stable, origin).boxed();
         let built = stream::try_unfold(offsets.start, build).take(ROUND_SEGMENTS);
         let uploads = built.map_ok(|built| self.upload_one(built).boxed());
         uploads
@@ -138,13 +168,15 @@ impl LeaderTask {
         &self,
         offsets: Range<Offset>,
         stable: Offset,
+        origin: &Origin,
     ) -> Result<Option<(Built, Offset)>, StepError> {
         if offsets.is_empty() {
             return Ok(None);
         }
         let memory = Arc::clone(&self.tiering.uploads).acquire_owned().await.ok();
         let (reader, epoch) = (self.handle().reader().clone(), self.leadership.epoch);
-        let build = move || build_segment(&reader, offsets, stable, epoch);
+        let origin = origin.clone();
+        let build = move || build_segment(&reader, offsets, stable, epoch, origin);
         let built = trimaran_runtime::spawn_blocking(build).await;
         let built = built.map_err(|error| StepError::Other(error.to_string()))?;
         // A role change is published before any truncation.
@@ -161,7 +193,7 @@ impl LeaderTask {
     }
 
     async fn upload_one(&self, (mut upload, _memory): Built) -> Result<SegmentUpload, StepError> {
-        // No manifest lists the object yet, so even a corrupt one is only a failed attempt.
+        self.tiering.copy_rate.acquire(upload.segment.bytes).await;
         let result = self.bucket.upload(self.handle().id(), &mut upload).await;
         result.map_err(|error| StepError::Other(format!("an upload failed: {error}")))?;
         let uploaded = &self.tiering.uploaded_bytes;
@@ -188,11 +220,12 @@ fn build_segment(
     offsets: Range<Offset>,
     stable: Offset,
     epoch: LeaderEpoch,
+    origin: Origin,
 ) -> Result<Option<SegmentUpload>, ReadError> {
     let mut bases = log.segment_sizes().into_iter().map(|(base, _)| base);
     let boundary = bases.find(|base| *base > offsets.start);
     let until = boundary.map_or(offsets.end, |it| it.min(offsets.end));
-    let mut builder = SegmentBuilder::new(offsets.start);
+    let mut builder = SegmentBuilder::new(offsets.start, origin);
     while builder.end() < until && builder.bytes() < SEGMENT_BYTES {
         let mut bytes = log.read(builder.end(), until, CHUNK_BYTES)?;
         if bytes.is_empty() && builder.bytes() == 0 {

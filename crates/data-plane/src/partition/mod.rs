@@ -47,7 +47,7 @@ pub(crate) use dir_shared::RetentionRequests;
 pub(crate) use mailbox::{Event, FetchReply, Fetched, FollowerRequest, IsrResponded};
 pub(crate) use parked_fetches::{FetchWaiter, RESEND_BOUNDS_AFTER};
 pub(crate) use read::to_ranges;
-pub(crate) use remote::{Deposed, RemoteEvent, remote_error};
+pub(crate) use remote::{CheckpointCut, Deposed, RemoteEvent, remote_error};
 
 #[cfg(test)]
 mod partition_test;

@@ -83,6 +83,9 @@ pub struct MetadataImage {
     /// The mirrors. They serialise without their credentials.
     #[serde(skip_serializing_if = "MirrorsImage::is_empty")]
     pub mirrors: MirrorsImage,
+    /// The latest topics that clients have purged from the backup, oldest first.
+    #[serde(skip_serializing_if = "imbl::Vector::is_empty")]
+    pub purged_backups: imbl::Vector<TopicId>,
 }
 
 /// The position in the metadata log up to which an image has been replayed.

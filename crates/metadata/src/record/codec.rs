@@ -15,9 +15,9 @@ use super::{
     AccessControlEntry, Annotation, BrokerRegistrationChange, ClientQuota, Config,
     ConfigResourceType, DeferredMarker, DeleteSubjectVersions, FeatureLevel, LogDirectories,
     Mirror, MirrorAcl, MirrorPartition, MirrorTopic, NoOp, Partition, PartitionChange, ProducerIds,
-    RegisterBroker, RemotePartition, RemoveAccessControlEntry, RemoveMirror, RemoveTopic,
-    RemoveUserScramCredential, ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema,
-    SchemaCompatibility, SchemaMode, SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic,
+    PurgeBackup, RegisterBroker, RemotePartition, RemoveAccessControlEntry, RemoveMirror,
+    RemoveTopic, RemoveUserScramCredential, ReservedSchemaIds, RestoreTopic, RetiredSchemaId,
+    Schema, SchemaCompatibility, SchemaMode, SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic,
     UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
@@ -163,6 +163,8 @@ metadata_records! {
     MirrorAcl = 0;
     /// A partition got a manifest in the bucket, or no longer has one.
     RemotePartition = 0;
+    /// A purged topic must leave the backup too.
+    PurgeBackup = 0;
 }
 
 impl MetadataRecord {
@@ -262,7 +264,8 @@ impl MetadataRecord {
 
             (RecordType::Config, 1) => MetadataVersion::V6,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
-            (RecordType::Partition | RecordType::SoftDeleteTopic, 1) => MetadataVersion::V11,
+            (RecordType::Partition | RecordType::SoftDeleteTopic, 1)
+            | (RecordType::PurgeBackup, _) => MetadataVersion::V11,
             (
                 RecordType::SoftDeleteTopic
                 | RecordType::RestoreTopic

@@ -508,6 +508,13 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         vec![
             ("partition-history", partition_with_history()),
             ("purged-namesake", deletion_with_purged_namesake()),
+            (
+                "purge-backup",
+                crate::record::PurgeBackup {
+                    topic_id: topic_id(),
+                }
+                .into(),
+            ),
         ],
     ]
     .concat()

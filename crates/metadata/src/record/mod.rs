@@ -58,7 +58,7 @@ pub use schemas::{
     DeleteSubjectVersions, ReservedSchemaIds, RetiredSchemaId, Schema, SchemaCompatibility,
     SchemaMode, SchemaOptions, SubjectVersion,
 };
-pub use soft_deletion::{DeferredMarker, RestoreTopic, SoftDeleteTopic};
+pub use soft_deletion::{DeferredMarker, PurgeBackup, RestoreTopic, SoftDeleteTopic};
 pub use topic::Topic;
 pub use unregister_broker::UnregisterBroker;
 pub use user_scram_credential::{RemoveUserScramCredential, UserScramCredential};

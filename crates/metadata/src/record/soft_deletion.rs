@@ -51,3 +51,11 @@ pub struct DeferredMarker {
     /// Whether the transaction was committed.
     pub is_commit: bool,
 }
+
+/// A client has purged a topic, so the backup must not keep its records either.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PurgeBackup {
+    /// The topic, which has left the metadata.
+    pub topic_id: TopicId,
+}

@@ -251,6 +251,10 @@ impl MetadataImage {
                 self.schemas.reserve_ids(record);
                 Ok(())
             }
+            MetadataRecord::PurgeBackup(record) => {
+                topics::purge_backup(self, record.topic_id);
+                Ok(())
+            }
             MetadataRecord::RemotePartition(record) => topics::set_remote_state(self, record),
             MetadataRecord::Mirror(record) => self.mirrors.set_mirror(record),
             MetadataRecord::RemoveMirror(record) => self.mirrors.remove_mirror(record),

@@ -152,6 +152,8 @@ pub(super) fn on_level_change(image: &mut MetadataImage, previous_level: Metadat
     if has_histories == (previous_level >= MetadataVersion::V11) {
         return;
     }
+    // The same level has introduced this list.
+    image.purged_backups.clear();
     let before = image.clone();
     let deleted = before.deleted_topics.iter().map(|deleted| &deleted.topic);
     for topic in before.topics.iter().chain(deleted) {

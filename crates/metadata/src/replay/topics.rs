@@ -149,6 +149,15 @@ pub(super) fn defer_marker(
     Ok(())
 }
 
+/// Remembers a purge. If the backup's writer misses one, the topic's objects expire like those of any deleted topic.
+pub(super) fn purge_backup(image: &mut MetadataImage, topic_id: TopicId) {
+    const PURGES_MAX: usize = 10_000;
+    image.purged_backups.push_back(topic_id);
+    if image.purged_backups.len() > PURGES_MAX {
+        image.purged_backups.pop_front();
+    }
+}
+
 pub(super) fn set_remote_state(
     image: &mut MetadataImage,
     record: &RemotePartition,

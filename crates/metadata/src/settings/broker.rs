@@ -55,6 +55,22 @@ pub const DIRECTORY_MOVE_RATE: BrokerSetting = integer_setting(
     SettingScope::OneBroker,
 );
 
+/// The limit on the bytes per second that a broker uploads to the bucket.
+pub const REMOTE_COPY_RATE: BrokerSetting = integer_setting(
+    "remote.log.manager.copy.max.bytes.per.second",
+    1,
+    i64::MAX,
+    SettingScope::OneBroker,
+);
+
+/// The limit on the bytes per second that a broker downloads for readers.
+pub const REMOTE_FETCH_RATE: BrokerSetting = integer_setting(
+    "remote.log.manager.fetch.max.bytes.per.second",
+    1,
+    i64::MAX,
+    SettingScope::OneBroker,
+);
+
 /// The wildcard that selects every log directory of a broker.
 pub(crate) const ALL_LOG_DIRS: &str = "*";
 
@@ -69,6 +85,8 @@ const BROKER_ONLY_SETTINGS: &[BrokerSetting] = &[
     integer_setting("log.cleaner.backoff.ms", 10, i64::MAX, SettingScope::OneBroker),
     CLEANER_RATE,
     DIRECTORY_MOVE_RATE,
+    REMOTE_COPY_RATE,
+    REMOTE_FETCH_RATE,
     integer_setting("num.partitions", 1, 10_000, SettingScope::WholeCluster),
     integer_setting("producer.id.expiration.ms", 1, i32::MAX as i64, SettingScope::OneBroker),
 ];
@@ -150,6 +168,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "remote.log.backup.interval.ms",
     "remote.log.cache.bytes",
     "remote.log.manager.task.interval.ms",
+    "remote.log.restore.url",
     "remote.log.storage.system.enable",
     "remote.log.storage.url",
     "remote.log.upload.interval.ms",

@@ -21,7 +21,8 @@ mod values;
 pub(crate) use broker::ALL_LOG_DIRS;
 pub use broker::{
     BrokerSetting, CLEANER_RATE, CONTROLLER_SETTINGS, CORDONED, DIRECTORY_MOVE_RATE,
-    STATIC_BROKER_SETTINGS, broker_setting, broker_settings, is_static_broker_setting,
+    REMOTE_COPY_RATE, REMOTE_FETCH_RATE, STATIC_BROKER_SETTINGS, broker_setting, broker_settings,
+    is_static_broker_setting,
 };
 pub use group::{
     ConsumerTiming, DEAD_LETTER_TOPIC, GROUP_ID_BYTES_MAX, GROUP_SETTINGS, GroupSetting,
@@ -33,7 +34,7 @@ pub use maintenance::{
 pub use offset_reset::ShareOffsetReset;
 pub use remote::{
     COORDINATOR_TOPICS, REMOTE_COPY_DISABLE, REMOTE_DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE,
-    RemoteMode, is_compacted,
+    RemoteMode, backs_up_all_topics, has_checkpoints, is_compacted,
 };
 pub use removed::{RemovedSetting, removed_setting};
 pub use replication_factor::{

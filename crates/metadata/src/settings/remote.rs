@@ -2,7 +2,8 @@
 
 use trimaran_types::TopicName;
 
-use crate::MetadataImage;
+use super::maintenance::BACKUP_ALL_TOPICS;
+use crate::{MetadataImage, MetadataVersion};
 
 /// The topic setting that turns tiered storage on.
 pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
@@ -24,7 +25,7 @@ pub enum RemoteMode {
     Local,
     /// All records, of which the brokers keep only the recent ones.
     Tiered,
-    /// A copy of its compacted log, as a backup.
+    /// A copy of its log, as a backup.
     Copied,
 }
 
@@ -33,7 +34,9 @@ impl RemoteMode {
     pub fn of(image: &MetadataImage, topic: &TopicName) -> Self {
         if image.effective_config(topic, REMOTE_STORAGE_ENABLE) == Some("true") {
             Self::Tiered
-        } else if is_compacted(image, topic) && !COORDINATOR_TOPICS.contains(&topic.as_str()) {
+        } else if (is_compacted(image, topic) || backs_up_all_topics(image))
+            && !COORDINATOR_TOPICS.contains(&topic.as_str())
+        {
             Self::Copied
         } else {
             Self::Local
@@ -45,4 +48,14 @@ impl RemoteMode {
 pub fn is_compacted(image: &MetadataImage, topic: &TopicName) -> bool {
     let policy = image.effective_config(topic, "cleanup.policy");
     policy.is_some_and(|policy| policy.split(',').any(|part| part.trim() == "compact"))
+}
+
+/// Returns whether all brokers understand checkpoints and paged manifests.
+pub fn has_checkpoints(image: &MetadataImage) -> bool {
+    image.metadata_version() >= MetadataVersion::V11
+}
+
+/// Returns whether `remote.log.backup.all.topics` is in effect.
+pub fn backs_up_all_topics(image: &MetadataImage) -> bool {
+    image.cluster_default(BACKUP_ALL_TOPICS.name).1 == Some("true") && has_checkpoints(image)
 }

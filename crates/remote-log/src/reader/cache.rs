@@ -15,8 +15,8 @@ use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::RemoteError;
 use crate::segment::SegmentIndex;
+use crate::{RemoteError, RemoteSegment};
 
 /// The least memory that an entry is charged, which bounds the number of entries.
 const ENTRY_BYTES_MIN: u64 = 64 << 10;
@@ -37,6 +37,7 @@ pub(super) type Key = (String, Option<usize>);
 #[derive(Debug, Clone)]
 pub(super) enum Part {
     Index(Arc<SegmentIndex>),
+    Page(Arc<[RemoteSegment]>),
     Chunk(Bytes),
 }
 

@@ -9,13 +9,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use parking_lot::Mutex;
 use trimaran_types::replica::{AbortedRange, TimestampQuery};
 use trimaran_types::{Offset, Timestamp, TopicIdPartition};
 
 use crate::bucket::segment_key;
 use crate::segment::{CHUNK_BYTES, Chunk, SegmentIndex, batches, record_times};
-use crate::{Bucket, Manifest, RemoteError, RemoteSegment};
+use crate::{Bucket, Manifest, RateLimiter, RemoteError, RemoteSegment, page};
 use cache::{Cache, Download, Need, Part, Usage};
 
 /// The default of `remote.log.cache.bytes`.
@@ -44,6 +45,7 @@ pub struct RemoteRecords {
 pub struct RemoteReader {
     bucket: Bucket,
     cache: Cache,
+    rate: Arc<RateLimiter>,
     downloaded_bytes: Arc<AtomicU64>,
     /// The latest error of each segment that is missing or corrupt.
     damaged: Mutex<BTreeMap<(TopicIdPartition, Offset, u32), RemoteError>>,
@@ -58,9 +60,22 @@ impl RemoteReader {
         Self {
             bucket,
             cache: Cache::new(cache_bytes),
+            rate: Arc::default(),
             downloaded_bytes: Arc::default(),
             damaged: Mutex::default(),
         }
+    }
+
+    /// Returns the limit on the downloads.
+    pub fn rate(&self) -> &RateLimiter {
+        &self.rate
+    }
+
+    /// Forgets the damage that readers have found in a partition, after its repair.
+    pub fn forget_damage(&self, id: TopicIdPartition) {
+        self.damaged
+            .lock()
+            .retain(|(partition, ..), _| *partition != id);
     }
 
     /// Returns the memory that the cache uses.
@@ -82,8 +97,10 @@ impl RemoteReader {
     pub fn damage(&self, id: TopicIdPartition, manifest: &Manifest) -> Vec<RemoteError> {
         let mut damaged = self.damaged.lock();
         damaged.retain(|(partition, base, nonce), _| {
-            let listed = || manifest.segments_from(*base).first().map(|it| it.nonce);
-            *partition != id || listed() == Some(*nonce)
+            let lists = |entry: &RemoteSegment| {
+                entry.nonce == *nonce || (entry.page.is_some() && entry.base <= *base)
+            };
+            *partition != id || manifest.segments_from(*base).first().is_some_and(lists)
         });
         let own = damaged.iter().filter(|(key, _)| key.0 == id);
         own.map(|(_, error)| error.clone()).collect()
@@ -104,7 +121,7 @@ impl RemoteReader {
     ) -> Result<RemoteRecords, RemoteError> {
         let mut from = offsets.start;
         while from < offsets.end {
-            let segments = manifest.segments_from(from);
+            let segments = &self.entries_from(id, manifest, from).await?;
             let Some(segment) = segments.first().filter(|it| it.base <= from) else {
                 return Err(RemoteError::Gap {
                     object: self.bucket.manifest_url(id),
@@ -140,6 +157,45 @@ impl RemoteReader {
         Ok(RemoteRecords::default())
     }
 
+    /// Returns enough entries for prefetching, of which the first is the segment that ends after `from`.
+    async fn entries_from(
+        &self,
+        id: TopicIdPartition,
+        manifest: &Manifest,
+        from: Offset,
+    ) -> Result<Vec<RemoteSegment>, RemoteError> {
+        let upcoming = manifest
+            .segments_from(from)
+            .iter()
+            .take(2 * PREFETCH_CHUNKS + 1);
+        let mut entries: Vec<RemoteSegment> = upcoming.copied().collect();
+        while let Some(first) = entries
+            .first()
+            .copied()
+            .filter(|first| first.page.is_some())
+        {
+            let children = self.page((id, &first), from..first.end).await?;
+            entries.splice(..1, children);
+        }
+        Ok(entries)
+    }
+
+    /// Returns the entries of a page that overlap `offsets`.
+    async fn page(
+        &self,
+        source: Source<'_>,
+        offsets: Range<Offset>,
+    ) -> Result<Vec<RemoteSegment>, RemoteError> {
+        let start = || self.start_index(source, Need::Now);
+        match self.finish(source, None, start).await? {
+            Part::Page(entries) => Ok(page::clip(
+                &entries,
+                offsets.start..offsets.end.min(source.1.end),
+            )),
+            Part::Index(_) | Part::Chunk(_) => Ok(Vec::new()),
+        }
+    }
+
     /// Returns the timestamp and offset of the first record below `end` that matches `query`.
     ///
     /// # Errors
@@ -166,7 +222,21 @@ impl RemoteReader {
         offsets: Range<Offset>,
         min: Timestamp,
     ) -> Result<Option<(Timestamp, Offset)>, RemoteError> {
-        for segment in segments_in(manifest, &offsets).filter(|it| it.max_timestamp >= min) {
+        let mut remaining = page::clip(&manifest.segments, offsets.clone());
+        remaining.reverse();
+        while let Some(segment) = &remaining.pop() {
+            if segment.max_timestamp < min {
+                continue;
+            }
+            if segment.page.is_some() {
+                remaining.extend(
+                    self.page((id, segment), offsets.clone())
+                        .await?
+                        .into_iter()
+                        .rev(),
+                );
+                continue;
+            }
             for chunk in self.chunks_in((id, segment), &offsets).await? {
                 if chunk.1.max_timestamp >= min {
                     let times = self.times((id, segment), chunk, &offsets, min).await?;
@@ -185,14 +255,20 @@ impl RemoteReader {
         manifest: &Manifest,
         offsets: Range<Offset>,
     ) -> Result<Option<(Timestamp, Offset)>, RemoteError> {
-        let mut segments: Vec<_> = segments_in(manifest, &offsets).collect();
-        segments.sort_by_key(|it| std::cmp::Reverse(it.max_timestamp));
+        let rank = |entry: &RemoteSegment| (entry.max_timestamp, std::cmp::Reverse(entry.base));
+        let mut remaining = page::clip(&manifest.segments, offsets.clone());
+        remaining.sort_by_key(rank);
         let mut best: Option<(Timestamp, Offset)> = None;
         let beats = |found: (Timestamp, Offset), best: Option<(Timestamp, Offset)>| {
             best.is_none_or(|best| (found.0, best.1) > (best.0, found.1))
         };
-        for segment in segments {
+        while let Some(segment) = &remaining.pop() {
             if !beats((segment.max_timestamp, segment.base), best) {
+                continue;
+            }
+            if segment.page.is_some() {
+                remaining.extend(self.page((id, segment), offsets.clone()).await?);
+                remaining.sort_by_key(rank);
                 continue;
             }
             let mut chunks = self.chunks_in((id, segment), &offsets).await?;
@@ -253,8 +329,11 @@ impl RemoteReader {
         if let Some(previous) = number.checked_sub(1) {
             return (self.cache).is_finished(&(segment_key(id, segment), Some(previous)));
         }
-        let previous = manifest.segments_from(Offset(segment.base.0 - 1)).first();
-        previous.is_some_and(|it| {
+        let cached = self
+            .entries_from(id, manifest, Offset(segment.base.0 - 1))
+            .now_or_never();
+        let entries = cached.and_then(Result::ok).unwrap_or_default();
+        entries.first().is_some_and(|it| {
             let index = self.start_index((id, it), Need::Prefetch);
             let last = index.and_then(loaded_index).map(|it| it.chunks.len() - 1);
             last.is_some() && self.cache.is_finished(&(segment_key(id, it), last))
@@ -296,7 +375,7 @@ impl RemoteReader {
         let start = || self.start_index(source, Need::Now);
         match self.finish(source, None, start).await? {
             Part::Index(index) => Ok(index),
-            Part::Chunk(_) => Ok(Arc::default()),
+            Part::Page(_) | Part::Chunk(_) => Ok(Arc::default()),
         }
     }
 
@@ -304,7 +383,7 @@ impl RemoteReader {
         let start = || self.start_chunk(source, chunk, Need::Now);
         match self.finish(source, Some(chunk.0), start).await? {
             Part::Chunk(bytes) => Ok(bytes),
-            Part::Index(_) => Ok(Bytes::new()),
+            Part::Index(_) | Part::Page(_) => Ok(Bytes::new()),
         }
     }
 
@@ -328,7 +407,7 @@ impl RemoteReader {
             Err(error) if error.is_damage() && damaged.len() < DAMAGED_MAX => {
                 damaged.insert(key, error.clone());
             }
-            Ok(Part::Chunk(_)) => drop(damaged.remove(&key)),
+            Ok(Part::Chunk(_) | Part::Page(_)) => drop(damaged.remove(&key)),
             _ => {}
         }
         result
@@ -336,8 +415,11 @@ impl RemoteReader {
 
     fn start_index(&self, (id, segment): Source<'_>, need: Need) -> Option<Download> {
         let segment = *segment;
-        let decode = move |bytes: Bytes| {
-            SegmentIndex::decode(&segment, &bytes).map(|index| Part::Index(Arc::new(index)))
+        let decode = move |bytes: Bytes| match segment.page {
+            Some(_) => page::decode(&segment, &bytes).map(|entries| Part::Page(entries.into())),
+            None => {
+                SegmentIndex::decode(&segment, &bytes).map(|index| Part::Index(Arc::new(index)))
+            }
         };
         let key = (segment_key(id, &segment), None);
         self.start(key, segment.index_range(), need, decode)
@@ -364,7 +446,9 @@ impl RemoteReader {
         let (object, bytes) = (key.0.clone(), range.end - range.start);
         self.cache.start(key, (bytes, need), || {
             let (bucket, counter) = (self.bucket.clone(), Arc::clone(&self.downloaded_bytes));
+            let rate = Arc::clone(&self.rate);
             async move {
+                rate.acquire(bytes).await;
                 let content = bucket.get_range(&object, range).await?;
                 counter.fetch_add(bytes, Ordering::Relaxed);
                 verify(content).map_err(|cause| bucket.corrupt(&object, cause))
@@ -378,14 +462,6 @@ fn loaded_index(download: Download) -> Option<Arc<SegmentIndex>> {
         (Ok(Part::Index(index)), _) => Some(Arc::clone(index)),
         _ => None,
     }
-}
-
-fn segments_in<'a>(
-    manifest: &'a Manifest,
-    offsets: &Range<Offset>,
-) -> impl Iterator<Item = &'a RemoteSegment> + use<'a> {
-    let (segments, end) = (manifest.segments_from(offsets.start), offsets.end);
-    segments.iter().take_while(move |it| it.base < end)
 }
 
 /// Returns the positions and the end offset of the batches that a read returns.

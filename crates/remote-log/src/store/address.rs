@@ -67,6 +67,29 @@ impl FromStr for StoreUrl {
     }
 }
 
+impl StoreUrl {
+    /// Returns this prefix with the options of `own`, if both are in the same store. A request thus cannot
+    /// direct the broker's credentials to another endpoint.
+    pub fn in_store_of(self, own: &Self) -> Option<Self> {
+        let is_same = std::mem::discriminant(&self.provider)
+            == std::mem::discriminant(&own.provider)
+            && self.account() == own.account()
+            && self
+                .options
+                .iter()
+                .all(|option| own.options.contains(option));
+        is_same.then(|| Self {
+            options: own.options.clone(),
+            ..self
+        })
+    }
+
+    /// Returns the host of a URL such as `abfss://CONTAINER@HOST/PREFIX`.
+    fn account(&self) -> Option<&str> {
+        Some(self.location.split('/').nth(2)?.split_once('@')?.1)
+    }
+}
+
 fn is_secret(option: &str) -> bool {
     let is_identifier = option.contains("kms") || option.ends_with("_file");
     !is_identifier && SECRET_WORDS.iter().any(|word| option.contains(word))
@@ -118,6 +141,24 @@ mod tests {
             let error = text.parse::<StoreUrl>().unwrap_err();
             assert!(error.contains(cause), "{text}: {error}");
             assert!(!error.contains("hunter2"));
+        }
+    }
+
+    #[test]
+    fn another_prefix_uses_only_the_configured_endpoint() {
+        let url = |text: &str| text.parse::<StoreUrl>().unwrap();
+        let own = url("s3://b/drill?endpoint=http://h:1");
+        assert_eq!(
+            url("s3://c/p").in_store_of(&own),
+            Some(url("s3://c/p?endpoint=http://h:1"))
+        );
+        for other in [
+            "s3://b/p?endpoint=http://h:2",
+            "gs://b/p",
+            "file:///p",
+            "s3://b@h/p",
+        ] {
+            assert_eq!(url(other).in_store_of(&own), None, "{other}");
         }
     }
 }

@@ -180,6 +180,15 @@ fn version_of_content(content: &[u8]) -> Version {
 }
 
 impl Store for StoreClient {
+    fn open_other(&self, url: &StoreUrl) -> Result<Arc<dyn Store>, String> {
+        match &url.provider {
+            Provider::Directory(path) if !path.is_dir() => {
+                Err("there is no such directory".to_owned())
+            }
+            _ => Ok(Arc::new(Self::open(url)?)),
+        }
+    }
+
     fn put<'a>(
         &'a self,
         key: &'a str,

@@ -5,6 +5,7 @@ mod client;
 
 use std::fmt::Debug;
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -71,4 +72,10 @@ pub trait Store: Debug + Send + Sync + 'static {
 
     /// Deletes objects. Those that do not exist are ignored.
     fn delete(&self, keys: Vec<String>) -> StoreFuture<'_, ()>;
+
+    /// Returns a client for another prefix, with the same credentials.
+    ///
+    /// # Errors
+    /// Fails if an option is invalid, or the URL names a directory that does not exist.
+    fn open_other(&self, url: &StoreUrl) -> Result<Arc<dyn Store>, String>;
 }

@@ -10,7 +10,7 @@
 //! | `P-ACKED equal-replicas` | In-sync replicas have the same bytes. |
 //! | `P-CORRUPT repair` | A corrupt segment is replaced. |
 //! | `P-MIRROR` | See [`crate::mirrors`]. |
-//! | `P-TIER` | See [`tiering`] and [`crate::store`]. |
+//! | `P-TIER` | See [`tiering`], [`restore`] and [`crate::store`]. |
 //! | `no-move-fills-a-disk`, `racks-converge` | See [`placement`]. |
 //! | `cluster-starts`, `cluster-recovers` | Without faults, all replicas get in sync and writes succeed. |
 //! | `writes-during-fault` | A fault of a minority stops writes only for a bounded time. |
@@ -27,6 +27,7 @@ mod liveness;
 mod metadata;
 pub(crate) mod placement;
 pub(crate) mod replicas;
+pub(crate) mod restore;
 pub(crate) mod tiering;
 
 use std::time::Duration;

@@ -45,6 +45,7 @@ pub(crate) struct Node {
     /// Whether a fault allows the process to exit by itself. Otherwise an exit fails the run.
     pub(crate) may_exit: Cell<bool>,
     config_file: String,
+    host_prefix: &'static str,
     first_producer_id: u64,
     healthy_disk_latency: Duration,
     state: Cell<State>,
@@ -71,6 +72,7 @@ impl Node {
             disk,
             may_exit: Cell::new(false),
             config_file: file,
+            host_prefix: settings.host_prefix,
             first_producer_id: settings.first_producer_id,
             healthy_disk_latency: settings.disk_latency_max,
             state: Cell::new(State::Stopped),
@@ -146,7 +148,10 @@ impl Node {
             Disk::Broker(disk) => {
                 let config = BrokerConfig::from_settings(settings)?;
                 let environment = trimaran_broker::server::Environment {
-                    store: Some(Arc::new(StoreClient(self.id))),
+                    store: Some(Arc::new(StoreClient {
+                        broker: self.id,
+                        prefix: self.host_prefix,
+                    })),
                     disk: disk.mount(),
                     stop,
                     recurring_logs: RecurringLogs::default(),

@@ -90,6 +90,10 @@ const TIERED_BROKER_CHOICES: Choices = &[
     ("remote.log.manager.task.interval.ms", &[300, 1_000, 3_000]),
     ("remote.log.upload.interval.ms", &[3_000, 10_000, 30_000]),
     ("remote.log.backup.interval.ms", &[10_000, 60_000]),
+    (
+        "remote.log.backup.retention.ms",
+        &[15_000, 240_000, 86_400_000],
+    ),
     ("remote.log.cache.bytes", &[4 << 20]),
 ];
 
@@ -138,6 +142,33 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(crate) const RACKS: [&str; 3] = ["a", "b", "c"];
+
+    pub(crate) const BUCKET_URL: &str = "file:///bucket";
+
+    /// Returns the settings of a single node with a prefix of its own, whose defaults would delete every record.
+    pub(crate) fn for_restore(&self, host_prefix: &'static str) -> Self {
+        let broker = [
+            ("remote.log.storage.url", "file:///restored"),
+            ("log.retention.ms", "1"),
+            ("log.retention.bytes", "1"),
+            ("log.retention.check.interval.ms", "1000"),
+            ("log.initial.task.delay.ms", "0"),
+            ("log.cleaner.dedupe.buffer.size", "2097152"),
+            ("log.journal.bytes", "0"),
+            ("offsets.topic.num.partitions", "1"),
+        ];
+        Self {
+            host_prefix,
+            controllers: 1,
+            brokers: 1,
+            is_tiered: true,
+            tick: self.tick,
+            broker: broker
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into(),
+            ..Self::defaults()
+        }
+    }
 
     /// Draws all settings.
     pub(crate) fn draw() -> Self {
@@ -203,7 +234,7 @@ impl Settings {
         self.broker.extend(draw(TIERED_BROKER_CHOICES));
         // The URL is only a label, because the brokers get the simulated store.
         self.broker
-            .push(property("remote.log.storage.url", "file:///bucket"));
+            .push(property("remote.log.storage.url", Self::BUCKET_URL));
         self.topic
             .retain(|(key, _)| TIERED_TOPIC_CHOICES.iter().all(|it| it.0 != key));
         self.topic.extend(draw(TIERED_TOPIC_CHOICES));

@@ -1,12 +1,13 @@
 //! [`StoreClient`]: one broker's requests to the store, and what the faults do to them.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
-use trimaran_remote_log::store::{Condition, Store, StoreError, StoreFuture, Version};
+use trimaran_remote_log::store::{Condition, Store, StoreError, StoreFuture, StoreUrl, Version};
 
 use super::objects::is_segment;
 use super::{Effect, ObjectStore, Objects, Write, WriteId, with};
@@ -15,9 +16,13 @@ use crate::runtime::{self, random};
 /// The longest time by which a late write follows its request.
 const LATENESS_MAX: Duration = Duration::from_secs(90);
 
-/// The store as the broker with this id sees it.
+/// One cluster's part of the store, as a broker sees it.
 #[derive(Debug)]
-pub(crate) struct StoreClient(pub(crate) u32);
+pub(crate) struct StoreClient {
+    pub(crate) broker: u32,
+    /// The start of all keys. It is empty for the cluster with the workloads.
+    pub(crate) prefix: &'static str,
+}
 
 /// How a request ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,13 +111,17 @@ impl Drop for InFlight {
 }
 
 impl StoreClient {
+    fn full_key(&self, key: &str) -> String {
+        format!("{}{key}", self.prefix)
+    }
+
     async fn read<T>(
         &self,
         key: &str,
         query: impl FnOnce(&mut Objects) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        runtime::trace((self.0, key));
-        let course = with(|store| Course::draw(store, self.0, false));
+        runtime::trace((self.broker, key));
+        let course = with(|store| Course::draw(store, self.broker, false));
         sleep(course.request_delay).await;
         let result = match course.ending {
             Ending::Rejected(cause) => Err(unavailable(cause)),
@@ -123,7 +132,7 @@ impl StoreClient {
     }
 
     async fn write(&self, mut write: Write) -> Result<Version, StoreError> {
-        let course = with(|store| Course::draw(store, self.0, true));
+        let course = with(|store| Course::draw(store, self.broker, true));
         let mut is_conditional = false;
         if let Write::Put {
             key,
@@ -150,7 +159,7 @@ impl StoreClient {
             Ending::Response | Ending::LostResponse => {}
         }
         let in_flight = InFlight {
-            broker: self.0,
+            broker: self.broker,
             id: with(|store| store.queue(course.request_delay, (write, reply))),
         };
         sleep(course.request_delay).await;
@@ -174,7 +183,7 @@ impl Store for StoreClient {
         condition: Condition,
     ) -> StoreFuture<'a, Version> {
         Box::pin(self.write(Write::Put {
-            key: key.to_owned(),
+            key: self.full_key(key),
             bytes: parts.concat().into(),
             condition,
             is_corrupted: false,
@@ -182,18 +191,32 @@ impl Store for StoreClient {
     }
 
     fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, (Bytes, Version)> {
-        Box::pin(self.read(key, |objects| objects.get(key)))
+        Box::pin(self.read(key, |objects| objects.get(&self.full_key(key))))
     }
 
     fn get_range<'a>(&'a self, key: &'a str, range: Range<u64>) -> StoreFuture<'a, Bytes> {
-        Box::pin(self.read(key, |objects| objects.get_range(key, range)))
+        Box::pin(self.read(key, |objects| objects.get_range(&self.full_key(key), range)))
     }
 
     fn list<'a>(&'a self, folder: &'a str) -> StoreFuture<'a, Vec<String>> {
-        Box::pin(self.read(folder, |objects| Ok(objects.list(folder))))
+        Box::pin(self.read(folder, |objects| {
+            let keys = objects.list(&self.full_key(folder));
+            Ok(keys
+                .iter()
+                .map(|key| key[self.prefix.len()..].to_owned())
+                .collect())
+        }))
     }
 
     fn delete(&self, keys: Vec<String>) -> StoreFuture<'_, ()> {
+        let keys = keys.iter().map(|key| self.full_key(key)).collect();
         Box::pin(async { self.write(Write::Delete(keys)).await.map(drop) })
+    }
+
+    fn open_other(&self, _: &StoreUrl) -> Result<Arc<dyn Store>, String> {
+        Ok(Arc::new(Self {
+            prefix: "",
+            ..*self
+        }))
     }
 }

@@ -3,6 +3,7 @@
 //! A write is queued in the store with the time at which it takes effect, so it does not depend on
 //! its caller: it can take effect after the caller has seen an error, or has been killed.
 
+mod checkpoints;
 mod client;
 mod objects;
 

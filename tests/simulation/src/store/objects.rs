@@ -5,14 +5,17 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use trimaran_records::split;
 use trimaran_remote_log::store::{Condition, StoreError, Version};
 use trimaran_remote_log::{Manifest, ManifestKind, RemoteSegment};
 use trimaran_types::TopicIdPartition;
 
+use super::checkpoints::RetainedObjects;
 use crate::runtime::{self, random, violation};
 
 const LISTED_OBJECTS: &str = "P-TIER listed-objects";
+const RETAINED_OBJECTS: &str = "P-TIER retained-objects";
 const FENCED_WRITES: &str = "P-TIER fenced-writes";
 
 /// Receives a partition's folder and its manifest, just before a write replaces that.
@@ -31,6 +34,7 @@ pub(crate) struct Objects {
     manifests: BTreeMap<String, Manifest>,
     /// The keys of the segments that those manifests list.
     listed: BTreeSet<String>,
+    retained: RetainedObjects,
     pub(crate) observer: Option<Observer>,
     /// How often each kind of event has happened.
     pub(crate) coverage: BTreeMap<&'static str, u64>,
@@ -40,9 +44,10 @@ pub(super) fn is_segment(key: &str) -> bool {
     key.ends_with(".segment")
 }
 
-fn segment_keys<'a>(folder: &'a str, manifest: &'a Manifest) -> impl Iterator<Item = String> + 'a {
-    let segments = manifest.segments.iter();
-    segments.map(move |it| format!("{folder}/{}", it.name()))
+/// Decodes the JSON after an object's header.
+fn decode<T: DeserializeOwned>(document: &[u8]) -> Result<T, String> {
+    let json = document.splitn(2, |byte| *byte == b'\n').last();
+    serde_json::from_slice(json.unwrap_or_default()).map_err(|error| error.to_string())
 }
 
 impl Objects {
@@ -65,6 +70,39 @@ impl Objects {
     pub(super) fn get(&self, key: &str) -> Result<(Bytes, Version), StoreError> {
         let object = self.objects.get(key).ok_or(StoreError::NotFound)?;
         Ok((object.bytes.clone(), object.version.clone()))
+    }
+
+    pub(super) fn load<T: DeserializeOwned>(&self, key: &str) -> Result<T, String> {
+        decode(
+            &self
+                .objects
+                .get(key)
+                .ok_or_else(|| format!("{key} does not exist"))?
+                .bytes,
+        )
+    }
+
+    /// Returns the segments and pages of a manifest, with their keys.
+    pub(super) fn entries(
+        &self,
+        folder: &str,
+        manifest: &Manifest,
+    ) -> Vec<(String, RemoteSegment)> {
+        let mut remaining = manifest.segments.clone();
+        let mut entries = Vec::new();
+        while let Some(entry) = remaining.pop() {
+            let key = format!("{folder}/{}", entry.name());
+            if entry.page.is_some() {
+                let children: Vec<RemoteSegment> = self.load(&key).unwrap_or_default();
+                remaining.extend(
+                    children
+                        .into_iter()
+                        .filter(|child| child.end > manifest.start && child.base < entry.end),
+                );
+            }
+            entries.push((key, entry));
+        }
+        entries
     }
 
     pub(super) fn get_range(&mut self, key: &str, range: Range<u64>) -> Result<Bytes, StoreError> {
@@ -109,6 +147,15 @@ impl Objects {
         if let Some(folder) = folder {
             self.replace_manifest(folder, &bytes);
         }
+        if key.starts_with("backups/") {
+            let mut retained = std::mem::take(&mut self.retained);
+            let added = decode(&bytes).and_then(|backup| retained.follow(&key, &backup, self));
+            self.retained = retained;
+            match added {
+                Ok(count) => self.count("checkpoints", count),
+                Err(detail) => violation(RETAINED_OBJECTS, detail),
+            }
+        }
         let version = version_of(&bytes);
         runtime::trace((&key, &version.tag));
         let object = Object {
@@ -131,6 +178,12 @@ impl Objects {
             if self.objects.remove(key).is_some() {
                 self.count("deleted objects", 1);
             }
+            if let Some(checkpoint) = self.retained.checkpoint_with(key) {
+                violation(
+                    RETAINED_OBJECTS,
+                    format!("{key} was deleted while checkpoint {checkpoint} needs it"),
+                );
+            }
             if self.listed.contains(key) {
                 let detail = format!("{key} was deleted while its manifest lists it");
                 violation(LISTED_OBJECTS, detail);
@@ -141,14 +194,16 @@ impl Objects {
     /// Returns the manifest, and the keys that it listed.
     fn remove_manifest(&mut self, folder: &str) -> Option<(Manifest, BTreeSet<String>)> {
         let manifest = self.manifests.remove(folder)?;
-        let keys = segment_keys(folder, &manifest).filter_map(|key| self.listed.take(&key));
+        let keys = self
+            .entries(folder, &manifest)
+            .into_iter()
+            .filter_map(|(key, _)| self.listed.take(&key));
         let keys = keys.collect();
         Some((manifest, keys))
     }
 
     fn replace_manifest(&mut self, folder: &str, document: &[u8]) {
-        let json = document.splitn(2, |byte| *byte == b'\n').last();
-        let Ok(manifest) = serde_json::from_slice::<Manifest>(json.unwrap_or_default()) else {
+        let Ok(manifest) = decode::<Manifest>(document) else {
             return violation(LISTED_OBJECTS, format!("{folder} has an invalid manifest"));
         };
         tracing::debug!(
@@ -165,10 +220,10 @@ impl Objects {
         if let Err(cause) = check_contiguous(&manifest) {
             violation(LISTED_OBJECTS, format!("the manifest of {folder} {cause}"));
         }
-        for (key, segment) in segment_keys(folder, &manifest).zip(&manifest.segments) {
+        for (key, segment) in self.entries(folder, &manifest) {
             if checked.as_ref().is_none_or(|it| !it.contains(&key)) {
-                self.count("uploaded segments", 1);
-                if let Err(cause) = self.check_segment(&key, segment, manifest.kind) {
+                self.count(segment.page.map_or("uploaded segments", |_| "pages"), 1);
+                if let Err(cause) = self.check_segment(&key, &segment, manifest.kind) {
                     let detail = format!("a manifest lists {key}, which {cause}");
                     violation(LISTED_OBJECTS, detail);
                 }
@@ -186,6 +241,9 @@ impl Objects {
         kind: ManifestKind,
     ) -> Result<(), String> {
         let object = self.objects.get(key).ok_or("does not exist")?;
+        if segment.page.is_some() {
+            return self.load::<Vec<RemoteSegment>>(key).map(drop);
+        }
         if object.is_corrupted || object.bytes.len() as u64 != segment.bytes + segment.index_bytes {
             return Err("is corrupt".to_owned());
         }

@@ -30,7 +30,9 @@ use tokio::task::JoinSet;
 use trimaran_tests::history::Recorder;
 
 use client::Client;
-pub(crate) use topics::{COMPACTED_TOPIC, HTTP_TOPIC, INPUT_TOPIC, KAFKA_TOPIC, PARTITIONS};
+pub(crate) use topics::{
+    COMPACTED_TOPIC, EXPIRING_TOPIC, HTTP_TOPIC, INPUT_TOPIC, KAFKA_TOPIC, PARTITIONS,
+};
 use trimaran_types::{Offset, PartitionIndex, TopicId};
 pub(crate) use undelete::awaits_undelete;
 

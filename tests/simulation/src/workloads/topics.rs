@@ -23,7 +23,7 @@ pub(crate) const HTTP_TOPIC: &str = "http-records";
 /// The topic that groups consume and transactions copy.
 pub(crate) const INPUT_TOPIC: &str = "input";
 /// The topic with short retention.
-pub(super) const EXPIRING_TOPIC: &str = "expiring-records";
+pub(crate) const EXPIRING_TOPIC: &str = "expiring-records";
 /// The topic whose records the administrator deletes.
 pub(super) const TRIMMED_TOPIC: &str = "trimmed-records";
 /// The compacted topic.

@@ -380,6 +380,9 @@ fn backup() -> Vec<Row> {
     vec![
         http("GET /v1/backup").needs("Describe C").fails_with(409),
         http("POST /v1/backup/verify").body(partition).needs("Alter C").fails_with(409),
+        http("GET /v1/backup/checkpoints").needs("Describe C").fails_with(409),
+        http("POST /v1/backup/checkpoints").needs("Alter C").fails_with(409),
+        http("POST /v1/backup/repair").body(partition).needs("Alter C").audits("repair_backup").fails_with(409),
         http("POST /v1/restore").body(r#"{"from": "file:///missing"}"#).needs("Alter C").audits("restore_backup").fails_with(409),
     ]
 }

@@ -4,7 +4,8 @@ use axum::http::Method;
 use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::rest::backup::{
-    BackupStatus, BackupVerification, Restoration, RestoreRequest, VerifyBackupRequest,
+    BackupRepair, BackupStatus, BackupVerification, CheckpointList, RepairBackupRequest,
+    RequestedCheckpoint, Restoration, RestoreRequest, VerifyBackupRequest,
 };
 
 use super::{ApiGroup, JSON, Operation};
@@ -17,28 +18,42 @@ static BACKUP: ApiGroup = ApiGroup {
     error_statuses: &[400, 409, 500, 503],
 };
 
+const CLUSTER: &str = "The cluster whose backup is meant. Defaults to the prefix's owner.";
+
 pub(super) fn operations() -> Vec<Operation> {
     let operation = |method, path, summary| Operation::new(&BACKUP, method, path, summary);
+    let text = || json!({ "type": "string" });
+    let partition = json!({ "topic_id": "AAAAAAAAAAAAAAAAAAAAAg", "partition": 0 });
     vec![
         operation(Method::GET, paths::BACKUP, "What a restore would get")
             .query(
                 "topic",
-                json!({ "type": "string" }),
+                text(),
                 "Describes only the topics of this name.",
             )
             .query(
                 "cluster",
-                json!({ "type": "string" }),
-                "The cluster whose backup is meant. Defaults to the prefix's owner.",
+                text(),
+                CLUSTER,
             )
+            .query("at", text(), "Describes the last checkpoint that was complete at this time, in ISO 8601 or milliseconds.")
+            .query("latest", json!({ "type": "boolean" }), "Describes everything that is uploaded, instead of a checkpoint.")
             .response::<BackupStatus>(200),
+        operation(Method::GET, paths::BACKUP_CHECKPOINTS, "List checkpoints")
+            .query("from", text(), "The URL of another prefix.")
+            .query("cluster", text(), CLUSTER)
+            .response::<CheckpointList>(200),
+        operation(Method::POST, paths::BACKUP_CHECKPOINTS, "Request a checkpoint").response::<RequestedCheckpoint>(200),
+        operation(Method::POST, paths::BACKUP_REPAIR, "Repair a partition's objects")
+            .body::<RepairBackupRequest>(partition.clone())
+            .response::<BackupRepair>(200),
         operation(
             Method::POST,
             paths::BACKUP_VERIFY,
             "Read some segments and check their checksums",
         )
         .body::<VerifyBackupRequest>(
-            json!({ "topic_id": "AAAAAAAAAAAAAAAAAAAAAg", "partition": 0 }),
+            partition,
         )
         .response::<BackupVerification>(200),
         operation(

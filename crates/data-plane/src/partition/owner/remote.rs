@@ -46,6 +46,7 @@ impl RemoteView {
         let mut state = self.link.state.lock();
         (state.manifest, state.error) = (None, None);
         state.deletions = Vec::new();
+        state.checkpoint = None;
         // Lets the upload task end.
         self.link.wake.notify_waiters();
     }

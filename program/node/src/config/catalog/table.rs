@@ -53,6 +53,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         delete.topic.grace.ms log.dir.min.free.percent
         self.healing.broker.timeout.ms self.healing.interval.ms self.healing.mode
         remote.log.backup.interval.ms remote.log.cache.bytes remote.log.manager.task.interval.ms
+        remote.log.backup.all.topics remote.log.backup.retention.ms remote.log.restore.url
+        remote.log.manager.copy.max.bytes.per.second remote.log.manager.fetch.max.bytes.per.second
         remote.log.storage.system.enable remote.log.storage.url remote.log.upload.interval.ms
         replica.selector.class"),
     // Defaults of topics.
@@ -236,9 +238,9 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "confluent.tier. follower.fetch.last.tiered.offset.enable remote.fetch.max.wait.ms
         remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
         remote.log.index.file.cache.ttl.ms remote.log.manager.copier.thread.pool.size
-        remote.log.manager.copy.max.bytes.per.second remote.log.manager.copy.quota.window.num
+        remote.log.manager.copy.quota.window.num
         remote.log.manager.copy.quota.window.size.seconds
-        remote.log.manager.expiration.thread.pool.size remote.log.manager.fetch.max.bytes.per.second
+        remote.log.manager.expiration.thread.pool.size
         remote.log.manager.fetch.quota.window.num remote.log.manager.fetch.quota.window.size.seconds
         remote.log.manager.follower.thread.pool.size
         remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms

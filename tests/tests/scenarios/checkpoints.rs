@@ -1,0 +1,232 @@
+//! Restores to a point in time and into another prefix, takes a prefix back, and repairs damage.
+
+use anyhow::{Context as _, Result, ensure};
+use trimaran_api::rest::backup::{BackupCheckpoint, BackupStatus};
+use trimaran_tests::cluster::{Cluster, NodeName};
+
+use super::tiering::{
+    TOPIC, expect_no_objects, expect_records, fill_bucket, objects, replace_cluster,
+    restore_everything, run, url_of, wait_for_backup, with_bucket, write,
+};
+
+const BROKER: NodeName = NodeName::Broker(1);
+
+/// Writes a checkpoint, and returns its time.
+async fn checkpoint(cluster: &Cluster) -> Result<i64> {
+    let written: BackupCheckpoint =
+        serde_json::from_str(&run(cluster, "backup checkpoint --json").await?)?;
+    Ok(written.at.0)
+}
+
+async fn expect_rejection(cluster: &Cluster, command: &str, part: &str) -> Result<()> {
+    let error = run(cluster, command)
+        .await
+        .err()
+        .with_context(|| format!("`{command}` succeeded"))?;
+    let text = format!("{error:#}")
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    ensure!(text.contains(part), "{text}");
+    Ok(())
+}
+
+#[test]
+fn wrong_retention_and_deletion_are_undone_until_a_purge() {
+    with_bucket(2, async |cluster, bucket| {
+        run(
+            cluster,
+            "config set remote.log.backup.all.topics=true delete.topic.grace.ms=0",
+        )
+        .await?;
+        fill_bucket(cluster, 2).await?;
+        run(cluster, "topic create plain --partitions 1").await?;
+        write(cluster, "plain", 0..20).await?;
+        let before = checkpoint(cluster).await?;
+        run(cluster, "topic alter events --set retention.ms=365").await?;
+        run(cluster, "topic delete plain").await?;
+        expect_records(cluster, TOPIC, 100..100).await?;
+        checkpoint(cluster).await?;
+
+        let restore = format!("restore --yes --at {before} --topic");
+        expect_rejection(cluster, &format!("{restore} events"), "--as NAME").await?;
+        run(cluster, &format!("{restore} events --as old")).await?;
+        run(cluster, &format!("{restore} plain")).await?;
+        run(cluster, "topic delete events --purge").await?;
+        checkpoint(cluster).await?;
+        expect_rejection(cluster, &format!("{restore} events"), "has no topic").await?;
+        expect_records(cluster, "old", 0..100).await?;
+        expect_records(cluster, "plain", 0..20).await?;
+
+        run(cluster, "topic delete old").await?;
+        run(cluster, "topic delete plain").await?;
+        run(cluster, "config set remote.log.backup.retention.ms=0").await?;
+        expect_no_objects(&bucket.join("topics"), "").await
+    });
+}
+
+#[test]
+fn takeover_at_an_earlier_checkpoint_is_undone() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        let earlier = checkpoint(cluster).await?;
+        write(cluster, TOPIC, 100..200).await?;
+        checkpoint(cluster).await?;
+        cluster.kill_all()?;
+        let mut disks = Vec::new();
+        for name in cluster.names() {
+            let disk = cluster.node(name)?.data_path().to_owned();
+            std::fs::rename(&disk, disk.with_extension("production"))?;
+            disks.push(disk);
+        }
+        cluster.restart_all().await?;
+        run(
+            cluster,
+            &format!(
+                "restore --from {} --at {earlier} --yes --force",
+                url_of(bucket)
+            ),
+        )
+        .await?;
+        write(cluster, TOPIC, 100..110).await?;
+        checkpoint(cluster).await?;
+
+        cluster.kill_all()?;
+        for disk in disks {
+            std::fs::remove_dir_all(&disk)?;
+            std::fs::rename(disk.with_extension("production"), &disk)?;
+        }
+        cluster.restart_all().await?;
+        let report = restore_everything(cluster, bucket).await?;
+        ensure!(report.contains("belongs to this cluster again"), "{report}");
+        write(cluster, TOPIC, 200..210).await?;
+        wait_for_backup(cluster, &[210]).await?;
+        expect_records(cluster, TOPIC, 0..210).await
+    });
+}
+
+#[test]
+fn cluster_with_topics_reads_only_the_prefix_in_its_configuration() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        checkpoint(cluster).await?;
+        cluster.kill_all()?;
+        for name in cluster.names() {
+            cluster.node_mut(name)?.wipe()?;
+        }
+        cluster
+            .node(BROKER)?
+            .set("remote.log.storage.url", url_of(&bucket.join("other")))?;
+        cluster.restart_all().await?;
+        run(cluster, "topic create own").await?;
+        let restore = format!("restore --from {} --topic events --yes", url_of(bucket));
+        expect_rejection(cluster, &restore, "remote.log.restore.url").await?;
+        cluster.kill(BROKER)?;
+        cluster
+            .node(BROKER)?
+            .set("remote.log.restore.url", url_of(bucket))?;
+        cluster.restart(BROKER).await?;
+        run(cluster, &restore).await?;
+        std::fs::remove_dir_all(bucket.join("topics"))?;
+        expect_records(cluster, TOPIC, 0..100).await
+    });
+}
+
+#[test]
+fn repair_replaces_a_lost_manifest_and_corrupt_segments() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        run(
+            cluster,
+            "topic create local --partitions 1 --config remote.storage.enable=true",
+        )
+        .await?;
+        run(
+            cluster,
+            "topic create table --partitions 1 --config cleanup.policy=compact",
+        )
+        .await?;
+        for topic in ["local", "table"] {
+            write(cluster, topic, 0..20).await?;
+        }
+        let BackupStatus { topics, .. } = wait_for_backup(cluster, &[100, 20, 20]).await?;
+        let folder = |index: usize| bucket.join(format!("topics/{}/0", topics[index].topic_id));
+        cluster.kill(BROKER)?;
+        std::fs::remove_file(folder(0).join("manifest"))?;
+        for segment in [1, 2]
+            .into_iter()
+            .flat_map(|index| objects(&folder(index), ".segment"))
+        {
+            std::fs::write(segment, "garbage")?;
+        }
+        cluster.restart(BROKER).await?;
+        run(cluster, "backup repair").await?;
+
+        replace_cluster(cluster).await?;
+        std::fs::remove_dir_all(bucket.join("backups"))?;
+        restore_everything(cluster, bucket).await?;
+        for (topic, end) in [(TOPIC, 100), ("local", 20), ("table", 20)] {
+            expect_records(cluster, topic, 0..end).await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn damaged_backup_is_restored_only_on_request() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        checkpoint(cluster).await?;
+        replace_cluster(cluster).await?;
+        let mut second_base = i64::MAX;
+        for segment in objects(bucket, ".segment") {
+            match segment.file_name().context("no name")?.to_string_lossy()[..20].parse()? {
+                0 => std::fs::remove_file(&segment)?,
+                base => second_base = second_base.min(base),
+            }
+        }
+        let second_base = second_base.min(100);
+        let restore = format!("restore --from {} --yes --force", url_of(bucket));
+        expect_rejection(cluster, &restore, "--partial").await?;
+        ensure!(!wait_for_backup(cluster, &[100]).await?.is_own);
+        let report = run(cluster, &format!("{restore} --partial")).await?;
+        ensure!(
+            report.contains(&format!("the offsets 0 to {} are lost", second_base - 1)),
+            "{report}"
+        );
+        expect_records(cluster, TOPIC, second_base..100).await
+    });
+}
+
+#[test]
+fn offline_partition_does_not_stop_the_checkpoints_of_others() {
+    with_bucket(2, async |cluster, _| {
+        let admin = cluster.clients()?.1;
+        for (topic, broker) in [("offline", 2), ("online", 1)] {
+            admin
+                .create_topic(topic, 1, 1, &[("remote.storage.enable", "true")])
+                .await?;
+            admin.reassign(topic, 0, &[broker]).await?;
+            admin
+                .wait_for_replicas(topic, 0, &[broker], super::tiering::TIMEOUT)
+                .await?;
+            write(cluster, topic, 0..10).await?;
+        }
+        checkpoint(cluster).await?;
+        cluster.kill(NodeName::Broker(2))?;
+        write(cluster, "online", 10..20).await?;
+        wait_for_backup(cluster, &[10, 20]).await?;
+        expect_rejection(
+            cluster,
+            "restore --yes --topic offline --as a",
+            "the last consistent one",
+        )
+        .await?;
+        run(cluster, "restore --yes --topic online --as b").await?;
+        cluster
+            .wait_for_output("health", &["no consistent checkpoints"])
+            .await?;
+        cluster.restart(NodeName::Broker(2)).await?;
+        expect_records(cluster, "b", 0..20).await
+    });
+}

@@ -1,0 +1,64 @@
+"""A drill beside a running cluster, an undone mistake, a repair, and the limits on rates."""
+
+from pathlib import Path
+
+import pytest
+from chaos import records
+from chaos.records import read_values
+
+from tiering.cluster import TIERED, Store, TieredCluster, new_store, run_cluster
+from tiering.guide import Guide, Section
+
+ORDERS, PAYMENTS = "orders", "payments"
+RETENTION = "remote.log.backup.retention.ms=3600000"
+
+
+@pytest.mark.short
+def test_drill_only_reads_the_backup_of_a_running_cluster(tmp_path: Path, cluster: TieredCluster, store: Store) -> None:
+    cluster.cli("config", "set", RETENTION)
+    cluster.create_topic(ORDERS, TIERED)
+    cluster.create_topic(PAYMENTS, {})
+    # So many segments need a page.
+    orders, payments = cluster.fill(ORDERS, 600), cluster.fill(PAYMENTS, 50)
+    records.commit(cluster.endpoints, "billing", PAYMENTS, 20)
+    Guide(cluster).run(Section.ALL_TOPICS)
+    with new_store(store.bucket) as other, run_cluster(tmp_path / "drill", other) as drill:
+        Guide(drill, URL=cluster.location).run(Section.RESTORE)
+        requests = [exchange for exchange in other.proxy.exchanges if store.prefix in exchange.path]
+        assert {request.method for request in requests} == {"GET"}
+        assert any(request.path.endswith(".page") for request in requests)
+        assert read_values(drill.endpoints, ORDERS) == orders
+        assert read_values(drill.endpoints, PAYMENTS) == payments
+        assert records.committed(drill.endpoints, "billing", PAYMENTS) == 20
+        assert [exchange for exchange in other.proxy.exchanges if store.prefix in exchange.path] == requests
+    orders += cluster.fill(ORDERS, 10)
+    cluster.wait_for_backup([ORDERS])
+    assert read_values(cluster.endpoints, ORDERS) == orders
+
+
+def test_deleted_records_are_restored_from_a_repaired_backup(cluster: TieredCluster, store: Store) -> None:
+    cluster.cli("config", "set", RETENTION)
+    cluster.create_topic(ORDERS, TIERED)
+    values = cluster.fill(ORDERS, 600)
+    cluster.wait_until_trimmed(ORDERS)
+    cluster.wait_for_backup([ORDERS])
+    for key in store.bucket.sizes(cluster.folder(ORDERS)):
+        if key.endswith((".page", "manifest")):
+            store.bucket.delete(key)
+    Guide(cluster).run(Section.REPAIR)
+    before = cluster.json("backup", "checkpoint")["at"]
+    cluster.cli("topic", "delete-records", ORDERS, "--partition=0", "--before=600")
+    cluster.cli("backup", "checkpoint")
+    Guide(cluster, TIME=str(before)).run(Section.UNDO)
+    assert read_values(cluster.endpoints, "orders-restored") == values
+
+
+def test_uploads_wait_for_the_copy_rate(cluster: TieredCluster) -> None:
+    rate = "remote.log.manager.copy.max.bytes.per.second"
+    cluster.cli("config", "set", f"{rate}=1")
+    cluster.create_topic(ORDERS, TIERED)
+    cluster.fill(ORDERS, 200)
+    cluster.wait_for_failure("not written yet", "backup", "checkpoint", "--wait=5s")
+    assert len(cluster.remote_segments(ORDERS)) <= 1
+    cluster.cli("config", "unset", rate)
+    cluster.wait_for_backup([ORDERS])
