@@ -1,10 +1,12 @@
 """A drill beside a running cluster, an undone mistake, a repair, and the limits on rates."""
 
+import time
 from pathlib import Path
 
 import pytest
 from chaos import records
-from chaos.records import read_values
+from chaos.records import read_values, wait_for
+from confluent_kafka import Producer
 
 from tiering.cluster import TIERED, Store, TieredCluster, new_store, run_cluster
 from tiering.guide import Guide, Section
@@ -62,3 +64,16 @@ def test_uploads_wait_for_the_copy_rate(cluster: TieredCluster) -> None:
     assert len(cluster.remote_segments(ORDERS)) <= 1
     cluster.cli("config", "unset", rate)
     cluster.wait_for_backup([ORDERS])
+
+
+def test_restore_turns_off_a_retention_that_would_delete_most_of_a_page(cluster: TieredCluster) -> None:
+    cluster.cli("config", "set", RETENTION)
+    cluster.create_topic(ORDERS, {**TIERED, "retention.ms": 3_600_000})
+    producer = Producer(records.client_settings(cluster.endpoints, {"batch.size": 4096}))
+    # These records expire in 30 seconds, and share their page with newer ones.
+    records.send(producer, ORDERS, [{"value": bytes(1000), "timestamp": int(time.time() - 3570) * 1000}] * 350)
+    cluster.fill(ORDERS, 250)
+    before = cluster.json("backup", "checkpoint")["at"]
+    wait_for("the expiry", lambda: cluster.offsets(ORDERS).start > 300, True)
+    assert "so it is turned off" in Guide(cluster, TIME=str(before)).run(Section.UNDO)
+    assert len(read_values(cluster.endpoints, "orders-restored")) == 600

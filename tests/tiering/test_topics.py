@@ -175,21 +175,20 @@ def test_java_client_reads_and_searches_the_bucket(cluster: TieredCluster) -> No
     assert [line.encode() for line in lines[5:]] == [*values, b"local"]
 
 
-def test_latest_uploads_are_restored_with_an_aborted_transaction_and_a_lowered_offset(tmp_path: Path, store: Store) -> None:
+def test_single_topic_is_restored_with_a_commit_behind_an_open_transaction(tmp_path: Path, store: Store) -> None:
     with run_cluster(tmp_path / "old", store) as old:
         for topic in (ORDERS, PAYMENTS):
             old.create_topic(topic, TIERED)
         orders, payments = old.fill(ORDERS, 100), old.fill(PAYMENTS, 100)
-        # The second transaction stays open, so the bucket gets the record of the first, but not its marker.
+        # The second transaction stays open, so only the checkpoints get the marker of the first.
         first, _second = (begin_transaction(old, name) for name in ("first", "second"))
         first.commit_transaction(RECOVERY_SECONDS)
         records.commit(old.endpoints, "billing", ORDERS, 103)
         old.wait_for_backup([ORDERS, PAYMENTS])
         (saved,) = old.json("backup", "status", "--latest")["topics"][0]["partitions"]
-        assert [it["first_offset"] for it in saved["open_transactions"]] == [100]
+        assert [it["first_offset"] for it in saved["open_transactions"]] == [101]
         old.destroy()
 
-    # The checkpoint has that marker, and so keeps the first transaction.
     with new_store(store.bucket) as other, run_cluster(tmp_path / "copy", other) as copy:
         Guide(copy, URL=old.location).run(Section.RESTORE_TOPIC)
         assert read_values(copy.endpoints, ORDERS) == [*orders, b"first"]
@@ -197,12 +196,11 @@ def test_latest_uploads_are_restored_with_an_aborted_transaction_and_a_lowered_o
 
     with run_cluster(tmp_path / "new", store) as new:
         report = restore(partial(new.cli, "restore", "--from", new.location, "--topic", ORDERS, "--latest", "--yes"))
-        assert f"{ORDERS}-0: producer {saved['open_transactions'][0]['producer_id']}, from offset 100" in report
-        assert "lowered to their end: 1" in report
+        assert f"{ORDERS}-0: producer {saved['open_transactions'][0]['producer_id']}, from offset 101" in report
         assert [topic for topic in new.get("/topics") if not topic.startswith("__")] == [ORDERS]
-        assert records.committed(new.endpoints, "billing", ORDERS) == new.offsets(ORDERS).stop == 102
+        assert records.committed(new.endpoints, "billing", ORDERS) == new.offsets(ORDERS).stop - 1 == 103
         begin_transaction(new, "first").commit_transaction(RECOVERY_SECONDS)
-        wait_for("the new transaction", partial(read_values, new.endpoints, ORDERS), [*orders, b"first"])
+        wait_for("the new transaction", partial(read_values, new.endpoints, ORDERS), [*orders, b"first", b"first"])
         new.wait_for_backup([ORDERS])
         new.cli("restore", "--from", new.location, "--topic", PAYMENTS, "--yes")
         assert read_values(new.endpoints, PAYMENTS) == payments

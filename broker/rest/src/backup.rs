@@ -2,7 +2,7 @@
 
 use axum::routing::{get, post};
 use trimaran_api::rest::backup::{
-    BackupQuery, RepairBackupRequest, RestoreRequest, VerifyBackupRequest,
+    BackupQuery, PurgeBackupRequest, RepairBackupRequest, RestoreRequest, VerifyBackupRequest,
 };
 use trimaran_api::{paths, time_text};
 
@@ -16,6 +16,7 @@ pub(super) fn routes() -> DocumentedRoutes {
     DocumentedRoutes::new()
         .route(paths::BACKUP, get(status))
         .route(paths::BACKUP_VERIFY, post(verify))
+        .route(paths::BACKUP_PURGE, post(purge))
         .route(paths::BACKUP_REPAIR, post(repair))
         .route(
             paths::BACKUP_CHECKPOINTS,
@@ -52,6 +53,13 @@ async fn repair(
     StrictBody(request): StrictBody<RepairBackupRequest>,
 ) -> HttpResult {
     json_response(&ops.backup.repair_backup(&context, request).await?)
+}
+
+async fn purge(
+    Caller { ops, context, .. }: Caller,
+    StrictBody(request): StrictBody<PurgeBackupRequest>,
+) -> HttpResult {
+    json_response(&ops.backup.purge_backup(&context, &request.topic).await?)
 }
 
 async fn verify(

@@ -10,14 +10,15 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use trimaran_api::paths;
-use trimaran_api::rest::backup::{BackupQuery, BackupStatus};
+use trimaran_api::rest::backup::{BackupQuery, BackupStatus, PurgeBackupRequest, PurgedBackups};
 use trimaran_types::{Timestamp, TopicName};
 
+use crate::confirmation::require_confirmation;
 use crate::connection::Connection;
 use crate::consume::parse_time;
 use crate::failure::Result;
 use crate::output::Printer;
-use crate::steps::STEP_TIMEOUT;
+use crate::steps::{STEP_TIMEOUT, post_step};
 pub(crate) use restore::RestoreArguments;
 
 /// The examples in `trimaran backup --help`.
@@ -83,6 +84,14 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         only_missing: bool,
     },
+    /// Delete the records of a topic that only the backup has, from all checkpoints.
+    Purge {
+        /// The name of the deleted topic. An existing topic of this name is not affected.
+        topic: TopicName,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Download every segment, and check its checksums. Exits with 1 if an object is missing or corrupt.
     Verify {
         /// Verify only this topic.
@@ -124,6 +133,22 @@ impl BackupCommand {
                 topic,
                 only_missing,
             } => repair::run(topic_query(topic), only_missing, connection, &mut printer).await,
+            Self::Purge { topic, yes } => {
+                require_confirmation(
+                    yes,
+                    &format!("purge '{topic}' from the backup"),
+                    "it can no longer be restored",
+                )?;
+                let request = PurgeBackupRequest { topic };
+                let purged: PurgedBackups =
+                    post_step(connection, paths::BACKUP_PURGE, &request, |_| true).await?;
+                printer.result(&purged, |_| {
+                    format!(
+                        "the deleted topics named '{}' have left the backup",
+                        request.topic
+                    )
+                })
+            }
             Self::Verify { topic } => {
                 let status = fetch_status(connection, &topic_query(topic)).await?;
                 verify::run(&status, connection, &mut printer).await

@@ -91,6 +91,15 @@ impl RestoreArguments {
         let total = Self::restore(connection, &request, &bar).await;
         bar.finish_and_clear();
         let mut total = total?;
+        if self.from.is_none()
+            && self.new_name.is_none()
+            && total.topics.is_empty()
+            && total.restored_groups == 0
+        {
+            return Err(Failure::failed("the topic exists, so nothing was restored")
+                .with_note(total.warnings.join("\n"))
+                .try_next("the same command with --as NAME"));
+        }
         if self.new_name.is_none() {
             total
                 .warnings

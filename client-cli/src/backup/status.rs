@@ -31,6 +31,12 @@ pub(super) fn format_status(status: &BackupStatus, with_partitions: bool) -> Str
         "Topics that need remote.storage.enable or remote.log.backup.all.topics, and that a restore creates empty",
         &topics_without_records(&status.topics),
     );
+    let frozen = status.topics.iter().filter(|topic| topic.is_frozen);
+    let frozen: Vec<String> = frozen.map(|topic| topic.name.to_string()).collect();
+    report.section(
+        "Topics with remote.log.copy.disable, whose newer records are not in the backup",
+        &frozen,
+    );
     report.section(
         "Topics that were created after the checkpoint",
         &later_topics(status),

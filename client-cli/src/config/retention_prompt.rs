@@ -24,7 +24,7 @@ const ESTIMATE_TIMEOUT: Duration = Duration::from_secs(10);
 const CONCURRENCY: usize = 8;
 
 /// Asks for confirmation if the entries delete more than half of a topic's records, and fails only if
-/// the user declines. Sends no request without a terminal, or for the settings of a single broker.
+/// the user declines. Sends no request without a terminal. A broker's setting is judged as if it led all topics.
 pub(crate) async fn confirm_retention(
     connection: &Connection,
     owner: &ConfigResource,
@@ -33,6 +33,7 @@ pub(crate) async fn confirm_retention(
     if !is_interactive() {
         return Ok(());
     }
+    confirm_backup_retention(entries)?;
     let Some(change) = RetentionChange::new(owner.source(), entries) else {
         return Ok(());
     };
@@ -56,6 +57,24 @@ pub(crate) async fn confirm_retention(
     )
 }
 
+/// A history of less than an hour is usually a number in the wrong unit.
+fn confirm_backup_retention(entries: &[ConfigEntry]) -> Result {
+    let entry = entries
+        .iter()
+        .find(|entry| entry.name == "remote.log.backup.retention.ms");
+    let retention = entry
+        .and_then(|entry| entry.value.as_ref()?.parse().ok())
+        .map(Duration::from_millis);
+    let Some(retention) = retention.filter(|retention| retention.as_secs() < 3_600) else {
+        return Ok(());
+    };
+    let action = format!(
+        "keep checkpoints for only {}",
+        humantime::format_duration(retention)
+    );
+    require_confirmation(false, &action, "older ones will be deleted permanently")
+}
+
 /// Appends to `warnings`, so that a timeout or one topic's error keeps the results of other topics.
 async fn collect_warnings(
     connection: &Connection,
@@ -65,8 +84,7 @@ async fn collect_warnings(
 ) -> Result {
     let topics: Vec<TopicName> = match owner {
         ConfigResource::Topic(topic) => vec![topic.clone()],
-        ConfigResource::Broker(_) => Vec::new(),
-        ConfigResource::Cluster => {
+        ConfigResource::Broker(_) | ConfigResource::Cluster => {
             let list: TopicSummaryList = connection.get(paths::SUMMARY_TOPICS, &[]).await?;
             list.topics
                 .into_iter()

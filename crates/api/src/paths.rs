@@ -152,6 +152,8 @@ pub const BACKUP_VERIFY: &str = "/v1/backup/verify";
 pub const BACKUP_CHECKPOINTS: &str = "/v1/backup/checkpoints";
 /// `POST` has a partition's leader repair its objects.
 pub const BACKUP_REPAIR: &str = "/v1/backup/repair";
+/// `POST` deletes the objects of topics that only the backup has.
+pub const BACKUP_PURGE: &str = "/v1/backup/purge";
 /// `POST` runs one broker's part of a checkpoint or a repair, for another broker.
 pub const BACKUP_STEPS: &str = "/v1/backup-steps";
 /// `POST` performs the next step of a restore from the bucket.

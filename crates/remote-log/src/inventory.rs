@@ -104,17 +104,17 @@ impl Bucket {
         Ok(inventory)
     }
 
-    /// Adds the offsets between two leaves to the damage, as if an object with them were lost.
-    pub fn add_gaps(&self, id: TopicIdPartition, inventory: &mut Inventory) {
-        let pairs = inventory
-            .leaves
-            .windows(2)
-            .filter(|pair| pair[0].end < pair[1].base);
-        let gaps: Vec<_> = pairs
-            .map(|pair| RemoteSegment {
-                base: pair[0].end,
-                end: pair[1].base,
-                ..pair[0]
+    /// Adds the offsets from `start` on that no leaf has to the damage, as if an object with them were lost.
+    pub fn add_gaps(&self, id: TopicIdPartition, start: Offset, inventory: &mut Inventory) {
+        let ends = std::iter::once(start).chain(inventory.leaves.iter().map(|leaf| leaf.end));
+        let separated = ends
+            .zip(&inventory.leaves)
+            .filter(|(end, next)| *end < next.base);
+        let gaps: Vec<_> = separated
+            .map(|(base, next)| RemoteSegment {
+                base,
+                end: next.base,
+                ..*next
             })
             .collect();
         for gap in gaps {

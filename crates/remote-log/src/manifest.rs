@@ -208,6 +208,19 @@ impl Manifest {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }
 
+    /// Returns whether this snapshot has later records than `manifest`, and no truncation has removed them since.
+    pub fn continues(&self, manifest: &Self) -> bool {
+        let last = Offset(manifest.end.0 - 1);
+        let is_current = self.revision >= manifest.revision
+            || self.unstable_from.is_some_and(|from| from <= manifest.end);
+        self.kind == manifest.kind
+            && self.end > manifest.end
+            && is_current
+            && manifest
+                .epoch_at(last)
+                .is_none_or(|epoch| self.epoch_at(last) == Some(epoch))
+    }
+
     /// Returns the leader epoch of the record at `offset`.
     pub(crate) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         let entry = self.epochs.iter().rfind(|entry| entry.start <= offset);
@@ -223,7 +236,10 @@ impl Manifest {
     pub(crate) fn gap(&self, local_start: Offset) -> Option<Range<Offset>> {
         let bases = self.segments.iter().skip(1).map(|it| it.base);
         let between = self.segments.iter().zip(bases.chain([local_start]));
-        let mut gaps = between.map(|(segment, next)| segment.end..next);
+        let leading = self.segments.first().map(|first| self.start..first.base);
+        let mut gaps = leading
+            .into_iter()
+            .chain(between.map(|(segment, next)| segment.end..next));
         gaps.find(|gap| gap.start < gap.end)
     }
 

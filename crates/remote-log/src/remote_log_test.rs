@@ -530,10 +530,37 @@ async fn repair_rebuilds_a_lost_manifest_and_a_lost_page_from_the_segments() {
     let mut repair = Repair::begin(&bucket, ID, LeaderEpoch(2), ManifestKind::Tiered, NOW)
         .await
         .unwrap();
-    repair.extend(Offset(90)).await.unwrap();
+    repair.extend(Offset(90), Offset::ZERO).await.unwrap();
     for (page, _) in repair.find_damage(&[]).await.unwrap() {
         let substitutes = repair.find_substitutes(&page).await.unwrap();
         repair.replace(&page, substitutes);
     }
     assert_eq!(repair.finish().await.unwrap().segments, expected);
+}
+
+#[tokio::test]
+async fn repair_uses_restored_segments_and_leaves_a_gap_for_unusable_ones() {
+    for (restored_end, gap) in [(1, None), (0, Some(Offset(0)..Offset(1)))] {
+        let bucket = bucket_of(&StoreClient::in_memory(), "a");
+        for (offset, cluster) in [(0, "earlier"), (1, "a")] {
+            let mut builder = SegmentBuilder::new(
+                Offset(offset),
+                Origin::Log(ClusterIdentity(cluster.to_owned())),
+            );
+            builder.push(batch(offset, 0).into_bytes());
+            bucket
+                .upload(ID, &mut builder.finish(Vec::new(), LeaderEpoch(0), NOW))
+                .await
+                .unwrap();
+        }
+        let mut repair = Repair::begin(&bucket, ID, LeaderEpoch(2), ManifestKind::Tiered, NOW)
+            .await
+            .unwrap();
+        repair
+            .extend(Offset(2), Offset(restored_end))
+            .await
+            .unwrap();
+        assert_eq!(repair.manifest.start, Offset::ZERO);
+        assert_eq!(repair.manifest.gap(Offset(2)), gap);
+    }
 }

@@ -72,11 +72,16 @@ impl Repair {
         })
     }
 
-    /// Lists the objects that continue the manifest up to `local_start`.
+    /// Lists the objects that continue the manifest up to `local_start`. Those before `restored_end` may be another
+    /// cluster's. An object that cannot be used leaves a gap.
     ///
     /// # Errors
     /// Fails if the store does.
-    pub async fn extend(&mut self, local_start: Offset) -> Result<(), RemoteError> {
+    pub async fn extend(
+        &mut self,
+        local_start: Offset,
+        restored_end: Offset,
+    ) -> Result<(), RemoteError> {
         let last = self
             .manifest
             .segments
@@ -88,15 +93,20 @@ impl Repair {
             .iter()
             .filter_map(|name| RemoteSegment::parse_name(name));
         let bases: BTreeSet<Offset> = names.map(|(base, ..)| base).collect();
+        let start = match bases.range(first..).next() {
+            Some(lowest) if self.manifest.segments.is_empty() => *lowest,
+            _ => self.manifest.start,
+        };
         for base in bases {
             if self.manifest.end >= local_start || base >= local_start {
                 break;
             }
             if (base == first || base >= self.manifest.end)
-                && let Some(upload) = self.find_segment(base, None).await?
+                && let Some(upload) = self.find_segment(base, None, restored_end).await?
                 && upload.segment.end > self.manifest.end
             {
                 self.manifest.append(&upload);
+                self.manifest.start = start;
                 self.manifest.leader_epoch =
                     self.manifest.leader_epoch.max(upload.segment.leader_epoch);
             }
@@ -138,7 +148,9 @@ impl Repair {
         let mut substitutes = Vec::new();
         let mut next = damaged.base;
         while next < damaged.end
-            && let Some(upload) = self.find_segment(next, Some(damaged)).await?
+            && let Some(upload) = self
+                .find_segment(next, Some(damaged), Offset(i64::MAX))
+                .await?
         {
             next = upload.segment.end.min(damaged.end);
             substitutes.push(RemoteSegment {
@@ -172,6 +184,7 @@ impl Repair {
         &self,
         base: Offset,
         within: Option<&RemoteSegment>,
+        restored_end: Offset,
     ) -> Result<Option<SegmentUpload>, RemoteError> {
         let epoch_max = within.map_or(self.leader_epoch, |damaged| damaged.leader_epoch);
         let known = self.manifest.start..within.map_or(self.manifest.end, |damaged| damaged.end);
@@ -193,7 +206,9 @@ impl Repair {
                 continue;
             };
             let is_of_this_log = match origin {
-                Origin::Log(cluster) => within.is_some() || cluster == *self.bucket.cluster(),
+                Origin::Log(cluster) => {
+                    upload.segment.end <= restored_end || cluster == *self.bucket.cluster()
+                }
                 Origin::Unknown => true,
                 Origin::Derived => false,
             };

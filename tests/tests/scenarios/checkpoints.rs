@@ -5,7 +5,7 @@ use trimaran_api::rest::backup::{BackupCheckpoint, BackupStatus};
 use trimaran_tests::cluster::{Cluster, NodeName};
 
 use super::tiering::{
-    TOPIC, expect_no_objects, expect_records, fill_bucket, objects, replace_cluster,
+    TIMEOUT, TOPIC, expect_no_objects, expect_records, fill_bucket, objects, replace_cluster,
     restore_everything, run, url_of, wait_for_backup, with_bucket, write,
 };
 
@@ -55,6 +55,13 @@ fn wrong_retention_and_deletion_are_undone_until_a_purge() {
         run(cluster, "topic delete events --purge").await?;
         checkpoint(cluster).await?;
         expect_rejection(cluster, &format!("{restore} events"), "has no topic").await?;
+        run(cluster, "backup purge plain --yes").await?;
+        expect_rejection(
+            cluster,
+            &format!("{restore} plain --as again"),
+            "has no topic",
+        )
+        .await?;
         expect_records(cluster, "old", 0..100).await?;
         expect_records(cluster, "plain", 0..20).await?;
 
@@ -208,7 +215,7 @@ fn offline_partition_does_not_stop_the_checkpoints_of_others() {
                 .await?;
             admin.reassign(topic, 0, &[broker]).await?;
             admin
-                .wait_for_replicas(topic, 0, &[broker], super::tiering::TIMEOUT)
+                .wait_for_replicas(topic, 0, &[broker], TIMEOUT)
                 .await?;
             write(cluster, topic, 0..10).await?;
         }
@@ -228,5 +235,93 @@ fn offline_partition_does_not_stop_the_checkpoints_of_others() {
             .await?;
         cluster.restart(NodeName::Broker(2)).await?;
         expect_records(cluster, "b", 0..20).await
+    });
+}
+
+#[test]
+fn takeover_keeps_the_objects_that_it_does_not_use_and_reports_them() {
+    with_bucket(1, async |cluster, bucket| {
+        run(cluster, "topic create plain --partitions 1").await?;
+        write(cluster, "plain", 0..10).await?;
+        let earlier = checkpoint(cluster).await?;
+        run(
+            cluster,
+            "topic alter plain --set remote.storage.enable=true",
+        )
+        .await?;
+        fill_bucket(cluster, 1).await?;
+        wait_for_backup(cluster, &[100, 10]).await?;
+        replace_cluster(cluster).await?;
+        let segments = objects(bucket, ".segment");
+        run(
+            cluster,
+            &format!(
+                "restore --from {} --at {earlier} --yes --force",
+                url_of(bucket)
+            ),
+        )
+        .await?;
+        cluster
+            .wait_for_output("health", &["such as 'events'"])
+            .await?;
+        run(cluster, "config set delete.topic.grace.ms=2000").await?;
+        run(cluster, "topic delete plain").await?;
+        wait_for_backup(cluster, &[100]).await?;
+        checkpoint(cluster).await?;
+        ensure!(objects(bucket, ".segment") == segments);
+        run(cluster, "config set remote.log.backup.retention.ms=0").await?;
+        run(cluster, "backup purge events --yes").await?;
+        expect_no_objects(bucket, ".segment").await
+    });
+}
+
+#[test]
+fn corrupt_copy_fails_a_restore_without_pinning_its_checkpoint() {
+    with_bucket(1, async |cluster, bucket| {
+        let corrupt = || {
+            objects(bucket, ".segment")
+                .iter()
+                .try_for_each(|path| std::fs::write(path, "garbage"))
+        };
+        run(
+            cluster,
+            "topic create table --partitions 1 --config cleanup.policy=compact",
+        )
+        .await?;
+        write(cluster, "table", 0..10).await?;
+        checkpoint(cluster).await?;
+        corrupt()?;
+        let restore = "restore --topic table --as copy --yes";
+        expect_rejection(cluster, restore, "is corrupt").await?;
+        write(cluster, "table", 10..20).await?;
+        checkpoint(cluster).await?;
+        run(
+            cluster,
+            "topic alter table --set remote.log.copy.disable=true",
+        )
+        .await?;
+        checkpoint(cluster).await?;
+        // An idle partition replaces a lost snapshot.
+        objects(bucket, ".snapshot")
+            .iter()
+            .try_for_each(std::fs::remove_file)?;
+        checkpoint(cluster).await?;
+        let report = run(cluster, restore).await?;
+        ensure!(
+            report.contains("'table' lacks its records since"),
+            "{report}"
+        );
+        expect_records(cluster, "copy", 0..20).await?;
+
+        replace_cluster(cluster).await?;
+        corrupt()?;
+        let takeover = format!(
+            "restore --from {} --topic table --yes --force",
+            url_of(bucket)
+        );
+        expect_rejection(cluster, &takeover, "is corrupt").await?;
+        run(cluster, &format!("{takeover} --partial")).await?;
+        write(cluster, "table", 20..30).await?;
+        expect_records(cluster, "table", 20..30).await
     });
 }

@@ -232,7 +232,8 @@ fn outdated_leader_does_not_abort_a_transaction_whose_marker_is_not_uploaded() {
         // Uploads stop at this transaction, and so before the marker of the other.
         OpenTransaction::begin(cluster, "open", 0).await?;
         committed.end(true).await?;
-        wait_for_backup(cluster, &[1]).await?;
+        // Only the checkpoint has all three offsets.
+        wait_for_backup(cluster, &[3]).await?;
         admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
         lead_from_the_copy(cluster, &admin).await?;
         cluster

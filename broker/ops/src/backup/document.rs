@@ -22,9 +22,11 @@ use super::settings::inherited_retention;
 /// How long the objects of a purged topic are deleted again, in case a leader was still uploading.
 const PURGE_MS: i64 = 10 * 60_000;
 
+pub(super) const BACKUPS_FOLDER: &str = "backups";
+
 /// Returns the key of a cluster's backup.
 pub(super) fn backup_key(cluster: &ClusterIdentity) -> String {
-    format!("backups/{cluster}")
+    format!("{BACKUPS_FOLDER}/{cluster}")
 }
 
 /// Everything that a restore needs, apart from the manifests and segments.
@@ -43,6 +45,9 @@ pub(super) struct Backup {
     /// Empty inside a checkpoint.
     #[serde(default)]
     pub history: History,
+    /// The previous owner of the prefix, once its remaining topics are listed here.
+    #[serde(default)]
+    pub predecessor: Option<ClusterIdentity>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,6 +141,7 @@ impl Backup {
             purges: Vec::new(),
             offsets: None,
             history: History::default(),
+            predecessor: None,
         }
     }
 
@@ -175,6 +181,7 @@ impl Backup {
             purges: self.purges,
             offsets: self.offsets,
             history: self.history,
+            predecessor: self.predecessor,
             ..Self::of(image, now)
         };
         next.history.expire(earliest);
@@ -229,6 +236,29 @@ impl Backup {
             "a listed topic would lose its objects"
         );
         next
+    }
+
+    /// Lists the topics that a takeover has left in the prefix, so that they expire or are reported as set aside.
+    pub(super) fn inherit(&mut self, cluster: ClusterIdentity, backup: Self) {
+        let topics = self.topics.iter().map(|topic| topic.topic_id);
+        let known: BTreeSet<TopicId> = topics
+            .chain(self.purges.iter().map(|(id, _)| *id))
+            .collect();
+        let remaining = backup
+            .topics
+            .into_iter()
+            .filter(|topic| !known.contains(&topic.topic_id));
+        self.topics.extend(remaining.map(|topic| SavedTopic {
+            deleted_at: None,
+            ..topic
+        }));
+        self.purges.extend(
+            backup
+                .purges
+                .into_iter()
+                .filter(|(id, _)| !known.contains(id)),
+        );
+        self.predecessor = Some(cluster);
     }
 
     pub(super) fn topic(&self, id: TopicId) -> Option<&SavedTopic> {

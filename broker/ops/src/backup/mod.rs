@@ -2,7 +2,7 @@
 //!
 //! Leaders upload the records. One broker, the `writer`, saves the `document` with the metadata and the `offsets`
 //! of groups. When its `schedule` is due, it takes a `cut` with every `participant`, and records the `checkpoint`
-//! (ADR 0064). `status`, `verification` and `restore` are the operations, which read a `source`. `problems` and
+//! (ADR 0064). `status`, `verification`, `purge` and `restore` are the operations, which read a `source`. `problems` and
 //! `metrics` report on this broker.
 
 mod checkpoint;
@@ -12,6 +12,7 @@ mod metrics;
 mod offsets;
 mod participant;
 mod problems;
+mod purge;
 mod restore;
 mod schedule;
 mod settings;

@@ -84,8 +84,8 @@ impl BackupOps {
             problems.push(problem(
                 Severity::Note,
                 format!("the bucket keeps topics that the cluster lacks: {count}, such as '{name}'"),
-                "they left the metadata without a deletion that this broker saw",
-                "restore each with 'trimaran restore --topic', and then delete those that you do not need",
+                "they left the metadata without a deletion that this broker saw, or were newer than a restored checkpoint",
+                "restore each with 'trimaran restore --topic', or delete it with 'trimaran backup purge'",
                 0,
             ));
         }

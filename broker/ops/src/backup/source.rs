@@ -14,7 +14,7 @@ use trimaran_remote_log::{
 use trimaran_types::{Timestamp, TopicId, TopicIdPartition};
 
 use super::checkpoint::{Checkpoint, HistoryEntry, checkpoint_folder, checkpoint_key};
-use super::document::{Backup, SavedTopic, backup_key};
+use super::document::{BACKUPS_FOLDER, Backup, SavedTopic, backup_key};
 use super::{BackupOps, conflict, format_time};
 use crate::OpResult;
 
@@ -121,8 +121,30 @@ fn topic_ids(topics: &[SavedTopic]) -> BTreeSet<TopicId> {
     topics.iter().map(|topic| topic.topic_id).collect()
 }
 
+/// Returns the prefix's owner, unless that object is damaged.
+pub(super) async fn read_owner(bucket: &Bucket) -> OpResult<Option<Owner>> {
+    match bucket.owner().await {
+        Err(error) if error.is_damage() => Ok(None),
+        result => Ok(result?.map(|stored| stored.value)),
+    }
+}
+
+/// Returns the end of an error message, which names the other clusters with a backup in the prefix.
+pub(super) async fn other_backups(bucket: &Bucket) -> OpResult<String> {
+    let mut names = bucket.names(BACKUPS_FOLDER).await?;
+    names.remove(&bucket.cluster().0);
+    let options: Vec<String> = names
+        .iter()
+        .map(|name| format!("--cluster {name}"))
+        .collect();
+    Ok(match options.is_empty() {
+        true => String::new(),
+        false => format!("; an earlier owner's backup needs {}", options.join(" or ")),
+    })
+}
+
 /// Returns the cluster that a request names, or else the one with the prefix's latest backup.
-pub(super) fn select_cluster(
+pub(super) async fn select_cluster(
     bucket: &Bucket,
     owner: Option<&Owner>,
     named: Option<&str>,
@@ -131,7 +153,11 @@ pub(super) fn select_cluster(
         return match owner {
             Some(owner) => Ok(owner.backed_up_cluster().clone()),
             None if bucket.is_read_only() => {
-                Err(conflict(format!("{} has no backup", bucket.location())))
+                let advice = other_backups(bucket).await?;
+                Err(conflict(format!(
+                    "{} has no backup of a known owner{advice}",
+                    bucket.location()
+                )))
             }
             None => Ok(bucket.cluster().clone()),
         };
@@ -286,7 +312,7 @@ impl Source {
         id: TopicIdPartition,
     ) -> Result<Option<Manifest>, RemoteError> {
         let Some((_, checkpoint)) = self.checkpoint_of(topic) else {
-            return self.latest_manifest(topic, id).await;
+            return self.longest_manifest(topic, id).await;
         };
         match checkpoint.snapshot(id) {
             Some(snapshot) => self.bucket.snapshot(id, snapshot.id).await.map(Some),
@@ -294,7 +320,28 @@ impl Source {
         }
     }
 
-    /// Returns the manifest with everything that the cluster has uploaded.
+    /// Returns the latest manifest, or the newest snapshot if that has more: the records behind an open
+    /// transaction, or those that an old version of the manifest omits.
+    async fn longest_manifest(
+        &self,
+        topic: &SavedTopic,
+        id: TopicIdPartition,
+    ) -> Result<Option<Manifest>, RemoteError> {
+        let Some(manifest) = self.latest_manifest(topic, id).await? else {
+            return Ok(None);
+        };
+        let snapshot = self.bucket.newest_snapshot(id, &manifest.cluster).await?;
+        let longer = snapshot.filter(|snapshot| snapshot.continues(&manifest));
+        Ok(Some(match longer {
+            Some(mut snapshot) => {
+                snapshot.advance_start(manifest.start);
+                snapshot
+            }
+            None => manifest,
+        }))
+    }
+
+    /// Returns the manifest that the cluster's leader last wrote.
     pub(super) async fn latest_manifest(
         &self,
         topic: &SavedTopic,

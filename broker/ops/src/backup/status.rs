@@ -2,17 +2,17 @@
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use trimaran_api::rest::backup::{
-    BackupPartition, BackupQuery, BackupStatus, BackupTopic, BackupTransaction, CheckpointList,
-    RequestedCheckpoint,
+    BackupPartition, BackupQuery, BackupRecords, BackupStatus, BackupTopic, BackupTransaction,
+    CheckpointList, RequestedCheckpoint,
 };
-use trimaran_metadata::settings::has_checkpoints;
+use trimaran_metadata::settings::{REMOTE_COPY_DISABLE, has_checkpoints};
 use trimaran_remote_log::{Manifest, Owner, RemoteError, RemoteSegment, RestoreStage};
 use trimaran_security::acl::Operation;
 use trimaran_types::{Offset, PartitionIndex, TopicIdPartition, TopicName};
 
 use super::document::SavedTopic;
 use super::participant::BackupStep;
-use super::source::{Source, select_cluster};
+use super::source::{Source, read_owner, select_cluster};
 use super::writer::writer_of;
 use super::{BackupOps, MANIFESTS_AT_ONCE, conflict, unavailable};
 use crate::security::is_topic_visible;
@@ -40,8 +40,8 @@ impl BackupOps {
         self.authorizer
             .require_on_cluster(context, Operation::Describe)?;
         let bucket = self.bucket()?;
-        let owner = bucket.owner().await?.map(|stored| stored.value);
-        let cluster = select_cluster(bucket, owner.as_ref(), query.cluster.as_deref())?;
+        let owner = read_owner(bucket).await?;
+        let cluster = select_cluster(bucket, owner.as_ref(), query.cluster.as_deref()).await?;
         let mut source = Source::open(bucket.clone(), cluster).await?;
         source
             .select(
@@ -96,8 +96,8 @@ impl BackupOps {
             Some(url) => self.open_prefix(url).await?,
             None => self.bucket()?.clone(),
         };
-        let owner = bucket.owner().await?.map(|stored| stored.value);
-        let cluster = select_cluster(&bucket, owner.as_ref(), cluster)?;
+        let owner = read_owner(&bucket).await?;
+        let cluster = select_cluster(&bucket, owner.as_ref(), cluster).await?;
         let source = Source::open(bucket, cluster).await?;
         Ok(CheckpointList {
             url: source.bucket.location().to_owned(),
@@ -261,6 +261,11 @@ pub(super) fn describe_topic(topic: &SavedTopic, partitions: Vec<BackupPartition
         topic_id: topic.topic_id,
         state: topic.state,
         records: topic.records,
+        is_frozen: topic.records != BackupRecords::None
+            && topic
+                .configs
+                .get(REMOTE_COPY_DISABLE)
+                .is_some_and(|value| value == "true"),
         partitions,
     }
 }

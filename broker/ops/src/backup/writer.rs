@@ -291,6 +291,7 @@ impl Writer<'_> {
         if let Some(finished) = finished {
             self.add_checkpoint(&mut previous, finished, now).await?;
         }
+        self.inherit_topics(&mut previous, &owner).await?;
         let removed: BTreeSet<TopicId> = topics.purged.iter().map(|(id, _)| *id).collect();
         let earliest =
             Timestamp(now.0.saturating_sub_unsigned(
@@ -308,28 +309,53 @@ impl Writer<'_> {
             .save(&backup_key(self.bucket.cluster()), &backup, version)
             .await?;
         topics.purged.clear();
-        let set_aside = backup
-            .topics
-            .iter()
-            .filter(|topic| topic.state == BackupTopicState::SetAside);
-        self.ops.writer.lock().set_aside = set_aside.map(|topic| topic.name.to_string()).collect();
+
+        // The previous cluster needs its objects to take the prefix back.
+        let may_be_reclaimed =
+            owner.restore.and_then(|restore| restore.adopted_at) > Some(earliest);
         if let Some(finished) = finished.take() {
             self.on_checkpoint_written(&finished.cut);
-            // The previous cluster's snapshots allow it to take the prefix back.
-            let adopted_at = owner.restore.and_then(|restore| restore.adopted_at);
-            if adopted_at <= Some(earliest)
+            if !may_be_reclaimed
                 && let Some(oldest) = self.checkpoint(backup.history.oldest()).await?
             {
                 self.ops.announce_horizon(&oldest).await;
             }
         }
-        let denial = match self.delete_expired(backup, version).await {
+        self.clean_up(backup, version, may_be_reclaimed).await?;
+        offsets?;
+        self.ops.writer.lock().complete_at = Some(now);
+        Ok(())
+    }
+
+    async fn inherit_topics(&self, backup: &mut Backup, owner: &Owner) -> OpResult<()> {
+        if let Some(restore) = owner.takeover()
+            && restore.stage == RestoreStage::Complete
+            && restore.from != owner.cluster
+            && backup.predecessor.as_ref() != Some(&restore.from)
+            && let (Some(inherited), _) = read_backup(self.bucket, &restore.from).await?
+        {
+            backup.inherit(restore.from.clone(), inherited);
+        }
+        Ok(())
+    }
+
+    /// Deletes what has expired, and notes what stays in the bucket although the cluster does not use it.
+    async fn clean_up(
+        &mut self,
+        backup: Backup,
+        version: Version,
+        may_be_reclaimed: bool,
+    ) -> OpResult<()> {
+        let set_aside = backup
+            .topics
+            .iter()
+            .filter(|topic| topic.state == BackupTopicState::SetAside);
+        self.ops.writer.lock().set_aside = set_aside.map(|topic| topic.name.to_string()).collect();
+        let denial = match self.delete_expired(backup, version, may_be_reclaimed).await {
             Err(error @ RemoteError::DeletionDenied { .. }) => Some(error.to_string()),
             result => result.map(|()| None)?,
         };
         self.ops.writer.lock().denied_deletion = denial;
-        offsets?;
-        self.ops.writer.lock().complete_at = Some(now);
         Ok(())
     }
 
@@ -376,11 +402,17 @@ impl Writer<'_> {
         &mut self,
         mut backup: Backup,
         version: Version,
+        may_be_reclaimed: bool,
     ) -> Result<(), RemoteError> {
         let cluster = self.bucket.cluster();
         let purges = backup.purges.len();
-        for (topic, _) in &backup.purges {
-            self.bucket.delete_topic(*topic).await?;
+        let image = self.ops.metadata.image();
+        for (topic, since) in &mut backup.purges {
+            if may_be_reclaimed && !image.purged_backups.contains(topic) {
+                *since = backup.taken_at;
+            } else {
+                self.bucket.delete_topic(*topic).await?;
+            }
         }
         backup.end_purges(backup.taken_at);
         if backup.purges.len() < purges {

@@ -133,6 +133,9 @@ pub struct BackupTopic {
     pub state: BackupTopicState,
     /// What the bucket has of its records.
     pub records: BackupRecords,
+    /// Whether `remote.log.copy.disable` keeps its newer records out of the backup.
+    #[serde(default)]
+    pub is_frozen: bool,
     /// All its partitions.
     pub partitions: Vec<BackupPartition>,
 }
@@ -223,6 +226,21 @@ pub struct BackupVerification {
     pub damaged_offsets: Vec<Offset>,
     /// Where the next step continues, unless the partition is finished.
     pub next_offset: Option<Offset>,
+}
+
+/// Body of `POST /v1/backup/purge`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PurgeBackupRequest {
+    /// The name of the topics. One that exists or can be undeleted is not affected.
+    pub topic: TopicName,
+}
+
+/// The topics that have left the backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PurgedBackups {
+    /// Their ids.
+    pub topic_ids: Vec<TopicId>,
 }
 
 /// Body of `POST /v1/restore`.

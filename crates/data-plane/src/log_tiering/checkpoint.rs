@@ -120,6 +120,11 @@ impl LeaderTask {
         if let Some((saved, summary)) = self.last_snapshot
             && saved == content
             && cut.previous == Some(summary.id)
+            && self
+                .bucket
+                .snapshot(self.handle().id(), summary.id)
+                .await
+                .is_ok()
         {
             self.finish_cut(Some(cut), SnapshotState::Written(summary));
             return Ok(());

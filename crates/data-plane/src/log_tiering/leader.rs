@@ -189,7 +189,7 @@ impl LeaderTask {
             .is_none_or(|it| it.manifest().kind != kind)
         {
             let status = self.handle().status();
-            let is_unused = status.local_start == status.log_end
+            let is_unused = status.log_end == Offset::ZERO
                 || (settings.is_frozen && kind == ManifestKind::Copy);
             if registered.is_none() && is_unused {
                 self.finish_cut(cut, SnapshotState::Empty);
@@ -225,7 +225,7 @@ impl LeaderTask {
         })
     }
 
-    fn registered(&self, image: &MetadataImage) -> Option<RemoteState> {
+    pub(super) fn registered(&self, image: &MetadataImage) -> Option<RemoteState> {
         let id = self.handle().id();
         image.topics.get(id.topic_id)?.remote_state(id.partition)
     }

@@ -1,6 +1,7 @@
 //! Rebuilds a partition's manifest on request, and uploads again what the leader still has.
 
 use tokio::sync::oneshot;
+use trimaran_metadata::record::RemoteState;
 use trimaran_remote_log::segment::Origin;
 use trimaran_remote_log::{ManifestKind, RemoteSegment, Repair};
 use trimaran_types::{Offset, TopicIdPartition};
@@ -73,12 +74,21 @@ impl LeaderTask {
         }
         let local = self.local_log()?;
         let local_start = local.offsets.start;
-        repair.extend(local_start).await?;
+        let restored_end = match self.registered(&self.tiering.replicas.context().current_image()) {
+            Some(RemoteState::RestoredAt(end)) => end,
+            _ => Offset::ZERO,
+        };
+        let known_start = repair.manifest.start;
+        repair.extend(local_start, restored_end).await?;
         let agreed_end = repair
             .manifest
             .agreed_end(&local)
             .min(stable_end(&self.handle().status()));
         let mut errors = Vec::new();
+        if repair.manifest.start > known_start {
+            let start = repair.manifest.start;
+            errors.push(format!("the records before offset {start} have expired or are lost; the partition begins there now"));
+        }
         for (damaged, error) in repair.find_damage(suspect).await? {
             let mut substitutes = Vec::new();
             let mut next = damaged.base.max(repair.manifest.start);

@@ -12,7 +12,7 @@ use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use trimaran_commit_log::{LogReader, ReadError};
-use trimaran_metadata::settings::{RemoteMode, is_compacted};
+use trimaran_metadata::settings::{MaintenanceSettings, RemoteMode, is_compacted};
 use trimaran_remote_log::segment::{
     CHUNK_BYTES, Origin, SEGMENT_BYTES, SegmentBuilder, SegmentUpload,
 };
@@ -130,7 +130,9 @@ impl LeaderTask {
         let lag =
             image.effective_config_on_broker(context.broker_id, topic, "max.compaction.lag.ms");
         let lag_ms = lag.and_then(|text| text.parse().ok()).unwrap_or(u64::MAX);
-        let age_max = Duration::from_millis(lag_ms.min(COPY_AGE_MS_MAX))
+        // Checkpoints keep the earlier generations, so frequent ones would multiply the bucket's size.
+        let age_ms_min = MaintenanceSettings::from_image(&image).backup_retention_ms / 2;
+        let age_max = Duration::from_millis(lag_ms.min(COPY_AGE_MS_MAX).max(age_ms_min))
             .max(self.tiering.config.upload_interval);
         let is_old = Duration::from_millis(now.0.abs_diff(first.uploaded_at.0)) >= age_max;
         let is_bloated = copy.bytes() > (log.bytes() * COPY_GROWTH_MAX).max(COPY_BYTES_MIN);

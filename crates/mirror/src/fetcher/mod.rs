@@ -188,7 +188,7 @@ impl MirrorFetcher {
         id: TopicIdPartition,
         leader_epoch: LeaderEpoch,
     ) -> Work {
-        let setting = |key| image.effective_config(&topic.link.name, key);
+        let setting = |key| image.effective_config_on_broker(self.broker_id, &topic.link.name, key);
         let is_compacted = setting("cleanup.policy").is_some_and(|it| it.contains("compact"));
         let tombstone_ms = setting("delete.retention.ms").and_then(|it| it.parse().ok());
         Work {

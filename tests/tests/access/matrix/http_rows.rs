@@ -383,6 +383,7 @@ fn backup() -> Vec<Row> {
         http("GET /v1/backup/checkpoints").needs("Describe C").fails_with(409),
         http("POST /v1/backup/checkpoints").needs("Alter C").fails_with(409),
         http("POST /v1/backup/repair").body(partition).needs("Alter C").audits("repair_backup").fails_with(409),
+        http("POST /v1/backup/purge").body(r#"{"topic": "old"}"#).needs("Alter C").audits("purge_backup").fails_with(409),
         http("POST /v1/restore").body(r#"{"from": "file:///missing"}"#).needs("Alter C").audits("restore_backup").fails_with(409),
     ]
 }

@@ -88,14 +88,18 @@ impl BackupOps {
         let mut job = Box::pin(self.plan_restore(bucket, &ownership, request)).await?;
         ownership.check_owner_has_stopped(request).await?;
         let mut result = empty_result(&job.source);
+        result.warnings.extend(job.outdated_warning());
         if job.is_new || request.dry_run {
             let backup = job
                 .source
                 .describe(&job.saved_topics(), Depth::Objects)
                 .await?;
-            job.assess(&backup, request)?;
+            // The restore itself finds the damage of an earlier plan, and gives that up.
+            if job.is_new {
+                job.assess(&backup, request)?;
+            }
             if request.dry_run {
-                result.warnings = job.plan.warnings;
+                result.warnings.extend(job.plan.warnings);
                 result.preview = Some(RestorePreview {
                     backup,
                     displaced_cluster: ownership.other_owner(),
@@ -109,11 +113,20 @@ impl BackupOps {
         if job.is_new {
             job.save(self.bucket()?).await?;
         }
-        result.warnings.clone_from(&job.plan.warnings);
-        Box::pin(self.continue_restore(context, &job, request, &mut result)).await?;
+        result.warnings.extend(job.plan.warnings.clone());
+        let planned_warnings = result.warnings.len();
+        if let Err(error) =
+            Box::pin(self.continue_restore(context, &job, request, &mut result)).await
+        {
+            return Err(job
+                .fail(self.bucket()?, &self.metadata.image(), error)
+                .await?);
+        }
         if result.is_complete {
             ownership.finish(request).await?;
             job.plan.is_complete = true;
+            // The last step restores nothing but groups.
+            job.plan.has_skipped_groups = result.warnings.len() > planned_warnings;
             job.save(self.bucket()?).await?;
         }
         Ok(result)
@@ -221,7 +234,7 @@ impl BackupOps {
                 Err(error) => {
                     let id = &group.id;
                     result.warnings.push(format!(
-                        "the offsets of group '{id}' were not restored: {error}"
+                        "the offsets of group '{id}' were not restored: {error}; the same command tries again"
                     ));
                 }
             }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use serde::{Deserialize, Serialize};
-use trimaran_api::rest::backup::{BackupStatus, BackupTopicState, RestoreRequest};
+use trimaran_api::rest::backup::{BackupStatus, BackupTopic, BackupTopicState, RestoreRequest};
 use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::settings::{COORDINATOR_TOPICS, has_checkpoints};
 use trimaran_metadata::{MetadataImage, MetadataRecord, portable_records};
@@ -16,9 +16,9 @@ use trimaran_types::{Timestamp, TopicId, TopicName};
 use super::ownership::Ownership;
 use crate::backup::checkpoint::HistoryEntry;
 use crate::backup::document::{Backup, SavedTopic};
-use crate::backup::source::{Source, select_cluster};
+use crate::backup::source::{Source, other_backups, read_owner, select_cluster};
 use crate::backup::{BackupOps, conflict, format_time};
-use crate::{OpError, OpResult};
+use crate::{OpError, OpResult, Reason};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Plan {
@@ -31,6 +31,8 @@ pub(super) struct Plan {
     pub topics: BTreeMap<TopicId, TopicId>,
     pub warnings: Vec<String>,
     pub is_complete: bool,
+    /// Whether a repetition of the complete restore should try some groups again.
+    pub has_skipped_groups: bool,
 }
 
 impl Plan {
@@ -47,6 +49,22 @@ impl Plan {
             }
         };
         is_same_point && self.cluster == source.cluster
+    }
+
+    fn is_resumable(&self, image: &MetadataImage) -> bool {
+        let mut ids = self.topics.values();
+        match self.is_complete {
+            true => self.has_skipped_groups && ids.all(|id| image.topics.get(*id).is_some()),
+            false => {
+                ids.all(|id| !image.purged_backups.contains(id)) || self.has_created_topics(image)
+            }
+        }
+    }
+
+    fn has_created_topics(&self, image: &MetadataImage) -> bool {
+        self.topics
+            .values()
+            .any(|id| image.live_or_deleted_topic(*id).is_some())
     }
 
     fn unfinished_error(&self) -> OpError {
@@ -91,6 +109,41 @@ impl Job {
         Ok(())
     }
 
+    /// Returns a warning if the request means the newest checkpoint, and that is no longer the planned one.
+    pub(super) fn outdated_warning(&self) -> Option<String> {
+        let planned = self
+            .plan
+            .checkpoint
+            .as_ref()
+            .filter(|_| self.plan.at.is_none())?;
+        (self.source.latest.history.newest() > Some(planned.id)).then(|| {
+        format!(
+            "the backup has newer checkpoints than that of {}, with which this restore began; they need a new restore",
+            format_time(planned.summary.at)
+        )
+    })
+    }
+
+    /// Gives the plan up after a permanent `error`, unless it has created a topic. The next attempt can then use
+    /// a checkpoint that a repair has written.
+    pub(super) async fn fail(
+        &mut self,
+        own: &Bucket,
+        image: &MetadataImage,
+        mut error: OpError,
+    ) -> OpResult<OpError> {
+        if error.reason != Some(Reason::BackupConflict) {
+            return Ok(error);
+        }
+        if self.plan.has_created_topics(image) {
+            error.message += "; for another checkpoint, first purge the restored topics";
+        } else {
+            self.plan.is_complete = true;
+            self.save(own).await?;
+        }
+        Ok(error)
+    }
+
     /// Rejects damage and inconsistency unless the request accepts them, and notes what the restore leaves out.
     pub(super) fn assess(
         &mut self,
@@ -121,6 +174,7 @@ impl Job {
             )));
         }
         let mut warnings: Vec<String> = self.check_consistency(request)?.into_iter().collect();
+        warnings.extend(status.topics.iter().filter_map(topic_warning));
         let later: i64 = partitions
             .filter_map(|(_, partition)| {
                 Some(partition.uploaded_end_offset?.0 - partition.end_offset.0)
@@ -194,6 +248,19 @@ impl Job {
     }
 }
 
+/// Returns a warning if a topic's records are not those of the checkpoint.
+fn topic_warning(topic: &BackupTopic) -> Option<String> {
+    let name = &topic.name;
+    match topic.state {
+        BackupTopicState::Live => topic.is_frozen.then(|| {
+            format!("'{name}' lacks its records since remote.log.copy.disable was set, so transactions with it may be torn")
+        }),
+        BackupTopicState::Deleted | BackupTopicState::SetAside => Some(format!(
+            "'{name}' gets its last uploads, but no offsets of groups; --at a time before its deletion restores a checkpoint with them"
+        )),
+    }
+}
+
 pub(super) fn damage_error(damage: &str) -> OpError {
     conflict(format!(
         "{damage}; put the object back, or restore the intact rest with --partial"
@@ -217,22 +284,26 @@ impl BackupOps {
         ));
         let key = format!("restores/{}/{digest:016x}", own.cluster());
         let (saved, version) = own.load_if_intact::<Plan>(&key).await?;
-        let saved = saved.filter(|plan| !plan.is_complete);
-        let owner = bucket.owner().await?.map(|stored| stored.value);
+        let image = self.metadata.image();
+        let saved = saved.filter(|plan| plan.is_resumable(&image));
+        let owner = read_owner(&bucket).await?;
         let cluster = match (&request.cluster, &saved) {
             (None, Some(plan)) => plan.cluster.clone(),
             (None, None) if !bucket.is_read_only() => ownership.default_source(request).clone(),
-            (named, _) => select_cluster(&bucket, owner.as_ref(), named.as_deref())?,
+            (named, _) => select_cluster(&bucket, owner.as_ref(), named.as_deref()).await?,
         };
         let is_finished =
             ownership.is_own() && ownership.owner.stage() == Some(RestoreStage::Complete);
-        if request.topics.is_empty() && (is_finished || cluster == *own.cluster()) {
-            return Err(conflict(
-                "the prefix belongs to this cluster, and there is nothing left to restore; a whole restore needs a new cluster",
-            ));
+        if request.topics.is_empty()
+            && saved.is_none()
+            && (is_finished || cluster == *own.cluster())
+        {
+            let advice = other_backups(own).await?;
+            return Err(conflict(format!(
+                "the prefix belongs to this cluster, and there is nothing left to restore; a whole restore needs a new cluster{advice}"
+            )));
         }
         let mut source = Source::open(bucket, cluster).await?;
-        let image = self.metadata.image();
         if source.latest.history.newest().is_some() && !has_checkpoints(&image) {
             return Err(conflict(
                 "this backup needs metadata.version 11; run: trimaran features upgrade",
@@ -245,12 +316,7 @@ impl BackupOps {
                     .await?;
                 (plan, false)
             }
-            Some(plan)
-                if plan
-                    .topics
-                    .values()
-                    .any(|id| image.topics.get(*id).is_some()) =>
-            {
+            Some(plan) if plan.has_created_topics(&image) => {
                 return Err(plan.unfinished_error());
             }
             _ => {
@@ -322,8 +388,10 @@ fn new_plan(
             .filter(|_| is_whole)
             .and_then(|owner| partial_backup_warning(owner, &source.cluster))
             .into_iter()
+            .chain(schema_warning(source, image).filter(|_| !is_whole))
             .collect(),
         is_complete: false,
+        has_skipped_groups: false,
     })
 }
 
@@ -395,6 +463,13 @@ fn partial_backup_warning(owner: &Owner, source: &ClusterIdentity) -> Option<Str
             "cluster {source} had restored only some topics of cluster {from}, and none of its schemas, users \
              and ACLs; to get everything, restore into an empty cluster with --cluster {from}"
         )
+    })
+}
+
+fn schema_warning(source: &Source, image: &MetadataImage) -> Option<String> {
+    let has_schemas = !source.is_own() && source.contents().schemas > 0;
+    (has_schemas && check_registry(source.backup(), image).is_err()).then(|| {
+        "this cluster has other schemas than the backup, so the ids in the restored records may name the wrong ones".to_owned()
     })
 }
 

@@ -39,6 +39,7 @@ struct TopicRestore<'a> {
     deadline: Instant,
     memory: Semaphore,
     copied_bytes: AtomicU64,
+    has_progress: AtomicBool,
     is_unfinished: AtomicBool,
     warnings: Mutex<Vec<String>>,
 }
@@ -64,21 +65,17 @@ impl BackupOps {
             deadline,
             memory: Semaphore::new(self.tiering()?.config().uploads_max.min(COPIES_AT_ONCE)),
             copied_bytes: AtomicU64::new(0),
+            has_progress: AtomicBool::new(false),
             is_unfinished: AtomicBool::new(false),
             warnings: Mutex::default(),
         };
-        let prepared = stream::iter(topic.partition_ids()).map(|id| restore.prepare(id).boxed());
-        let manifests: Vec<Option<Manifest>> = prepared
-            .buffered(MANIFESTS_AT_ONCE)
-            .boxed()
-            .try_collect()
-            .await?;
+        let manifests = restore.prepare_all().await?;
         result.copied_bytes += restore.copied_bytes.load(Ordering::Relaxed);
         result.warnings.append(&mut restore.warnings.lock());
-        if restore.is_unfinished.load(Ordering::Relaxed) {
+        let Some(manifests) = manifests else {
             result.remaining_topics += 1;
             return Ok(());
-        }
+        };
         let name = request.new_name.as_ref().unwrap_or(&topic.name);
         let renamed = SavedTopic {
             name: name.clone(),
@@ -143,10 +140,9 @@ impl BackupOps {
 }
 
 impl TopicRestore<'_> {
-    /// Returns whether the rest must wait for the next step. Every step copies at least one object.
+    /// Returns whether the rest must wait for the next step. Every step reads at least one object.
     fn is_out_of_time(&self) -> bool {
-        let is_late =
-            self.copied_bytes.load(Ordering::Relaxed) > 0 && Instant::now() > self.deadline;
+        let is_late = self.has_progress.load(Ordering::Relaxed) && Instant::now() > self.deadline;
         self.is_unfinished.fetch_or(is_late, Ordering::Relaxed) || is_late
     }
 
@@ -180,6 +176,11 @@ impl TopicRestore<'_> {
         let mut inventory;
         if id == from && !source.is_read_only() {
             inventory = source.examine(id, &manifest, &existing).await?;
+            if manifest.kind == ManifestKind::Copy
+                && !self.verify_objects(id, &mut inventory).await?
+            {
+                return Ok(None);
+            }
         } else {
             inventory = source
                 .expand(from, manifest.segments.clone(), manifest.start)
@@ -188,7 +189,7 @@ impl TopicRestore<'_> {
                 return Ok(None);
             }
         }
-        source.add_gaps(from, &mut inventory);
+        source.add_gaps(from, manifest.start, &mut inventory);
         for (lost, error) in &inventory.damage {
             self.accept_damage(
                 from,
@@ -242,6 +243,85 @@ impl TopicRestore<'_> {
         Ok(())
     }
 
+    /// Reads a copy that is taken over, because its leader could not load it past a corrupt object. Returns
+    /// whether no object remains. Otherwise it saves the offset at which to continue, and the damaged offsets.
+    async fn verify_objects(
+        &self,
+        id: TopicIdPartition,
+        inventory: &mut Inventory,
+    ) -> OpResult<bool> {
+        let key = format!(
+            "restores/{}/{}-{}-{}",
+            self.own.cluster(),
+            self.job.plan.id,
+            id.topic_id,
+            id.partition
+        );
+        let (progress, version) = self
+            .own
+            .load_if_intact::<(Offset, Vec<Offset>)>(&key)
+            .await?;
+        let (next, mut damaged) = progress.unwrap_or((Offset::ZERO, Vec::new()));
+        for leaf in inventory.leaves.clone() {
+            let is_read = leaf.base < next;
+            if inventory.is_damaged(&leaf) || (is_read && !damaged.contains(&leaf.base)) {
+                continue;
+            }
+            let _memory = self.memory.acquire().await;
+            if !is_read && self.is_out_of_time() {
+                self.own.save(&key, &(leaf.base, damaged), version).await?;
+                return Ok(false);
+            }
+            let result = self.own.verify(id, &leaf).await;
+            damaged.extend((result.is_err() && !is_read).then_some(leaf.base));
+            inventory.record(leaf, result)?;
+            self.has_progress.fetch_or(!is_read, Ordering::Relaxed);
+        }
+        Ok(true)
+    }
+
+    /// Lists the segments in place of their pages, whose summaries would hide what retention deletes.
+    async fn unfold(
+        &self,
+        from: TopicIdPartition,
+        manifest: Option<Manifest>,
+    ) -> OpResult<Option<Manifest>> {
+        let Some(mut manifest) = manifest else {
+            return Ok(None);
+        };
+        let id = TopicIdPartition {
+            topic_id: self.target,
+            ..from
+        };
+        manifest.segments = self
+            .own
+            .expand(id, manifest.segments.clone(), manifest.start)
+            .await?
+            .leaves;
+        Ok(Some(manifest))
+    }
+
+    /// Returns the manifests of all partitions, or `None` if the time has run out.
+    async fn prepare_all(&self) -> OpResult<Option<Vec<Option<Manifest>>>> {
+        let prepared = stream::iter(self.topic.partition_ids()).map(|id| self.prepare(id).boxed());
+        let manifests: Vec<_> = prepared
+            .buffered(MANIFESTS_AT_ONCE)
+            .boxed()
+            .try_collect()
+            .await?;
+        if self.is_unfinished.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        let unfolded = stream::iter(self.topic.partition_ids().zip(manifests))
+            .map(|(id, manifest)| self.unfold(id, manifest).boxed());
+        unfolded
+            .buffered(MANIFESTS_AT_ONCE)
+            .boxed()
+            .try_collect()
+            .await
+            .map(Some)
+    }
+
     /// Copies the objects that are not `existing` yet, and notes their damage. Returns whether none remains.
     async fn copy_objects(
         &self,
@@ -270,6 +350,7 @@ impl TopicRestore<'_> {
             if result.as_ref().is_err_and(|error| !error.is_damage()) {
                 self.is_unfinished.store(true, Ordering::Relaxed);
             } else if result.is_ok() {
+                self.has_progress.store(true, Ordering::Relaxed);
                 self.copied_bytes.fetch_add(
                     entry.page.map_or(entry.bytes, |_| entry.index_bytes),
                     Ordering::Relaxed,

@@ -4,8 +4,9 @@ use axum::http::Method;
 use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::rest::backup::{
-    BackupRepair, BackupStatus, BackupVerification, CheckpointList, RepairBackupRequest,
-    RequestedCheckpoint, Restoration, RestoreRequest, VerifyBackupRequest,
+    BackupRepair, BackupStatus, BackupVerification, CheckpointList, PurgeBackupRequest,
+    PurgedBackups, RepairBackupRequest, RequestedCheckpoint, Restoration, RestoreRequest,
+    VerifyBackupRequest,
 };
 
 use super::{ApiGroup, JSON, Operation};
@@ -47,6 +48,7 @@ pub(super) fn operations() -> Vec<Operation> {
         operation(Method::POST, paths::BACKUP_REPAIR, "Repair a partition's objects")
             .body::<RepairBackupRequest>(partition.clone())
             .response::<BackupRepair>(200),
+operation(Method::POST, paths::BACKUP_PURGE, "Purge a deleted topic").body::<PurgeBackupRequest>(json!({ "topic": "orders" })).response::<PurgedBackups>(200),
         operation(
             Method::POST,
             paths::BACKUP_VERIFY,
