@@ -228,7 +228,7 @@ mod tests {
             vec!["trimaran", "mirror", "failover", "m", "--topics", ""],
             vec!["trimaran", "mirror", "update", "m", "--throttle", "0"],
             vec!["trimaran", "mirror", "reverse", "m", "--source", "b:1"],
-            vec!["trimaran", "restore", "--topic", "t"],
+            vec!["trimaran", "restore", "--yes"],
             vec!["trimaran", "schema", "show"],
             vec!["trimaran", "schema", "show", "s", "--id", "1"],
             vec!["trimaran", "schema", "delete", "s", "0"],

@@ -76,7 +76,7 @@ pub(super) async fn run(
         total.errors.extend(result.errors);
     }
     if total.errors.is_empty() {
-        checkpoints::write(connection, CHECKPOINT_WAIT).await?;
+        without_conflict(checkpoints::write(connection, CHECKPOINT_WAIT).await)?;
         let mut status = fetch_status(connection, &query).await?;
         for topic in &mut status.topics {
             topic.partitions.retain(|partition| {
@@ -86,12 +86,20 @@ pub(super) async fn run(
         }
         total.errors = verify_all(&status, connection).await?.errors;
     } else {
-        checkpoints::request(connection).await?;
+        without_conflict(checkpoints::request(connection).await)?;
     }
     printer.result(&total, format_report)?;
     match total.errors.is_empty() {
         true => Ok(()),
         false => Err(Failure::verdict(1)),
+    }
+}
+
+/// Below `metadata.version` 11, a cluster rejects the request for a checkpoint.
+fn without_conflict<T>(result: Result<T>) -> Result {
+    match result {
+        Err(failure) if failure.error_code() == Some(CONFLICT) => Ok(()),
+        result => result.map(drop),
     }
 }
 
@@ -146,7 +154,7 @@ fn format_report(total: &RepairReport) -> String {
     report.section("Damage that was found", &total.found);
     report.section("Damage that remains", &total.errors);
     let outcome = match total.errors.is_empty() {
-        true => "The new checkpoint is intact; earlier ones keep any damage.",
+        true => "Earlier checkpoints keep any damage.",
         false => {
             "Put the remaining objects back, or give their records up with 'trimaran topic delete-records'."
         }

@@ -53,6 +53,12 @@ pub(super) async fn verify_all(
         total.bytes += result.bytes;
         total.errors.extend(result.errors);
     }
+    if status.has_hidden_topics {
+        total.errors.push(
+            "some topics were skipped, because you may not describe them; name one with --topic"
+                .to_owned(),
+        );
+    }
     total.errors.sort();
     Ok(total)
 }

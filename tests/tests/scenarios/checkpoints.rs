@@ -1,8 +1,10 @@
 //! Restores to a point in time and into another prefix, takes a prefix back, and repairs damage.
 
 use anyhow::{Context as _, Result, ensure};
-use trimaran_api::rest::backup::{BackupCheckpoint, BackupStatus};
+use serde_json::{Value, json};
+use trimaran_api::rest::backup::{BackupCheckpoint, BackupStatus, Restoration};
 use trimaran_tests::cluster::{Cluster, NodeName};
+use trimaran_tests::until;
 
 use super::tiering::{
     TIMEOUT, TOPIC, expect_no_objects, expect_records, fill_bucket, objects, replace_cluster,
@@ -323,5 +325,52 @@ fn corrupt_copy_fails_a_restore_without_pinning_its_checkpoint() {
         run(cluster, &format!("{takeover} --partial")).await?;
         write(cluster, "table", 20..30).await?;
         expect_records(cluster, "table", 20..30).await
+    });
+}
+
+#[test]
+fn continued_restore_keeps_its_warnings_and_undoes_no_change_in_between() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        run(cluster, "topic create scratch --partitions 1").await?;
+        run(cluster, "config set num.partitions=7").await?;
+        run(cluster, "user create shop --generate").await?;
+        checkpoint(cluster).await?;
+        replace_cluster(cluster).await?;
+        run(
+            cluster,
+            "user create shop --generate --mechanism SCRAM-SHA-512",
+        )
+        .await?;
+        objects(bucket, ".segment")
+            .iter()
+            .try_for_each(std::fs::remove_file)?;
+        let rest = cluster.clients()?.0;
+        let request = json!({ "from": url_of(bucket), "force": true, "partial": true });
+        until("the creation of the topics", TIMEOUT, async || {
+            let step: Restoration = rest.post("/v1/restore", &request).await?.success()?;
+            Ok((step.remaining_topics == 0).then_some(()))
+        })
+        .await?;
+        run(cluster, "topic delete scratch --purge").await?;
+        run(cluster, "config unset num.partitions").await?;
+        let schema = json!({ "schema": "\"int\"" });
+        rest.post("/subjects/new/versions", &schema)
+            .await?
+            .success::<Value>()?;
+
+        let report = restore_everything(cluster, bucket).await?;
+        ensure!(
+            report.contains("to 99 are lost") && report.contains("'scratch' was deleted"),
+            "{report}"
+        );
+        let users = run(cluster, "user list").await?;
+        ensure!(
+            users.contains("SHA-512") && !users.contains("SHA-256"),
+            "{users}"
+        );
+        let settings = run(cluster, "config list").await?;
+        ensure!(!settings.contains("num.partitions"), "{settings}");
+        Ok(())
     });
 }

@@ -64,6 +64,7 @@ impl BackupOps {
             .collect();
         let mut status = Box::pin(source.describe(&topics, Depth::Manifests)).await?;
         status.later_topics.retain(is_shown);
+        status.has_hidden_topics = query.topic.is_none() && topics.len() < source.topics.len();
         status.restored_from = owner
             .as_ref()
             .and_then(Owner::takeover)
@@ -174,6 +175,7 @@ impl Source {
             url: self.bucket.location().to_owned(),
             is_own: self.is_own(),
             restored_from: None,
+            has_hidden_topics: false,
             contents: self.contents(),
             topics: described.collect(),
             later_topics: self

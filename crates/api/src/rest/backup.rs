@@ -69,6 +69,9 @@ pub struct BackupStatus {
     /// The topics that were created after the checkpoint.
     #[serde(default)]
     pub later_topics: Vec<TopicName>,
+    /// Whether a query for all topics leaves out some that the caller may not describe.
+    #[serde(default)]
+    pub has_hidden_topics: bool,
 }
 
 /// The parts of a backup other than its topics.

@@ -17,6 +17,7 @@ use trimaran_api::controller::{RemoteChange, RemoteChanged};
 use trimaran_api::paths;
 use trimaran_api::rest::backup::{BackupRecords, Restoration, RestorePreview, RestoreRequest};
 use trimaran_metadata::{MetadataRecord, portable_records};
+use trimaran_remote_log::RestoreStage;
 use trimaran_remote_log::store::StoreUrl;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
@@ -25,9 +26,10 @@ use super::offsets::RestoredTopics;
 use super::source::Source;
 use super::status::Depth;
 use super::{BackupOps, conflict};
+use crate::security::AuthorizerMode;
 use crate::{OpResult, RequestContext};
 use ownership::Ownership;
-use plan::Job;
+use plan::{Job, user_of};
 
 /// After this time, a request begins no further object, topic or group.
 const STEP: Duration = Duration::from_secs(5);
@@ -89,6 +91,9 @@ impl BackupOps {
         ownership.check_owner_has_stopped(request).await?;
         let mut result = empty_result(&job.source);
         result.warnings.extend(job.outdated_warning());
+        result
+            .warnings
+            .extend(self.unenforced_acls_warning(&job.source));
         if job.is_new || request.dry_run {
             let backup = job
                 .source
@@ -113,43 +118,101 @@ impl BackupOps {
         if job.is_new {
             job.save(self.bucket()?).await?;
         }
+        self.execute(context, job, ownership, request, result).await
+    }
+
+    /// Does one step's work, and saves how far the plan has come.
+    async fn execute(
+        &self,
+        context: &RequestContext,
+        mut job: Job,
+        mut ownership: Ownership<'_>,
+        request: &RestoreRequest,
+        mut result: Restoration,
+    ) -> OpResult<Restoration> {
         result.warnings.extend(job.plan.warnings.clone());
-        let planned_warnings = result.warnings.len();
         if let Err(error) =
-            Box::pin(self.continue_restore(context, &job, request, &mut result)).await
+            Box::pin(self.continue_restore(context, &mut job, request, &mut result)).await
         {
-            return Err(job
+            let error = job
                 .fail(self.bucket()?, &self.metadata.image(), error)
-                .await?);
+                .await?;
+            // A failed takeover stays unfinished, so that the old cluster's backup remains the prefix's default.
+            if job.plan.is_complete && job.source.bucket.is_read_only() {
+                ownership.finish(RestoreStage::Partial).await?;
+            }
+            return Err(error);
         }
+        result
+            .warnings
+            .extend(job.record_warnings(self.bucket()?, Vec::new()).await?);
         if result.is_complete {
-            ownership.finish(request).await?;
+            let stage = match request.topics.is_empty() {
+                true => RestoreStage::Complete,
+                false => RestoreStage::Partial,
+            };
+            ownership.finish(stage).await?;
             job.plan.is_complete = true;
-            // The last step restores nothing but groups.
-            job.plan.has_skipped_groups = result.warnings.len() > planned_warnings;
-            job.save(self.bucket()?).await?;
         }
+        job.plan
+            .created
+            .extend(result.topics.iter().map(|topic| topic.topic_id));
+        job.plan.created_index = job
+            .plan
+            .created_index
+            .max(self.metadata.image().position.index);
+        job.save(self.bucket()?).await?;
         Ok(result)
     }
 
-    async fn continue_restore(
+    fn unenforced_acls_warning(&self, source: &Source) -> Option<String> {
+        (source.contents().acls > 0 && self.authorizer.security.mode() != AuthorizerMode::Enforce).then(|| {
+            "the backup has ACLs, but this cluster does not enforce any now, so all its clients can read the restored records".to_owned()
+        })
+    }
+
+    async fn restore_metadata(
         &self,
         context: &RequestContext,
-        job: &Job,
-        request: &RestoreRequest,
-        result: &mut Restoration,
+        job: &mut Job,
+        is_whole: bool,
     ) -> OpResult<()> {
-        if request.topics.is_empty() {
-            self.restore_records(context, &job.source.backup().records)
-                .await?;
+        if is_whole {
+            let mut records = job.source.backup().records.clone();
+            records.retain(|record| {
+                user_of(record).is_none_or(|name| !job.plan.existing_users.contains(&name))
+            });
+            self.restore_records(context, &records).await?;
         }
         if !job.source.is_own() {
             let skipped = job.source.latest.skipped_schema_ids(&self.metadata.image());
             self.restore_records(context, &skipped).await?;
         }
+        job.plan.has_metadata = true;
+        job.save(self.bucket()?).await
+    }
+
+    async fn continue_restore(
+        &self,
+        context: &RequestContext,
+        job: &mut Job,
+        request: &RestoreRequest,
+        result: &mut Restoration,
+    ) -> OpResult<()> {
+        if !job.plan.has_metadata {
+            self.restore_metadata(context, job, request.topics.is_empty())
+                .await?;
+        }
         let deadline = Instant::now() + STEP;
         let mut restored = RestoredTopics::default();
         for (topic, id) in job.topics() {
+            if job.plan.was_removed(id, &self.metadata.image()) {
+                result.warnings.push(format!(
+                    "'{}' was deleted during the restore, and stays deleted",
+                    topic.name
+                ));
+                continue;
+            }
             restored.ids.insert(topic.topic_id, id);
             restored
                 .copied
@@ -171,8 +234,11 @@ impl BackupOps {
         }
         // The groups read the original topic, and would only appear to lag in its copy.
         restored.ids.retain(|_, _| request.new_name.is_none());
+        let earlier_warnings = result.warnings.len();
         self.restore_groups(&job.source, &restored, deadline, result)
-            .await
+            .await?;
+        job.plan.has_skipped_groups = result.warnings.len() > earlier_warnings;
+        Ok(())
     }
 
     async fn change(&self, context: &RequestContext, change: RemoteChange) -> OpResult<()> {

@@ -145,7 +145,7 @@ impl<'a> Ownership<'a> {
         }
     }
 
-    pub(super) async fn finish(&mut self, request: &RestoreRequest) -> OpResult<()> {
+    pub(super) async fn finish(&mut self, stage: RestoreStage) -> OpResult<()> {
         let Some(restore) = self
             .owner
             .restore
@@ -154,11 +154,7 @@ impl<'a> Ownership<'a> {
         else {
             return Ok(());
         };
-        let stage = if request.topics.is_empty() {
-            RestoreStage::Complete
-        } else {
-            RestoreStage::Partial
-        };
+
         self.save(Restore { stage, ..restore }).await
     }
 
@@ -237,7 +233,7 @@ impl BackupOps {
         while let Some(warning) = reclaims.next().await {
             result.warnings.extend(warning?);
         }
-        ownership.finish(request).await?;
+        ownership.finish(RestoreStage::Complete).await?;
         result.is_complete = true;
         Ok(result)
     }

@@ -33,6 +33,13 @@ pub(super) struct Plan {
     pub is_complete: bool,
     /// Whether a repetition of the complete restore should try some groups again.
     pub has_skipped_groups: bool,
+    /// Whether the users, ACLs and schemas are restored. Doing that again would undo later changes.
+    pub has_metadata: bool,
+    /// The users that the cluster had before, which get no further credentials.
+    pub existing_users: BTreeSet<String>,
+    /// The topics that earlier steps have created, and an index of the metadata log that has them.
+    pub created: BTreeSet<TopicId>,
+    pub created_index: u64,
 }
 
 impl Plan {
@@ -55,10 +62,15 @@ impl Plan {
         let mut ids = self.topics.values();
         match self.is_complete {
             true => self.has_skipped_groups && ids.all(|id| image.topics.get(*id).is_some()),
-            false => {
-                ids.all(|id| !image.purged_backups.contains(id)) || self.has_created_topics(image)
-            }
+            false => !ids.any(|id| self.was_removed(*id, image)) || self.has_created_topics(image),
         }
+    }
+
+    /// Returns whether a client has removed a topic since this restore created it. Its id must not return.
+    pub(super) fn was_removed(&self, id: TopicId, image: &MetadataImage) -> bool {
+        let was_created = self.created.contains(&id) && image.position.index >= self.created_index;
+        image.purged_backups.contains(&id)
+            || (was_created && image.live_or_deleted_topic(id).is_none())
     }
 
     fn has_created_topics(&self, image: &MetadataImage) -> bool {
@@ -74,7 +86,7 @@ impl Plan {
         );
         conflict(format!(
             "an unfinished restore has created topics from another point in time; continue it with --cluster {} {point}, \
-             unless that has expired, or purge its topics",
+             unless that has expired; or start again in a new cluster; or mix both points with --partial",
             self.cluster
         ))
     }
@@ -88,6 +100,7 @@ pub(super) struct Job {
     /// Whether this request has made the plan.
     pub is_new: bool,
     key: String,
+    warnings_lock: tokio::sync::Mutex<()>,
     version: Option<Version>,
 }
 
@@ -107,6 +120,24 @@ impl Job {
     pub(super) async fn save(&mut self, own: &Bucket) -> OpResult<()> {
         self.version = Some(own.save(&self.key, &self.plan, self.version.take()).await?);
         Ok(())
+    }
+
+    /// Saves warnings about a change before it is made, and returns all that are saved. A response can be lost,
+    /// and no later step sees their cause again.
+    pub(super) async fn record_warnings(
+        &self,
+        own: &Bucket,
+        new: Vec<String>,
+    ) -> OpResult<BTreeSet<String>> {
+        let _turn = self.warnings_lock.lock().await;
+        let key = format!("restores/{}/{}-warnings", own.cluster(), self.plan.id);
+        let (saved, version) = own.load_if_intact::<BTreeSet<String>>(&key).await?;
+        let mut warnings = saved.unwrap_or_default();
+        if !new.is_empty() {
+            warnings.extend(new);
+            own.save(&key, &warnings, version).await?;
+        }
+        Ok(warnings)
     }
 
     /// Returns a warning if the request means the newest checkpoint, and that is no longer the planned one.
@@ -136,10 +167,15 @@ impl Job {
             return Ok(error);
         }
         if self.plan.has_created_topics(image) {
-            error.message += "; for another checkpoint, first purge the restored topics";
+            error.message += "; another checkpoint needs a new cluster, or --at with --partial, which mixes both";
         } else {
             self.plan.is_complete = true;
             self.save(own).await?;
+            for (original, copy) in &self.plan.topics {
+                if original != copy && self.plan.created.is_empty() {
+                    own.delete_topic(*copy).await?;
+                }
+            }
         }
         Ok(error)
     }
@@ -202,9 +238,7 @@ impl Job {
                 ));
             }
         }
-        if self.is_new {
-            self.plan.warnings.extend(warnings);
-        }
+        self.plan.warnings.extend(warnings);
         Ok(())
     }
 
@@ -316,7 +350,7 @@ impl BackupOps {
                     .await?;
                 (plan, false)
             }
-            Some(plan) if plan.has_created_topics(&image) => {
+            Some(plan) if plan.has_created_topics(&image) && !request.partial => {
                 return Err(plan.unfinished_error());
             }
             _ => {
@@ -338,6 +372,7 @@ impl BackupOps {
             is_new,
             key,
             version,
+            warnings_lock: tokio::sync::Mutex::default(),
         };
         check_conflicts(&job, request, &image)?;
         Ok(job)
@@ -392,6 +427,10 @@ fn new_plan(
             .collect(),
         is_complete: false,
         has_skipped_groups: false,
+        has_metadata: false,
+        existing_users: portable_records(image).iter().filter_map(user_of).collect(),
+        created: BTreeSet::new(),
+        created_index: 0,
     })
 }
 
@@ -426,6 +465,9 @@ fn select_topics<'a>(
 
 fn check_conflicts(job: &Job, request: &RestoreRequest, image: &MetadataImage) -> OpResult<()> {
     for (topic, id) in job.topics() {
+        if job.plan.was_removed(id, image) {
+            continue;
+        }
         let name: &TopicName = request.new_name.as_ref().unwrap_or(&topic.name);
         if COORDINATOR_TOPICS.contains(&name.as_str()) {
             return Err(conflict(format!(
@@ -449,7 +491,7 @@ fn check_conflicts(job: &Job, request: &RestoreRequest, image: &MetadataImage) -
             )));
         }
     }
-    match request.topics.is_empty() {
+    match request.topics.is_empty() && !job.plan.has_metadata {
         true => check_registry(job.source.backup(), image),
         false => Ok(()),
     }
@@ -464,6 +506,13 @@ fn partial_backup_warning(owner: &Owner, source: &ClusterIdentity) -> Option<Str
              and ACLs; to get everything, restore into an empty cluster with --cluster {from}"
         )
     })
+}
+
+pub(super) fn user_of(record: &MetadataRecord) -> Option<String> {
+    match record {
+        MetadataRecord::UserScramCredential(credential) => Some(credential.name.to_string()),
+        _ => None,
+    }
 }
 
 fn schema_warning(source: &Source, image: &MetadataImage) -> Option<String> {

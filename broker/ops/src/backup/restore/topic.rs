@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use parking_lot::Mutex;
+
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, RemoteChange};
@@ -41,7 +41,6 @@ struct TopicRestore<'a> {
     copied_bytes: AtomicU64,
     has_progress: AtomicBool,
     is_unfinished: AtomicBool,
-    warnings: Mutex<Vec<String>>,
 }
 
 impl BackupOps {
@@ -67,11 +66,10 @@ impl BackupOps {
             copied_bytes: AtomicU64::new(0),
             has_progress: AtomicBool::new(false),
             is_unfinished: AtomicBool::new(false),
-            warnings: Mutex::default(),
         };
         let manifests = restore.prepare_all().await?;
         result.copied_bytes += restore.copied_bytes.load(Ordering::Relaxed);
-        result.warnings.append(&mut restore.warnings.lock());
+
         let Some(manifests) = manifests else {
             result.remaining_topics += 1;
             return Ok(());
@@ -81,8 +79,13 @@ impl BackupOps {
             name: name.clone(),
             ..topic.clone()
         };
+        let mut warnings = Vec::new();
+        let creation = self.creation(job, &renamed, &manifests, &mut warnings);
+        if !warnings.is_empty() {
+            job.record_warnings(restore.own, warnings).await?;
+        }
         let change = RemoteChange::RestoreTopic {
-            topic: self.creation(job, &renamed, &manifests, &mut result.warnings),
+            topic: creation,
             topic_id,
             partitions: manifests
                 .iter()
@@ -190,14 +193,13 @@ impl TopicRestore<'_> {
             }
         }
         source.add_gaps(from, manifest.start, &mut inventory);
-        for (lost, error) in &inventory.damage {
-            self.accept_damage(
-                from,
-                error,
-                &format!("the offsets {} to {} are lost", lost.base, lost.end.0 - 1),
-            )?;
-        }
         if !inventory.damage.is_empty() {
+            let mut warnings = Vec::new();
+            for (lost, error) in &inventory.damage {
+                let effect = format!("the offsets {} to {} are lost", lost.base, lost.end.0 - 1);
+                warnings.push(self.accept_damage(from, error, &effect)?);
+            }
+            self.job.record_warnings(self.own, warnings).await?;
             self.own.omit_damage(id, &mut manifest, &inventory).await?;
         }
         Ok(Some(self.own.adopt(id, manifest, self.job.plan.id).await?))
@@ -225,22 +227,23 @@ impl TopicRestore<'_> {
                 )
             },
         );
-        self.accept_damage(id, &error, &effect)?;
+        let warning = self.accept_damage(id, &error, &effect)?;
+        self.job.record_warnings(self.own, vec![warning]).await?;
         Ok(substitute)
     }
 
+    /// Returns the warning about some damage, or fails unless the request accepts that.
     fn accept_damage(
         &self,
         id: TopicIdPartition,
         error: &RemoteError,
         effect: &str,
-    ) -> OpResult<()> {
+    ) -> OpResult<String> {
         let damage = format!("{}-{}: {error}", self.topic.name, id.partition);
         if !self.accepts_damage {
             return Err(damage_error(&damage));
         }
-        self.warnings.lock().push(format!("{damage}, so {effect}"));
-        Ok(())
+        Ok(format!("{damage}, so {effect}"))
     }
 
     /// Reads a copy that is taken over, because its leader could not load it past a corrupt object. Returns
