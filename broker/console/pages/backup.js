@@ -34,7 +34,8 @@ function time(milliseconds) {
  */
 function uploadLag({ records, partitions, live }) {
   if (records === "none" || !live || live.end_offsets === null || live.records === null) return null;
-  const lag = Number(BigInt(live.end_offsets) - (sum(partitions.map((row) => row.uploaded_end_offset ?? row.end_offset)) ?? 0n));
+  const uploaded = sum(partitions.map((row) => row.uploaded_end_offset ?? row.end_offset)) ?? 0n;
+  const lag = Number(BigInt(live.end_offsets) - uploaded);
   // The two responses are not simultaneous, and records that expired before their upload are no lag.
   return Math.max(0, Math.min(lag, Number(live.records)));
 }
