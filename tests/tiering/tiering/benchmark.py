@@ -203,8 +203,8 @@ def measure_manifest(segments: int) -> tuple[float, float]:
     with deployment(url=PRODUCE_URLS["a directory"]) as (cluster, _):
         (broker,) = cluster.brokers
         cluster.create_topic("history", {"remote.storage.enable": "true", "segment.bytes": 2000, "local.retention.bytes": 1})
-        for _ in range(0, segments, 100):
-            cluster.fill("history", 100, batch_bytes=1)
+        for _ in range(0, segments, PAGE_ENTRIES):
+            cluster.fill("history", PAGE_ENTRIES, batch_bytes=1)
         cluster.cli("backup", "checkpoint")
         (manifest,) = cluster.directory.parent.glob("bucket/topics/*/0/manifest")
         pages = set(manifest.parent.glob("*.page"))
@@ -243,7 +243,7 @@ def main() -> None:
     print(f"Programs in {bin_directory()}, {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}", flush=True)
     if options.backup:
         measure_checkpoints(options.rounds)
-        few, many = (measure_manifest(segments) for segments in (100, 10_000))
+        few, many = (measure_manifest(segments) for segments in (PAGE_ENTRIES, 100 * PAGE_ENTRIES))
         report("an upload's manifest, 100 times the segments to once", many[0], few[0], "KB", "at most 2")
         report("a leader's memory, 100 times the segments to once", many[1], few[1], "MB", "at most 2")
         return
