@@ -89,11 +89,16 @@
  *
  * @typedef {{state: string, lag_records: Int | null, lag_ms: number | null}} MirrorProgress
  * @typedef {MirrorProgress & {partition: number, leader: number | null, mirrored_end: Int | null,
- *   source_end: Int | null, problem: string | null}} MirroredPartition
+ *   source_end: Int | null, purged_records: Int, problem: string | null}} MirroredPartition
  * @typedef {MirrorProgress & {name: string, partition_count: number, diverged_records: Int,
- *   diverged_topic: string | null, partitions: MirroredPartition[]}} MirroredTopic
- * @typedef {MirrorProgress & {name: string, source: string, options: {throttle_bytes_per_second: Int | null},
- *   synced_at: Int | null, errors: string[], topics: MirroredTopic[],
+ *   diverged_topic: string | null, purged_records: Int, partitions: MirroredPartition[]}} MirroredTopic
+ * @typedef {{group: string, is_queue: boolean, topic: string, partition: number, local_offset: Int,
+ *   source_offset: Int | null, has_members: boolean}} OffsetConflict
+ * @typedef {{verdict: "ready" | "lossy" | "blocked", causes: string[], missing_records: Int | null,
+ *   complete_until: Int | null, consistent_at: Int | null}} FailoverReadiness
+ * @typedef {MirrorProgress & {name: string, source: string,
+ *   options: {throttle_bytes_per_second: Int | null, standby?: boolean}, synced_at: Int | null, errors: string[],
+ *   omissions: string[], conflicts: OffsetConflict[], failover: FailoverReadiness | null, topics: MirroredTopic[],
  *   skipped_topics: {name: string, reason: string}[]}} Mirror
  *
  * @typedef {{partition: number, end_offset: Int, bytes: Int, complete_at: Int | null,

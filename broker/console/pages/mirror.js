@@ -1,4 +1,4 @@
-/** One mirror: its problems, topics and partitions. */
+/** One mirror: what a failover would lose, and its problems, topics and partitions. */
 
 import { path, request } from "../core/api.js";
 import { bytes, counted, integer, sentence, sum, timestamp } from "../core/format.js";
@@ -9,12 +9,82 @@ import { SearchBox, searched } from "../ui/controls.js";
 import { DialogButton, FormDialog } from "../ui/dialog.js";
 import { Card, Empty, loaded, Notice, Page, Stats } from "../ui/layout.js";
 import { figures, table } from "../ui/table.js";
-import { isWritable, lagInRecords, lagInTime, PROGRESS_COLUMNS, stateBadge } from "./mirrors.js";
+import {
+  isWritable,
+  lagInRecords,
+  lagInTime,
+  PROGRESS_COLUMNS,
+  standbyBadge,
+  stateBadge,
+  VERDICT_TONES,
+} from "./mirrors.js";
 
 /** @typedef {import("../core/types.js").Mirror} Mirror */
 
 /** The most causes that are listed for partitions. The table of partitions shows the state of each. */
 const PROBLEMS_MAX = 10;
+
+const VERDICTS = {
+  ready: ["You can fail over now.", "Only the latest seconds would be lost."],
+  lossy: ["You can fail over, with losses.", "More than the latest seconds would be lost."],
+  blocked: ["You cannot fail over now.", ""],
+};
+
+/** @param {import("../core/types.js").Int} milliseconds */
+function timeToSecond(milliseconds) {
+  return timestamp(milliseconds).slice(0, 19);
+}
+
+/** @param {string[]} messages */
+function messageList(messages) {
+  return html`<ul class="messages">${messages.map((message) => html`<li>${sentence(message)}</li>`)}</ul>`;
+}
+
+/** @param {Mirror} mirror */
+function failoverCard({ failover, options }) {
+  if (!failover) return null;
+  const { verdict, causes, missing_records, complete_until, consistent_at } = failover;
+  const [answer, loss] = VERDICTS[verdict];
+  const items = [
+    ["Missing records", missing_records === null ? "Unknown" : integer(missing_records)],
+    ["Complete until", complete_until === null ? "Unknown" : timeToSecond(complete_until)],
+  ];
+  if (options.standby)
+    items.push(["Last consistent cut", consistent_at === null ? "None" : timeToSecond(consistent_at)]);
+  return html`<${Card} title="Failover">
+    <${Notice} tone=${VERDICT_TONES[verdict]}><strong>${answer}</strong> ${loss}${causes.length > 0 && messageList(causes)}<//>
+    <${Stats} items=${items} />
+  <//>`;
+}
+
+/** @param {Mirror} mirror */
+function conflictCard({ conflicts }) {
+  if (conflicts.length === 0) return null;
+  const conflictTable = table({
+    label: "Offset conflicts",
+    prefix: "conflicts-",
+    rows: conflicts.map((conflict) => ({ ...conflict, name: `${conflict.topic}-${conflict.partition}` })),
+    rowKey: (row) => `${row.name}/${row.group}`,
+    columns: [
+      {
+        label: "Group or queue",
+        kind: "wrap",
+        sort: (row) => row.group,
+        cell: (row) => html`<a href=${href(row.is_queue ? "queues" : "groups", row.group)}>${row.group}</a>`,
+      },
+      { label: "Partition", kind: "wrap", sort: (row) => row.name, cell: (row) => row.name },
+      figures("Local offset", (row) => row.local_offset, integer),
+      figures("Source offset", (row) => row.source_offset, integer),
+      { label: "Local members", cell: (row) => (row.has_members ? "Yes" : "No") },
+    ],
+  });
+  return html`<${Card} title="Offset conflicts">
+    <${Notice} tone="warning">
+      These groups have consumed in this cluster. A promotion or a failover sets those without members to the source's offsets, unless you pass <code>--keep-local-offsets</code>.
+    <//>
+    ${conflictTable}
+  <//>`;
+}
 
 /** @param {Mirror} mirror */
 function actions(mirror) {
@@ -83,6 +153,13 @@ function topicNotices(topic) {
 }
 
 /** @param {Mirror} mirror */
+function purgeNotice({ topics }) {
+  const purged = sum(topics.map((topic) => topic.purged_records));
+  if (!purged) return null;
+  return html`<${Notice}>The mirror skipped ${counted(purged, "record")} that all groups of the source had read before the source purged them.<//>`;
+}
+
+/** @param {Mirror} mirror */
 function figuresOf(mirror) {
   const throttle = mirror.options.throttle_bytes_per_second;
   return [
@@ -108,6 +185,7 @@ function topicTable({ topics }) {
         cell: (topic) => html`<a href=${href("topics", topic.name)}>${topic.name}</a>`,
       },
       ...PROGRESS_COLUMNS,
+      figures("Purged records", (topic) => topic.purged_records, integer),
       figures("Partitions", (topic) => topic.partition_count, integer),
     ],
   });
@@ -125,6 +203,7 @@ function partitionTable(mirror) {
       ...PROGRESS_COLUMNS,
       figures("Mirrored end", (row) => row.mirrored_end, integer),
       figures("Source end", (row) => row.source_end, integer),
+      figures("Purged records", (row) => row.purged_records, integer),
       figures("Leader", (row) => row.leader, integer),
     ],
   });
@@ -146,14 +225,16 @@ function skippedTable({ skipped_topics }) {
 
 /** @param {Mirror} mirror */
 function description({ source, synced_at }) {
-  return `Source: ${source} · Last sync: ${synced_at === null ? "unknown" : timestamp(synced_at).slice(0, 19)}`;
+  return `Source: ${source} · Last sync: ${synced_at === null ? "unknown" : timeToSecond(synced_at)}`;
 }
 
 /** @param {Mirror} mirror */
 function details(mirror) {
-  return html`${partitionProblems(mirror)}${mirror.topics.map(topicNotices)}
+  return html`${failoverCard(mirror)}${partitionProblems(mirror)}${mirror.topics.map(topicNotices)}${purgeNotice(mirror)}
     ${mirror.errors.map((error) => html`<${Notice} tone="warning"><strong>The last sync failed:</strong> ${sentence(error)}<//>`)}
     <${Stats} items=${figuresOf(mirror)} />
+    ${conflictCard(mirror)}
+    ${mirror.omissions.length > 0 && html`<${Card} title="Not copied" padded>${messageList(mirror.omissions)}<//>`}
     <${Card} title="Topics" actions=${html`<${SearchBox} label="Search topics" />`}>${topicTable(mirror)}<//>
     ${mirror.topics.length > 0 && html`<${Card} title="Partitions">${partitionTable(mirror)}<//>`}
     ${mirror.skipped_topics.length > 0 && html`<${Card} title="Topics that are not copied">${skippedTable(mirror)}<//>`}`;
@@ -164,7 +245,7 @@ export function MirrorPage({ name }) {
   /** @type {import("../core/types.js").Resource<Mirror>} */
   const resource = usePoll(path`/v1/mirrors/${name}`);
   const mirror = resource.data;
-  return html`<${Page} title=${name} parent=${["Mirrors", "mirrors"]} badge=${mirror && stateBadge(mirror)}
+  return html`<${Page} title=${name} parent=${["Mirrors", "mirrors"]} badge=${mirror && [stateBadge(mirror), standbyBadge(mirror)]}
     description=${mirror && description(mirror)} actions=${mirror && actions(mirror)}>
     ${loaded(resource, details)}
   <//>`;

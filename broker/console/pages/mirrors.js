@@ -17,6 +17,9 @@ const EXPLANATION =
 /** @type {Record<string, import("../ui/layout.js").Tone>} */
 const TONES = { stopped: "danger", paused: "warning", retrying: "warning", mirroring: "ok" };
 
+/** @type {Record<import("../core/types.js").FailoverReadiness["verdict"], import("../ui/layout.js").Tone>} */
+export const VERDICT_TONES = { ready: "ok", lossy: "warning", blocked: "danger" };
+
 /** @param {Progress} progress */
 export function isWritable({ state }) {
   return state === "promoted" || state === "failed-over";
@@ -50,12 +53,24 @@ export const PROGRESS_COLUMNS = [
 ];
 
 /** @param {Mirror} mirror */
-function nameWithProblems({ name, errors, topics }) {
+export function standbyBadge({ options }) {
+  return options.standby && html`${" "}<${Badge}>Standby<//>`;
+}
+
+/** @param {Mirror} mirror */
+function verdictBadge({ failover }) {
+  return failover ? html`<${Badge} tone=${VERDICT_TONES[failover.verdict]}>${words(failover.verdict)}<//>` : "–";
+}
+
+/** @param {Mirror} mirror */
+function nameWithProblems(mirror) {
+  const { name, errors, conflicts, topics } = mirror;
   const labels = [
     errors.length > 0 && "Sync errors",
+    conflicts.length > 0 && "Offset conflicts",
     topics.some((topic) => isWritable(topic) && topic.lag_records) && "Uncopied records",
   ];
-  return html`<a href=${href("mirrors", name)}>${name}</a>${labels.map((label) => label && html`${" "}<${Badge} tone="warning">${label}<//>`)}`;
+  return html`<a href=${href("mirrors", name)}>${name}</a>${standbyBadge(mirror)}${labels.map((label) => label && html`${" "}<${Badge} tone="warning">${label}<//>`)}`;
 }
 
 /** @type {import("../ui/table.js").Column<Mirror>[]} */
@@ -63,6 +78,7 @@ const COLUMNS = [
   { label: "Mirror", kind: "wrap", sort: (mirror) => mirror.name, cell: nameWithProblems },
   { label: "Source", kind: "wrap muted", cell: (mirror) => mirror.source },
   ...PROGRESS_COLUMNS,
+  { label: "Failover", sort: (mirror) => mirror.failover?.verdict ?? null, cell: verdictBadge },
   figures("Topics", (mirror) => mirror.topics.length, integer),
 ];
 

@@ -4,6 +4,7 @@
 use trimaran_kafka_admin::api_versions::{check_request, unsupported_version_frame};
 use trimaran_kafka_admin::features::advertised_features;
 use trimaran_kafka_wire::ApiKey;
+use trimaran_kafka_wire::cluster::describe_source::MIRROR_SOFTWARE_NAME;
 use trimaran_kafka_wire::connection::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse,
 };
@@ -19,9 +20,14 @@ pub(super) async fn handle(
     request: Request<ApiVersionsRequest>,
 ) -> ApiVersionsResponse {
     let (level, epoch) = context.ops.cluster.metadata_version();
+    // Kafka's tools would list Trimaran's own API as unknown.
+    let is_mirror = request.body.client_software_name == MIRROR_SOFTWARE_NAME;
+    let apis = APIS
+        .iter()
+        .filter(|api| is_mirror || api.key != ApiKey::DescribeSource);
     match validate(context, &request) {
         Ok(()) => ApiVersionsResponse {
-            api_keys: APIS.iter().copied().map(advertised_versions).collect(),
+            api_keys: apis.copied().map(advertised_versions).collect(),
             ..advertised_features(level, epoch)
         },
         Err(error) => ApiVersionsResponse {

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, ClusterId, KafkaError, TopicIdPartition, TopicPartition};
 
-use crate::{OpError, OpResult, Reason};
+use crate::{OpError, OpResult, Reason, RequestContext};
 
 /// How long a response waits for a committed change to reach this broker's metadata.
 const METADATA_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -21,6 +21,19 @@ pub struct BrokerMetadata {
 }
 
 impl BrokerMetadata {
+    /// Rejects a client's change of `items` that a running standby would undo within seconds.
+    pub(crate) fn reject_on_standby(&self, context: &RequestContext, items: &str) -> OpResult<()> {
+        let image = self.image();
+        let standby = image
+            .mirrors
+            .standby()
+            .filter(|mirror| !mirror.is_paused && !context.principal.is_internal());
+        standby.map_or(Ok(()), |mirror| {
+let message = format!("this cluster is a standby, whose {items} follow its source; change them there. For a change that lasts until the mirror resumes, first run `trimaran mirror pause {}`", mirror.name);
+Err(OpError::new(KafkaError::PolicyViolation, message))
+})
+    }
+
     pub(crate) const fn new(
         broker_id: BrokerId,
         cluster_id: ClusterId,

@@ -289,6 +289,10 @@ impl Ops {
             writer: Arc::default(),
         });
         let mirrors = Arc::new(MirrorOps {
+            backup: Arc::clone(&backup),
+            queues: Arc::clone(&queues),
+            catalog_revision: Arc::default(),
+            key_scans: Arc::default(),
             metadata: Arc::clone(&metadata),
             controllers: Arc::clone(&controllers),
             authorizer: Arc::clone(&authorizer),

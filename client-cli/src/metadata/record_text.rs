@@ -3,8 +3,8 @@
 use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{
     BrokerRegistrationChange, Config, ConfigResourceType, DeferredMarker, DeleteSubjectVersions,
-    LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorPhase, MirrorTopic, Partition,
-    PartitionChange, ProducerIds, RegisterBroker, RemotePartition, RemoteState, Schema,
+    FailoverPoint, LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorPhase, MirrorTopic,
+    Partition, PartitionChange, ProducerIds, RegisterBroker, RemotePartition, RemoteState, Schema,
     SoftDeleteTopic, SubjectVersion,
 };
 use trimaran_types::BrokerId;
@@ -79,6 +79,7 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
         MetadataRecord::MirrorTopic(it) => mirror_topic(it),
         MetadataRecord::MirrorPartition(it) => mirror_partition(it, state),
         MetadataRecord::MirrorAcl(it) => mirror_acl(it),
+        MetadataRecord::FailoverPoint(point) => failover_point(point, state),
     };
     text.chars()
         .map(|c| if c.is_control() { ' ' } else { c })
@@ -123,18 +124,28 @@ fn remote_partition(record: &RemotePartition, replay: &ReplayState) -> String {
 fn mirror_partition(record: &MirrorPartition, replay: &ReplayState) -> String {
     let state = &record.state;
     let event = match (&state.end, &state.stop, state.accepts_loss_at, state.cut) {
+        _ if state.is_rewinding => "the log returns to its failover point".to_owned(),
         (Some(end), ..) => format!("the copy ends at offset {}", end.offset),
         (_, Some(stop), ..) => format!("the copy has stopped: {}", stop.cause),
         (_, _, Some(at), _) => format!("the copy may skip records at offset {at}"),
-        (.., Some(cut)) => format!(
-            "the copy continues after a reversal at offset {}",
-            cut.offset
-        ),
+        (.., Some(cut)) => format!("the log is truncated to offset {}", cut.offset),
         _ if state.reversed_from.is_some() => "the reversal begins".to_owned(),
         _ => "the copy resumes".to_owned(),
     };
     let topic = replay.topic_name(record.partition.topic_id);
     format!("{topic}-{}: {event}", record.partition.partition)
+}
+
+fn failover_point(point: &FailoverPoint, replay: &ReplayState) -> String {
+    let kind = if point.is_complete {
+        "complete"
+    } else {
+        "incomplete"
+    };
+    format!(
+        "{}: new {kind} failover point",
+        replay.topic_name(point.topic_id)
+    )
 }
 
 fn mirror_acl(record: &MirrorAcl) -> String {

@@ -116,6 +116,7 @@ impl ReplayState {
             | MetadataRecord::RemoveMirror(_)
             | MetadataRecord::MirrorTopic(_)
             | MetadataRecord::MirrorPartition(_)
+            | MetadataRecord::FailoverPoint(_)
             | MetadataRecord::MirrorAcl(_) => {}
         }
     }

@@ -44,7 +44,10 @@ pub(super) fn format_check(check: &MirrorCheck, options: &MirrorOptions) -> Stri
 }
 
 fn format_summary(check: &MirrorCheck, options: &MirrorOptions) -> String {
-    let optional = |count: Option<usize>, is_copied: bool, flag: &str| match (count, is_copied) {
+    let optional = |count: Option<usize>, is_copied: bool, flag: &str| match (
+        count,
+        is_copied || options.standby,
+    ) {
         (None, _) => "unknown".to_owned(),
         (Some(0), _) => "none".to_owned(),
         (Some(count), true) => format!("{count}, which would be copied"),

@@ -16,7 +16,7 @@ use super::{Change, POLL_INTERVAL, SOURCE_TIMEOUT};
 use crate::confirmation::require_confirmation;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::output::{Printer, Report, counted, progress_bar, timestamp};
+use crate::output::{Printer, Report, counted, notice, printable, progress_bar, timestamp};
 use crate::queue::parse_milliseconds;
 use crate::rebalance::with_retries;
 
@@ -40,6 +40,9 @@ pub(crate) struct PromoteArguments {
     /// Create ACLs in the source that deny writing to the topics. Super users ignore them.
     #[arg(long)]
     fence_source: bool,
+    /// Let groups that have consumed further here keep their offsets. By default they get the source's.
+    #[arg(long)]
+    keep_local_offsets: bool,
     /// How long the source's topics must stay unchanged. Default: 2s.
     #[arg(long = "quiet-period", value_name = "DURATION", value_parser = |it: &str| parse_milliseconds(it, 0..=TIMEOUT_MS_MAX))]
     quiet_ms: Option<u32>,
@@ -56,7 +59,7 @@ impl PromoteArguments {
             filter,
             yes,
         } = &self.change;
-        let topics = filter.select(mirror.fetch(connection).await?)?;
+        let topics = select_and_show_conflicts(&self.change, connection).await?;
         let fence = if self.fence_source {
             ", and ACLs deny writing to them in the source"
         } else {
@@ -78,6 +81,7 @@ impl PromoteArguments {
             fence_source: self.fence_source,
             quiet_ms: self.quiet_ms,
             timeout_ms: Some(timeout_ms),
+            keep_local_offsets: self.keep_local_offsets,
         };
         let wait = Duration::from_millis((timeout_ms + self.quiet_ms.unwrap_or(0)).into());
         let path = mirror.path(paths::MIRROR_PROMOTE);
@@ -153,29 +157,71 @@ fn backlog(topics: &[MirroredTopicStatus], last_known: Option<u64>) -> Option<u6
     lag.or(last_known).filter(|it| *it > SMALL_LAG)
 }
 
-pub(super) async fn fail_over(
+/// Arguments of `trimaran mirror failover`.
+#[derive(Debug, Args)]
+pub(crate) struct FailoverArguments {
+    #[command(flatten)]
+    change: Change,
+    /// Return a standby's topics and groups to the source's last complete cut, so that no transaction is torn. Later
+    /// records are saved to the topic TOPIC.diverged-TIME.
+    #[arg(long, conflicts_with = "keep_local_offsets")]
+    consistent: bool,
+    /// Let groups that have consumed further here keep their offsets. By default they get the source's.
+    #[arg(long)]
+    keep_local_offsets: bool,
+}
+
+impl FailoverArguments {
+    pub(super) async fn run(&self, connection: &Connection, printer: &mut Printer) -> Result {
+        let Change {
+            mirror,
+            filter,
+            yes,
+        } = &self.change;
+        let topics = select_and_show_conflicts(&self.change, connection).await?;
+        let effect = match self.consistent {
+            true => {
+                "the topics and groups return to the source's last complete cut, and become writable"
+            }
+            false => {
+                "the topics become writable without the records that are not copied yet, and open transactions are aborted"
+            }
+        };
+        require_confirmation(*yes, &describe("fail over", &self.change, &topics), effect)?;
+        let request = FailOverMirrorRequest {
+            topics: filter.patterns(),
+            consistent: self.consistent,
+            keep_local_offsets: self.keep_local_offsets,
+        };
+        let path = mirror.path(paths::MIRROR_FAILOVER);
+        let promotion = connection
+            .post_at_most_once(&path, &request, SOURCE_TIMEOUT)
+            .await?;
+        let promotion = wait_until_writable(promotion, &self.change, connection).await?;
+        printer.result(&promotion, |promotion| {
+            format_failover(promotion, &mirror.name)
+        })
+    }
+}
+
+/// Returns the selected topics, and warns of their conflicting offsets before the operator confirms.
+async fn select_and_show_conflicts(
     change: &Change,
     connection: &Connection,
-    printer: &mut Printer,
-) -> Result {
-    let Change {
-        mirror,
-        filter,
-        yes,
-    } = change;
-    let topics = filter.select(mirror.fetch(connection).await?)?;
-    let effect = "the topics become writable without the records that are not copied yet, and open \
-        transactions are aborted";
-    require_confirmation(*yes, &describe("fail over", change, &topics), effect)?;
-    let request = FailOverMirrorRequest {
-        topics: filter.patterns(),
-    };
-    let path = mirror.path(paths::MIRROR_FAILOVER);
-    let promotion = connection
-        .post_at_most_once(&path, &request, SOURCE_TIMEOUT)
-        .await?;
-    let promotion = wait_until_writable(promotion, change, connection).await?;
-    printer.result(&promotion, |it| format_failover(it, &mirror.name))
+) -> Result<Vec<MirroredTopicStatus>> {
+    let mut status = change.mirror.fetch(connection).await?;
+    let mut conflicts = std::mem::take(&mut status.conflicts);
+    let topics = change.filter.select(status)?;
+    conflicts.retain(|conflict| topics.iter().any(|topic| topic.name == conflict.topic));
+    for conflict in &conflicts {
+        notice(&printable(&format!("warning: {conflict}")));
+    }
+    if !conflicts.is_empty() {
+        notice(
+            "a group without members gets the source's offsets, unless you pass --keep-local-offsets",
+        );
+    }
+    Ok(topics)
 }
 
 fn describe(verb: &str, change: &Change, topics: &[MirroredTopicStatus]) -> String {
@@ -284,6 +330,9 @@ fn format_failover(promotion: &Promotion, name: &str) -> String {
         or_unknown(promotion.offsets_copied_at.map(|it| timestamp(Some(it))))
     ));
     report.section("Open transactions that were aborted", &aborted);
+    if promotion.consistent_at.is_some() {
+        report.topic_notes(&promotion.topics);
+    }
     report.section("Warnings", &promotion.warnings);
     let steps = [
         RESTART_CLIENTS.to_owned(),
@@ -336,6 +385,7 @@ mod tests {
             topics: example("failed-over", &partitions).topics,
             groups: Vec::new(),
             offsets_copied_at: None,
+            consistent_at: None,
             warnings: Vec::new(),
         };
         let text = format_failover(&promotion, "old");

@@ -22,9 +22,9 @@ use trimaran_types::TopicName;
 use crate::confirmation::require_confirmation;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::output::{Printer, notice};
+use crate::output::{Printer, Report, notice};
 use crate::rebalance::with_retries;
-use cutover::PromoteArguments;
+use cutover::{FailoverArguments, PromoteArguments};
 use options::{CopyOptions, SourceOptions, TopicFilter};
 use reverse::ReverseArguments;
 
@@ -33,7 +33,7 @@ pub(crate) const EXAMPLES: &str = "Examples:
   trimaran mirror check --source kafka:9092            see what would be copied
   trimaran mirror create old --source kafka:9092 --source-config client.properties
   trimaran mirror status old                           watch the lag
-  trimaran mirror verify old                           compare the records
+  trimaran mirror verify old                           compare both clusters
   trimaran mirror promote old                          after the source's clients have stopped
 
 The guide is docs/operate/mirroring.md.";
@@ -65,7 +65,7 @@ pub(crate) enum MirrorCommand {
     /// List all mirrors.
     #[command(visible_alias = "ls")]
     List,
-    /// Show a mirror's topics, their lag, and any problems with their remedies.
+    /// Show a mirror's lag, what a failover would lose, and any problems with their remedies.
     #[command(visible_alias = "describe")]
     Status {
         #[command(flatten)]
@@ -86,7 +86,7 @@ pub(crate) enum MirrorCommand {
         #[arg(long)]
         accept_loss: bool,
     },
-    /// Compare both clusters record by record. Exits with 1 if a record differs.
+    /// Compare the records, topics, settings, offsets, schemas and ACLs of both clusters. Exits with 1 if any differ.
     Verify {
         #[command(flatten)]
         mirror: Mirror,
@@ -96,7 +96,7 @@ pub(crate) enum MirrorCommand {
     /// Make topics writable once they have every record and group offset of the source.
     Promote(PromoteArguments),
     /// Make topics writable without the source, and report what may be missing.
-    Failover(Change),
+    Failover(FailoverArguments),
     /// Make this cluster, the former source, a mirror of the Trimaran cluster that replaced it.
     Reverse(ReverseArguments),
     /// Delete a mirror whose topics are all writable. The topics remain.
@@ -201,7 +201,7 @@ impl MirrorCommand {
                 verify::run(&mirror, &filter, connection, printer).await
             }
             Self::Promote(promote) => promote.run(connection, printer).await,
-            Self::Failover(change) => cutover::fail_over(&change, connection, printer).await,
+            Self::Failover(failover) => failover.run(connection, printer).await,
             Self::Reverse(reverse) => reverse.run(connection, printer).await,
             Self::Delete { mirror, yes } => {
                 let name = mirror.fetch(connection).await?.name;
@@ -268,7 +268,14 @@ impl Mirror {
             options,
         };
         let status = connection.post_at_most_once(paths::MIRRORS, &request, SOURCE_TIMEOUT);
-        printer.result(&status.await?, |it| format_outcome(it, "created"))
+        printer.result(&status.await?, |status| {
+            let mut report = Report::default();
+            report.paragraph(format_outcome(status, "created"));
+            report.section("Warning: these are not copied", &status.omissions);
+            report.skipped_topics(&status.skipped_topics);
+            report.section("Errors of the first sync, which is retried", &status.errors);
+            report.finish()
+        })
     }
 
     async fn update(

@@ -75,6 +75,10 @@ pub(super) struct CopyOptions {
     /// Copy the offsets of these groups. Default: all.
     #[arg(long, value_name = "PATTERN")]
     groups: Vec<String>,
+    /// Keep schemas, users, ACLs, quotas and queues equal to those of a Trimaran source, and take consistent cuts.
+    /// Passwords need a super user's login and TLS.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    standby: Option<bool>,
     /// Copy the source's ACLs.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     acls: Option<bool>,
@@ -114,6 +118,7 @@ impl CopyOptions {
                 *patterns = split_patterns(given);
             }
         }
+        options.standby = self.standby.unwrap_or(options.standby);
         options.copy_acls = self.acls.unwrap_or(options.copy_acls);
         options.copy_quotas = self.quotas.unwrap_or(options.copy_quotas);
         options.keep_deleted_records = self

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use trimaran_api::rest::mirrors::{
-    MirrorList, MirrorOptions, MirrorStatus, MirroredPartitionStatus, MirroredTopicStatus,
-    SkippedTopic,
+    FailoverReadiness, FailoverVerdict, MirrorList, MirrorOptions, MirrorStatus,
+    MirroredPartitionStatus, MirroredTopicStatus, SkippedTopic,
 };
 
 use crate::output::{Report, counted, grouped, list, printable, table, timestamp};
@@ -13,6 +13,33 @@ use crate::quota::format_byte_rate;
 const UNKNOWN: &str = "unknown";
 
 impl Report {
+    fn readiness(&mut self, readiness: &FailoverReadiness, is_standby: bool) {
+        let time = |time: Option<_>| time.map(|time| timestamp(Some(time)));
+        let mut lines = readiness.causes.clone();
+        lines.push(format!(
+            "records known to be missing: {}",
+            count(readiness.missing_records)
+        ));
+        lines.push(format!(
+            "complete until: {}",
+            or_unknown(time(readiness.complete_until))
+        ));
+        if is_standby {
+            lines.push(format!(
+                "last complete cut, for --consistent: {}",
+                time(readiness.consistent_at).as_deref().unwrap_or("none")
+            ));
+        }
+        let title = match readiness.verdict {
+            FailoverVerdict::Ready => "Ready to fail over",
+            FailoverVerdict::Lossy => {
+                "A failover is possible, but may lose more than the latest records"
+            }
+            FailoverVerdict::Blocked => "A failover cannot finish now",
+        };
+        self.section(title, &lines);
+    }
+
     pub(super) fn skipped_topics(&mut self, topics: &[SkippedTopic]) {
         let lines = topics
             .iter()
@@ -43,10 +70,7 @@ impl Report {
             }
         }
         self.section("Problems", &problems);
-        self.section(
-            "Diverged records, which the reversal has saved and removed",
-            &diverged,
-        );
+        self.section("Diverged records, which were saved and removed", &diverged);
     }
 }
 
@@ -103,6 +127,9 @@ pub(super) fn format_list(list: &MirrorList) -> String {
 pub(super) fn format_status(status: &MirrorStatus, with_partitions: bool) -> String {
     let mut report = Report::default();
     report.paragraph(format_summary(status));
+    if let Some(readiness) = &status.failover {
+        report.readiness(readiness, status.options.standby);
+    }
     if with_partitions {
         let topics = status.topics.iter();
         let rows = topics.flat_map(|topic| {
@@ -142,6 +169,24 @@ pub(super) fn format_status(status: &MirrorStatus, with_partitions: bool) -> Str
     );
     report.section("Errors of the last sync, which is retried", &status.errors);
     report.skipped_topics(&status.skipped_topics);
+    let purged = status
+        .topics
+        .iter()
+        .filter(|topic| topic.purged_records > 0)
+        .map(|topic| {
+            format!(
+                "{}: {}",
+                topic.name,
+                counted(topic.purged_records, "offset")
+            )
+        });
+    report.section(
+        "Skipped, because the source purged them after all its groups had read them",
+        &purged.collect::<Vec<_>>(),
+    );
+    let conflicts: Vec<_> = status.conflicts.iter().map(ToString::to_string).collect();
+    report.section("Conflicts; a promotion or a failover takes the source's offsets, unless you pass --keep-local-offsets", &conflicts);
+    report.section("Not copied", &status.omissions);
     report.finish()
 }
 
@@ -179,6 +224,7 @@ fn format_options(options: &MirrorOptions) -> String {
         |flag: &str, all: &[String]| (!all.is_empty()).then(|| format!("--{flag} '{}'", list(all)));
     let throttle = options.throttle_bytes_per_second;
     let flags = [
+        options.standby.then(|| "--standby".to_owned()),
         patterns("topics", &options.topics),
         patterns("exclude-topics", &options.exclude_topics),
         patterns("groups", &options.groups),

@@ -24,7 +24,7 @@ pub(super) async fn run(
     bar.finish_and_clear();
     let total = total?;
     let printed = printer.result(&total, format_verification);
-    match total.differences.is_empty() {
+    match total.differences.is_empty() && total.mismatches.is_empty() {
         true => printed,
         false => Err(Failure::verdict(1)),
     }
@@ -53,6 +53,8 @@ async fn compare(
         total.compacted_records += step.compacted_records;
         total.uncopied_offsets += step.uncopied_offsets;
         total.differences.extend(step.differences);
+        total.mismatches.extend(step.mismatches);
+        total.not_compared.extend(step.not_compared);
         let Some(next) = step.next else {
             return Ok(total);
         };
@@ -80,12 +82,22 @@ fn format_verification(total: &Verification) -> String {
         &["PARTITION", "OFFSET", "FIRST-DIFFERENCE"],
         total.differences.iter().map(row).collect(),
     );
+    let mismatches = total
+        .mismatches
+        .iter()
+        .map(|mismatch| format!("{}: {}", mismatch.subject, mismatch.cause));
+    report.section(
+        "Differences besides records",
+        &mismatches.collect::<Vec<_>>(),
+    );
+    report.section("Not compared", &total.not_compared);
     let mut summary = format!(
         "{} in {}; {}",
         counted(total.equal_records, "equal record"),
         counted(total.partitions as u64, "partition"),
         match total.differences.len() {
-            0 => "no differences".to_owned(),
+            0 if total.mismatches.is_empty() => "no differences".to_owned(),
+            0 => counted(total.mismatches.len() as u64, "other difference"),
             count => format!("differences in {}", counted(count as u64, "partition")),
         }
     );

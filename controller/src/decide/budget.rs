@@ -4,9 +4,9 @@
 //! can be split uses at most half of each limit; an atomic decision may fill an entry.
 
 use trimaran_metadata::record::{
-    AccessControlEntry, DeleteSubjectVersions, Mirror, MirrorPartitionState, Partition,
-    PartitionChange, RegisterBroker, RemoveAccessControlEntry, ReservedSchemaIds, RetiredSchemaId,
-    SchemaCompatibility, SchemaMode, SubjectVersion,
+    AccessControlEntry, DeleteSubjectVersions, FailoverPoint, Mirror, MirrorPartitionState,
+    MirrorTopic, Partition, PartitionChange, RegisterBroker, RemoveAccessControlEntry,
+    ReservedSchemaIds, RetiredSchemaId, SchemaCompatibility, SchemaMode, SubjectVersion,
 };
 use trimaran_metadata::{ListenerEndpoint, MetadataRecord};
 use trimaran_security::acl::Acl;
@@ -149,7 +149,8 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         }
         MetadataRecord::Mirror(record) => (0, 0, mirror_bytes_max(record)),
         MetadataRecord::RemoveMirror(record) => (0, 0, record.name.len()),
-        MetadataRecord::MirrorTopic(it) => (0, 0, it.mirror.len() + it.name.as_str().len()),
+        MetadataRecord::MirrorTopic(record) => (0, 0, link_bytes_max(record)),
+        MetadataRecord::FailoverPoint(record) => (0, 0, point_bytes_max(record)),
         MetadataRecord::MirrorPartition(record) => (0, 0, state_bytes_max(&record.state)),
         MetadataRecord::MirrorAcl(record) => (0, 0, record.mirror.len() + acl_bytes(&record.acl)),
         MetadataRecord::UnregisterBroker(_)
@@ -189,8 +190,27 @@ fn mirror_bytes_max(mirror: &Mirror) -> usize {
                 .into_iter()
                 .flatten(),
         )
+        .chain(&mirror.skipped_topics)
         .chain(&scope.schema_registry);
     texts.map(|text| LENGTH_BYTES_MAX + text.len()).sum()
+}
+
+fn link_bytes_max(link: &MirrorTopic) -> usize {
+    let indexes = link.trimmed_partitions.as_ref().map_or(0, Vec::len);
+    link.mirror.len() + link.name.as_str().len() + indexes * BROKER_BYTES_MAX
+}
+
+fn point_bytes_max(point: &FailoverPoint) -> usize {
+    /// The size of a partition, a group, a position or a run, without its texts.
+    const ITEM_BYTES_MAX: usize = 64;
+    let mut bytes = point.partitions.len() * ITEM_BYTES_MAX;
+    for group in &point.groups {
+        bytes += ITEM_BYTES_MAX + group.id.len();
+        for (_, position) in &group.positions {
+            bytes += (1 + position.unfinished.len()) * ITEM_BYTES_MAX + position.metadata.len();
+        }
+    }
+    bytes
 }
 
 fn state_bytes_max(state: &MirrorPartitionState) -> usize {

@@ -180,6 +180,7 @@ fn downgrade_records(
     }
     if to < MetadataVersion::V11 {
         check_replicas_are_compared(view, to)?;
+        super::mirrors::check_downgrade(view).map_err(update_failed)?;
     }
     if let Some(mirror) = view.mirrors.iter().find(|_| to < MetadataVersion::V10) {
         return Err(update_failed(format!(

@@ -137,6 +137,8 @@ pub struct ClientConfig {
     pub request_timeout: Duration,
     /// The time after which a [`Client`](crate::Client) stops retrying: `default.api.timeout.ms`.
     pub retry_timeout: Duration,
+    /// The name of the client's software in `ApiVersions`.
+    pub software_name: &'static str,
     /// Whether the bootstrap servers are controllers. A [`Client`](crate::Client) then sends every
     /// request to the active one (KIP-919).
     pub targets_controllers: bool,
@@ -175,6 +177,7 @@ impl ClientConfig {
             request_timeout: properties.duration("request.timeout.ms", 30_000)?,
             retry_timeout: properties.duration("default.api.timeout.ms", 60_000)?,
             targets_controllers: false,
+            software_name: "trimaran",
         })
     }
 }

@@ -60,7 +60,7 @@ impl Connection {
             throttled_until: None,
         };
         let request = ApiVersionsRequest {
-            client_software_name: "trimaran".to_owned(),
+            client_software_name: connection.config.software_name.to_owned(),
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
             ..Default::default()
         };

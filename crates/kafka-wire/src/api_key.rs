@@ -28,6 +28,17 @@ pub trait ApiRequest: Codec {
 
 /// Derives [`ApiKey`], [`AnyRequest`], the [`ApiRequest`] implementations and one test for each API.
 macro_rules! apis {
+    // The reference codec has only Kafka's APIs.
+    (@test $subject:ident describe_source $request:ident) => {};
+    (@test $subject:ident $module:ident $request:ident) => {
+        #[test]
+        fn $module() {
+            crate::reference_test::check_api::<
+                crate::$subject::$module::$request,
+                kafka_protocol::messages::$request,
+            >();
+        }
+    };
     (@flexible) => { None };
     (@flexible $version:literal) => { Some($version) };
     ($(
@@ -127,15 +138,7 @@ macro_rules! apis {
 
         #[cfg(test)]
         mod matches_the_reference_codec {
-            $(
-                #[test]
-                fn $module() {
-                    crate::reference_test::check_api::<
-                        crate::$subject::$module::$request,
-                        kafka_protocol::messages::$request,
-                    >();
-                }
-            )*
+            $(apis!(@test $subject $module $request);)*
         }
     };
 }
@@ -287,4 +290,6 @@ apis! {
         share::alter_share_group_offsets::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
     DeleteShareGroupOffsets = 92 [versions 0..=0] [flexible 0..]
         share::delete_share_group_offsets::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
+    DescribeSource = 21_586 [versions 0..=0]
+        cluster::describe_source::{DescribeSourceRequest, DescribeSourceResponse};
 }

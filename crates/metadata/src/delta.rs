@@ -115,6 +115,18 @@ impl ImageDelta {
                 delta.topic_configs.extend(name);
             }
         }
+        for mirror in new.mirrors.iter() {
+            let keeps_records = old
+                .mirrors
+                .get(&mirror.name)
+                .map(|old| old.scope.keep_deleted_records);
+            if keeps_records == Some(!mirror.scope.keep_deleted_records) {
+                delta.topic_configs.extend(
+                    new.mirrored_topics(&mirror.name)
+                        .map(|(_, topic)| topic.name.clone()),
+                );
+            }
+        }
         let brokers = old.configs.brokers_map().diff(new.configs.brokers_map());
         delta.broker_configs = brokers.map(|item| into_key_old_new(item).0).collect();
         let groups = old.configs.groups_map().diff(new.configs.groups_map());

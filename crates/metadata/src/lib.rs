@@ -49,8 +49,8 @@ pub use record::{
 pub use replay::{ApplyOutcome, EntryRejection, InvalidRecord};
 pub use settings::{ShareGroupSettings, ShareOffsetReset};
 pub use snapshot::{
-    RecordClass, Snapshot, SnapshotError, image_to_records, is_portable, portable_records,
-    record_class,
+    RecordClass, Snapshot, SnapshotError, catalog_records, has_same_catalog, image_to_records,
+    is_portable, portable_records, record_class,
 };
 pub use snapshot_replay::SnapshotReplay;
 

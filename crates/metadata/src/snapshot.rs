@@ -181,6 +181,23 @@ pub fn portable_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     records
 }
 
+/// Returns the records of the *catalog*, which a standby copies: ACLs, credentials, quotas, the settings of groups
+/// and the schema registry.
+pub fn catalog_records(image: &MetadataImage) -> Vec<MetadataRecord> {
+    let mut records = portable_records(image);
+    records.retain(|record| record_class(record) == RecordClass::Mirrored);
+    records
+}
+
+/// Returns `false` if the [`catalog_records`] of two images may differ.
+pub fn has_same_catalog(left: &MetadataImage, right: &MetadataImage) -> bool {
+    left.acls == right.acls
+        && left.users == right.users
+        && left.quotas == right.quotas
+        && left.schemas == right.schemas
+        && left.configs.groups_map() == right.configs.groups_map()
+}
+
 /// Returns whether [`portable_records`] can return this record.
 pub fn is_portable(record: &MetadataRecord) -> bool {
     matches!(
@@ -198,7 +215,7 @@ pub enum RecordClass {
     OfTopic,
     /// A backup has it, but no mirror copies it.
     BackedUp,
-    /// A backup has it, and a mirror can copy it.
+    /// A backup has it, and a standby copies it.
     Mirrored,
 }
 
@@ -209,19 +226,20 @@ pub fn record_class(record: &MetadataRecord) -> RecordClass {
         R::Config(config) => match config.resource_type {
             ConfigResourceType::Topic => RecordClass::OfTopic,
             ConfigResourceType::Broker if !config.resource_name.is_empty() => RecordClass::Local,
-            ConfigResourceType::Broker | ConfigResourceType::Group => RecordClass::BackedUp,
+            ConfigResourceType::Broker => RecordClass::BackedUp,
+            ConfigResourceType::Group => RecordClass::Mirrored,
         },
-        R::AccessControlEntry(_) => RecordClass::Mirrored,
-        R::UserScramCredential(_)
+        R::ReservedSchemaIds(_) => RecordClass::BackedUp,
+        R::AccessControlEntry(_)
+        | R::UserScramCredential(_)
         | R::ClientQuota(_)
         | R::Schema(_)
         | R::RetiredSchemaId(_)
-        | R::ReservedSchemaIds(_)
         | R::SchemaOptions(_)
         | R::SubjectVersion(_)
         | R::DeleteSubjectVersions(_)
         | R::SchemaCompatibility(_)
-        | R::SchemaMode(_) => RecordClass::BackedUp,
+        | R::SchemaMode(_) => RecordClass::Mirrored,
         R::Topic(_)
         | R::Partition(_)
         | R::RemotePartition(_)
@@ -235,6 +253,7 @@ pub fn record_class(record: &MetadataRecord) -> RecordClass {
         | R::MirrorTopic(_)
         | R::MirrorPartition(_)
         | R::MirrorAcl(_)
+        | R::FailoverPoint(_)
         | R::PurgeBackup(_) => RecordClass::Local,
         // A snapshot has only the results of these changes.
         R::UnregisterBroker(_)

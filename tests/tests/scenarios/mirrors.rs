@@ -15,11 +15,14 @@ use trimaran_tests::until;
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 fn spec(brokers: u32) -> ClusterSpec {
-    ClusterSpec::new(1, brokers).broker_setting("offsets.topic.num.partitions", 1)
+    ClusterSpec::new(1, brokers)
+        .broker_setting("offsets.topic.num.partitions", 1)
+        .broker_setting("authorizer.mode", "enforce")
+        .broker_setting("super.users", "User:ANONYMOUS")
 }
 
 /// Runs `test` with a source and a destination.
-fn with_two_clusters(
+pub(super) fn with_two_clusters(
     brokers: (u32, u32),
     test: impl AsyncFnOnce(&mut Cluster, &mut Cluster) -> Result<()>,
 ) {
@@ -35,11 +38,11 @@ fn with_two_clusters(
     });
 }
 
-async fn run(cluster: &Cluster, line: &str) -> Result<String> {
+pub(super) async fn run(cluster: &Cluster, line: &str) -> Result<String> {
     cluster.trimaran(&line.split(' ').collect::<Vec<_>>()).await
 }
 
-async fn post(cluster: &Cluster, path: &str, body: Value) -> Result<JsonResponse> {
+pub(super) async fn post(cluster: &Cluster, path: &str, body: Value) -> Result<JsonResponse> {
     cluster.clients()?.0.post(path, &body).await
 }
 
@@ -56,7 +59,7 @@ async fn try_write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result
     .await
 }
 
-async fn write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result<()> {
+pub(super) async fn write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result<()> {
     let response = try_write(cluster, topic, values).await?;
     ensure!(
         response.is_success() && response.body["offsets"][0]["offset"].is_i64(),
@@ -66,7 +69,7 @@ async fn write(cluster: &Cluster, topic: &str, values: Range<i64>) -> Result<()>
 }
 
 /// Waits until partition 0 has exactly these offsets and values.
-async fn expect_records(
+pub(super) async fn expect_records(
     cluster: &Cluster,
     topic: &str,
     expected: impl Iterator<Item = (i64, i64)>,
@@ -94,11 +97,11 @@ async fn expect_records(
 }
 
 /// Returns records whose values equal their offsets.
-fn identical(offsets: Range<i64>) -> impl Iterator<Item = (i64, i64)> {
+pub(super) fn identical(offsets: Range<i64>) -> impl Iterator<Item = (i64, i64)> {
     offsets.map(|it| (it, it))
 }
 
-async fn expect_offset(cluster: &Cluster, expected: i64) -> Result<()> {
+pub(super) async fn expect_offset(cluster: &Cluster, expected: i64) -> Result<()> {
     let (rest, admin) = cluster.clients()?;
     let path = format!(
         "/v3/clusters/{}/consumer-groups/billing/offsets",
@@ -124,7 +127,7 @@ async fn create_mirror(source: &Cluster, destination: &Cluster) -> Result<Mirror
     post(destination, "/v1/mirrors", request).await?.success()
 }
 
-async fn wait_for_status(
+pub(super) async fn wait_for_status(
     cluster: &Cluster,
     is_done: impl Fn(&MirrorStatus) -> bool,
 ) -> Result<MirrorStatus> {
@@ -137,7 +140,7 @@ async fn wait_for_status(
     .await
 }
 
-async fn verify(cluster: &Cluster) -> Result<Verification> {
+pub(super) async fn verify(cluster: &Cluster) -> Result<Verification> {
     let (mut total, mut from) = (Verification::default(), None);
     loop {
         let part: Verification = post(cluster, "/v1/mirrors/m/verify", json!({ "from": from }))
@@ -145,6 +148,7 @@ async fn verify(cluster: &Cluster) -> Result<Verification> {
             .success()?;
         total.equal_records += part.equal_records;
         total.differences.extend(part.differences);
+        total.mismatches.extend(part.mismatches);
         from = part.next;
         if from.is_none() {
             return Ok(total);
@@ -152,7 +156,7 @@ async fn verify(cluster: &Cluster) -> Result<Verification> {
     }
 }
 
-async fn promote(cluster: &Cluster) -> Result<Promotion> {
+pub(super) async fn promote(cluster: &Cluster) -> Result<Promotion> {
     let promotion = post(cluster, "/v1/mirrors/m/promote", json!({ "quiet_ms": 200 }))
         .await?
         .success()?;

@@ -74,6 +74,7 @@ mod security;
 mod self_healing;
 mod slow_disk;
 mod stale_leader;
+mod standbys;
 mod stored_data;
 mod stragglers;
 mod summaries;

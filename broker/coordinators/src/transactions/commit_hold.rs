@@ -1,8 +1,9 @@
-//! Holds new commits for the moment in which the backup takes a consistent cut (ADR 0064).
+//! Holds new commits for the moment in which the backup or a standby takes a consistent cut (ADR 0064).
 //!
 //! A held commit is retried like one that follows an unfinished transaction. Aborts continue, because a
 //! restore aborts every open transaction anyway. A hold is not persisted, so it does not survive a reload.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -18,24 +19,29 @@ const HOLD_LIMIT: Duration = Duration::from_secs(4);
 const MARKERS_LIMIT: Duration = Duration::from_secs(2);
 const MARKERS_BACKOFF: Backoff = Backoff::from_millis(2, 50);
 
-/// The hold of one coordinator: its id and its deadline.
+/// The deadlines of one coordinator's holds, by id.
 #[derive(Debug, Default)]
-pub(super) struct CommitHold(Option<(u32, Instant)>);
+pub(super) struct CommitHold(BTreeMap<u32, Instant>);
 
 impl CommitHold {
     /// Returns whether a commit may proceed. One that does so breaks an overdue hold.
     pub(super) fn admit(&mut self) -> bool {
-        self.0.take_if(|(_, deadline)| Instant::now() >= *deadline);
-        self.0.is_none()
+        self.expire();
+        self.0.is_empty()
+    }
+
+    fn expire(&mut self) {
+        self.0.retain(|_, deadline| Instant::now() < *deadline);
     }
 
     fn begin(&mut self, id: u32) {
-        self.0 = Some((id, Instant::now() + HOLD_LIMIT));
+        self.expire();
+        self.0.insert(id, Instant::now() + HOLD_LIMIT);
     }
 
     /// Returns whether the hold has lasted until now.
     fn release(&mut self, id: u32) -> bool {
-        self.0.take_if(|(held, _)| *held == id).is_some()
+        self.0.remove(&id).is_some()
     }
 }
 
@@ -115,6 +121,8 @@ mod tests {
         let mut hold = CommitHold::default();
         hold.begin(1);
         assert!(!hold.release(2));
+        hold.begin(2);
+        assert!(hold.release(2));
         assert!(!hold.admit());
         tokio::time::advance(HOLD_LIMIT).await;
         assert!(hold.release(1));

@@ -7,6 +7,7 @@ mod features;
 mod log_dirs;
 mod quorum;
 mod reassignments;
+mod source;
 
 #[cfg(test)]
 mod access_test;
@@ -23,6 +24,7 @@ use trimaran_kafka_wire::cluster::alter_replica_log_dirs::AlterReplicaLogDirsReq
 use trimaran_kafka_wire::cluster::describe_cluster::DescribeClusterRequest;
 use trimaran_kafka_wire::cluster::describe_log_dirs::DescribeLogDirsRequest;
 use trimaran_kafka_wire::cluster::describe_quorum::DescribeQuorumRequest;
+use trimaran_kafka_wire::cluster::describe_source::DescribeSourceRequest;
 use trimaran_kafka_wire::cluster::elect_leaders::ElectLeadersRequest;
 use trimaran_kafka_wire::cluster::list_partition_reassignments::ListPartitionReassignmentsRequest;
 use trimaran_kafka_wire::cluster::remove_raft_voter::RemoveRaftVoterRequest;
@@ -47,6 +49,7 @@ pub(super) static APIS: &[Api] = &[
     api!(UnregisterBrokerRequest, brokers::unregister),
     api!(AddRaftVoterRequest, quorum::add_voter),
     api!(RemoveRaftVoterRequest, quorum::remove_voter),
+    api!(DescribeSourceRequest, source::describe),
 ];
 
 /// Rejects a request without the permission for `operation` on the cluster. Handlers call this

@@ -37,7 +37,7 @@ pub(super) static APIS: &[Api] = &[
 ];
 
 /// Splits a result into its value and the fields `error_code` and `error_message`.
-fn result_fields<T>(result: OpResult<T>) -> (Option<T>, ErrorCode, Option<String>) {
+pub(crate) fn result_fields<T>(result: OpResult<T>) -> (Option<T>, ErrorCode, Option<String>) {
     let result = result.map_err(ResponseError::from);
     let (error_code, error_message) = error_fields(&result);
     (result.ok(), error_code, error_message)

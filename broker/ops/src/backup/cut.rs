@@ -23,9 +23,12 @@ use super::participant::{BackupStep, PartitionCut, StepResult};
 use crate::OpResult;
 
 /// Partitions by their leaders. Those without one are under `None`.
-type ByLeader = BTreeMap<Option<BrokerId>, Vec<TopicIdPartition>>;
+pub(super) type ByLeader = BTreeMap<Option<BrokerId>, Vec<TopicIdPartition>>;
 
-fn by_leader(image: &MetadataImage, is_selected: impl Fn(&TopicImage) -> bool) -> ByLeader {
+pub(super) fn by_leader(
+    image: &MetadataImage,
+    is_selected: impl Fn(&TopicImage) -> bool,
+) -> ByLeader {
     let mut leaders = ByLeader::new();
     for topic in image.topics.iter().filter(|topic| is_selected(topic)) {
         for (partition, state) in topic.partitions() {
@@ -241,7 +244,7 @@ impl Cut {
 }
 
 impl BackupOps {
-    async fn run_at_leaders(
+    pub(super) async fn run_at_leaders(
         &self,
         leaders: &ByLeader,
         step: &(dyn Fn(Vec<TopicIdPartition>) -> BackupStep + Sync),

@@ -3,7 +3,7 @@
 //! Leaders upload the records. One broker, the `writer`, saves the `document` with the metadata and the `offsets`
 //! of groups. When its `schedule` is due, it takes a `cut` with every `participant`, and records the `checkpoint`
 //! (ADR 0064). `status`, `verification`, `purge` and `restore` are the operations, which read a `source`. `problems` and
-//! `metrics` report on this broker.
+//! `metrics` report on this broker. `standby_cut` takes the same cut for a standby.
 
 mod checkpoint;
 mod cut;
@@ -17,6 +17,7 @@ mod restore;
 mod schedule;
 mod settings;
 mod source;
+mod standby_cut;
 mod status;
 mod verification;
 mod writer;

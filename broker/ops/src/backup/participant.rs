@@ -8,12 +8,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
 use trimaran_broker_cluster::wall_clock;
-use trimaran_broker_coordinators::groups::SnapshotGroups;
+
+use trimaran_metadata::record::PartitionPoint;
 use trimaran_metadata::settings::RemoteMode;
 use trimaran_remote_log::{DatedId, Horizon, SnapshotState};
 use trimaran_types::{Backoff, BrokerId, Offset, Timestamp, TopicIdPartition};
 
 use super::document::SavedGroup;
+use super::standby_cut::ExportedGroup;
 use super::writer::writer_of;
 use super::{BackupOps, unavailable};
 use crate::OpResult;
@@ -23,7 +25,7 @@ use crate::fan_out::join_bounded;
 const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(45);
 /// How long a step waits for the slowest of its partitions.
-const PARTITION_WAIT: Duration = Duration::from_secs(1);
+pub(super) const PARTITION_WAIT: Duration = Duration::from_secs(1);
 const SNAPSHOT_BACKOFF: Backoff = Backoff::from_millis(10, 200);
 
 /// A request between brokers. Coordinators are given by their partitions.
@@ -34,6 +36,12 @@ pub enum BackupStep {
     Hold(DatedId, Vec<TopicIdPartition>),
     /// Returns the committed offsets of all groups.
     ReadOffsets(Vec<TopicIdPartition>),
+    /// Returns the positions of all consumer groups for a standby.
+    ExportGroups(Vec<TopicIdPartition>),
+    /// Returns the positions of all queues for a standby.
+    ExportQueues(Vec<TopicIdPartition>),
+    /// Returns the offsets of those partitions that this broker is confirmed to lead.
+    ExportOffsets(Vec<TopicIdPartition>),
     /// Notes the high watermarks.
     Cut(DatedId, Vec<PartitionCut>),
     /// Ends the hold, and fails unless it has lasted.
@@ -65,6 +73,8 @@ pub struct StepResult {
     pub(super) groups: Vec<SavedGroup>,
     pub(super) partitions: Vec<(TopicIdPartition, SnapshotState)>,
     pub(super) damage: Vec<String>,
+    pub(super) exported_groups: Vec<ExportedGroup>,
+    pub(super) exported_offsets: Vec<(TopicIdPartition, PartitionPoint)>,
 }
 
 impl BackupOps {
@@ -104,6 +114,8 @@ impl BackupOps {
             groups: Vec::new(),
             partitions: Vec::new(),
             damage: Vec::new(),
+            exported_groups: Vec::new(),
+            exported_offsets: Vec::new(),
         };
         match step {
             BackupStep::Hold(id, coordinators) => {
@@ -113,6 +125,15 @@ impl BackupOps {
             }
             BackupStep::ReadOffsets(coordinators) => {
                 result.groups = self.read_local_offsets(&coordinators).await?
+            }
+            BackupStep::ExportGroups(ids) => {
+                result.exported_groups = self.export_groups(&ids).await?
+            }
+            BackupStep::ExportQueues(ids) => {
+                result.exported_groups = self.export_queues(&ids).await?
+            }
+            BackupStep::ExportOffsets(ids) => {
+                result.exported_offsets = self.export_offsets(ids).await
             }
             BackupStep::Cut(id, partitions) => {
                 result.partitions = self.cut_partitions(id, partitions).await?
@@ -135,15 +156,7 @@ impl BackupOps {
                     self.tiering()?.set_horizon(partition, horizon);
                 }
             }
-            BackupStep::RequestCheckpoint => {
-                self.bucket()?;
-                if writer_of(&self.metadata.image()) != Some(self.metadata.broker_id()) {
-                    return Err(unavailable(
-                        "another broker writes the backup now; try again",
-                    ));
-                }
-                self.writer.lock().is_checkpoint_requested = true;
-            }
+            BackupStep::RequestCheckpoint => self.accept_checkpoint_request()?,
             BackupStep::Repair(partition, suspect) => {
                 result.damage = self
                     .tiering()?
@@ -155,28 +168,36 @@ impl BackupOps {
         Ok(result)
     }
 
+    fn accept_checkpoint_request(&self) -> OpResult<()> {
+        self.bucket()?;
+        if writer_of(&self.metadata.image()) != Some(self.metadata.broker_id()) {
+            return Err(unavailable(
+                "another broker writes the backup now; try again",
+            ));
+        }
+        self.writer.lock().is_checkpoint_requested = true;
+        Ok(())
+    }
+
     async fn read_local_offsets(
         &self,
         coordinators: &[TopicIdPartition],
     ) -> OpResult<Vec<SavedGroup>> {
-        let snapshots = self
-            .transactions
-            .group_coordinators
-            .send_to_each(coordinators, SnapshotGroups)
-            .await?;
-        let image = self.metadata.image();
-        let groups = snapshots.into_iter().flatten().map(|group| {
-            let offsets = group.offsets.into_iter().filter_map(|(partition, offset)| {
-                let id = image.resolve_partition_id(&partition)?;
-                let is_current = offset.topic_id.is_none_or(|topic| topic == id.topic_id);
-                is_current.then_some((id, offset.next_offset, offset.metadata))
+        let groups = self
+            .export_groups(coordinators)
+            .await?
+            .into_iter()
+            .map(|group| {
+                let offsets = group
+                    .positions
+                    .into_iter()
+                    .map(|(id, position)| (id, position.next_offset, position.metadata));
+                SavedGroup {
+                    id: group.id,
+                    is_queue: false,
+                    offsets: offsets.collect(),
+                }
             });
-            SavedGroup {
-                id: group.description.group_id.as_str().to_owned(),
-                is_queue: false,
-                offsets: offsets.collect(),
-            }
-        });
         Ok(groups.collect())
     }
 

@@ -10,7 +10,7 @@ use trimaran_metadata::record::Mirror;
 use trimaran_mirror::fetcher::MirrorFetcher;
 use trimaran_types::BrokerId;
 
-use super::{MirrorOps, SyncReport};
+use super::MirrorOps;
 
 /// The work that a task does for a mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,8 +56,11 @@ impl MirrorOps {
             !mirror.is_paused && syncing_broker(image, &mirror.name) == Some(broker_id)
         };
         running.retain(|(name, job), (mirror, task)| {
-            let is_current =
-                image.mirrors.get(name) == Some(mirror) && (*job != Job::Sync || syncs(mirror));
+            let is_current = image
+                .mirrors
+                .get(name)
+                .is_some_and(|current| has_same_tasks(current, mirror))
+                && (*job != Job::Sync || syncs(mirror));
             if !is_current {
                 task.abort();
             }
@@ -71,12 +74,7 @@ impl MirrorOps {
                 .sync
                 .take_if(|_| syncing_broker(image, &mirror.name) != Some(broker_id));
             if let Some(sync) = state.sync.as_mut().filter(|_| mirror.is_paused) {
-                let (synced_at, groups) = (sync.synced_at, std::mem::take(&mut sync.groups));
-                *sync = SyncReport {
-                    synced_at,
-                    groups,
-                    ..SyncReport::default()
-                };
+                *sync = std::mem::take(sync).into_lasting();
             }
             let jobs = [Job::Fetch, Job::Lead]
                 .into_iter()
@@ -109,6 +107,16 @@ impl MirrorOps {
             }
         }
     }
+}
+
+/// The sync itself changes the skipped topics, and no task depends on them.
+fn has_same_tasks(current: &Mirror, earlier: &Mirror) -> bool {
+    current == earlier
+        || *current
+            == Mirror {
+                skipped_topics: current.skipped_topics.clone(),
+                ..earlier.clone()
+            }
 }
 
 /// Returns the broker that copies a mirror's topics, settings and offsets. Two brokers may do so for a

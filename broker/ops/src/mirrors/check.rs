@@ -6,8 +6,9 @@ use futures_util::future::BoxFuture;
 use serde_json::json;
 use tokio::time::Instant;
 use trimaran_api::rest::mirrors::{CheckMirrorRequest, CheckedTopic, MirrorCheck};
-use trimaran_metadata::record::{MirrorScope, SourceCredentials};
+use trimaran_metadata::record::{Mirror, MirrorScope, SourceCredentials};
 use trimaran_metadata::settings::default_replication_factor;
+use trimaran_mirror::rules::catalog::Deviation;
 use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster};
 use trimaran_types::Offset;
@@ -72,6 +73,9 @@ impl MirrorOps {
                         check.schema_subjects = subjects;
                         check.warnings.extend(problems);
                     }
+                    if scope.standby {
+                        Box::pin(self.check_standby(&mut source, scope, &mut check)).await;
+                    }
                     self.check_space(&mut check).await;
                     check
                         .warnings
@@ -81,6 +85,34 @@ impl MirrorOps {
             )
             .await
         })
+    }
+
+    async fn check_standby(
+        &self,
+        source: &mut Source,
+        scope: MirrorScope,
+        check: &mut MirrorCheck,
+    ) {
+        let mirror = Mirror {
+            name: String::new(),
+            source: String::new(),
+            source_cluster_id: check.source_cluster_id.clone(),
+            credentials: None,
+            scope,
+            is_paused: false,
+            adds_topics: true,
+            skipped_topics: Vec::new(),
+        };
+        match self.check_new_standby(&mirror, source).await {
+            Ok(plan) => {
+                let missing = plan
+                    .unequal_users
+                    .iter()
+                    .filter(|(_, deviation)| *deviation == Deviation::Missing);
+                check.missing_users = missing.map(|(name, _)| name.clone()).collect();
+            }
+            Err(error) => check.warnings.push(error.message),
+        }
     }
 
     async fn check_access(
@@ -105,7 +137,7 @@ impl MirrorOps {
             (check.acls, scope.copy_acls, "ACLs"),
             (check.quotas, scope.copy_quotas, "quotas"),
         ] {
-            if count > Some(0) && !is_copied {
+            if count > Some(0) && !is_copied && !scope.standby {
                 check.warnings.push(format!(
                     "the source has {what}, which are copied only on request"
                 ));
@@ -116,7 +148,7 @@ impl MirrorOps {
                 let image = self.metadata.image();
                 check.missing_users = users
                     .into_iter()
-                    .filter(|it| image.users.get(it).is_none())
+                    .filter(|name| image.users.get(name).is_none())
                     .collect();
             }
             Err(error) => check
@@ -242,10 +274,6 @@ async fn check_groups(
         });
     for group in groups {
         match group.offsets {
-            _ if group.is_queue => check.warnings.push(format!(
-                "the state of share group {} is not copied",
-                group.id
-            )),
             Ok(offsets) if offsets.is_empty() => {}
             Ok(_) => check.groups.push(group.id),
             Err(error) => check.warnings.push(format!(

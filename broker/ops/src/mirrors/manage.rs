@@ -37,6 +37,10 @@ impl MirrorOps {
             let details = json!({ "mirror": request.name, "source": request.source, "options": audited(&request.options) });
             self.administer(context, "create_mirror", details, async {
                 let (mirror, _) = self.new_mirror(request).await?;
+                if mirror.scope.standby && self.mirror(&mirror.name).is_err() {
+                    Box::pin(self.check_new_standby(&mirror, &mut source_of(&mirror).await?))
+                        .await?;
+                }
                 let name = mirror.name.clone();
                 self.change(context, &name, MirrorChange::Create(Box::new(mirror)))
                     .await?;
@@ -87,6 +91,7 @@ impl MirrorOps {
                 scope,
                 is_paused: false,
                 adds_topics: true,
+                skipped_topics: Vec::new(),
             };
             Ok((mirror, cluster))
         })
@@ -124,7 +129,13 @@ impl MirrorOps {
             if (&new.source, &new.credentials) != (&old.source, &old.credentials) {
                 source_of(&new).await?.describe(Some(&[])).await?;
             }
-            self.change(context, name, update_to(new)).await?;
+            if new.scope.standby && !old.scope.standby {
+                    if self.metadata.image().mirrored_topics(name).any(|(topic, _)| topic.link.phase.is_writable()) {
+                        return Err(conflict("a mirror with writable topics cannot become a standby"));
+                    }
+                    Box::pin(self.check_new_standby(&new, &mut source_of(&new).await?)).await?;
+                }
+                self.change(context, name, update_to(new)).await?;
             self.status(context, name).await
         })
         .await
@@ -204,6 +215,11 @@ pub(super) fn update_to(mirror: Mirror) -> MirrorChange {
 
 pub(super) fn validate(credentials: &SourceCredentials, scope: &MirrorScope) -> OpResult<()> {
     Selection::new(scope)?;
+    if scope.standby && scope.schema_registry.is_some() {
+        return Err(invalid(
+            "a standby copies its source's schemas by itself; omit the schema registry, or set it to 'off'",
+        ));
+    }
     if scope.throttle_bytes_per_second == Some(0) {
         return Err(invalid(
             "a throttle of 0 would copy nothing; pause the mirror instead",

@@ -6,7 +6,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use trimaran_api::rest::mirrors::MirroredTopicStatus;
+use trimaran_api::rest::mirrors::{FailoverVerdict, MirroredTopicStatus};
 use trimaran_types::BrokerId;
 
 use super::MirrorOps;
@@ -23,6 +23,8 @@ struct MirrorMetrics {
     lag_seconds: Gauges,
     uncopied_records: Gauges,
     sync_errors: Gauges,
+    failover_ready: Gauges,
+    purged_records: Gauges,
     fetched_bytes: Family<Labels, Counter>,
 }
 
@@ -46,37 +48,63 @@ impl MirrorOps {
                     .get_or_create(&labels)
                     .set(errors as f64);
             }
+            if let Some(readiness) = &status.failover {
+                let labels = [
+                    &labels[..],
+                    &[("standby", mirror.scope.standby.to_string())],
+                ]
+                .concat();
+                metrics
+                    .failover_ready
+                    .get_or_create(&labels)
+                    .set(f64::from(readiness.verdict == FailoverVerdict::Ready));
+            }
             for topic in &status.topics {
                 let labels = [&labels[..], &[("topic", topic.name.to_string())]].concat();
                 metrics.add_topic(&labels, topic, self.metadata.broker_id());
             }
         }
-        let registry = registry.sub_registry_with_prefix("mirror");
+        metrics.register(registry.sub_registry_with_prefix("mirror"));
+    }
+}
+
+impl MirrorMetrics {
+    fn register(self, registry: &mut Registry) {
         for (name, help, family) in [
             (
                 "partitions",
                 "Partitions that this broker leads, by state",
-                metrics.partitions,
+                self.partitions,
             ),
             (
                 "lag_records",
                 "Offsets of the source that are not copied and committed; omitted while unknown",
-                metrics.lag_records,
+                self.lag_records,
             ),
             (
                 "lag_seconds",
                 "Time since the copy last had everything of the source; omitted while unknown",
-                metrics.lag_seconds,
+                self.lag_seconds,
             ),
             (
                 "uncopied_records",
                 "Offsets that the source has beyond the end of a promoted copy",
-                metrics.uncopied_records,
+                self.uncopied_records,
             ),
             (
                 "sync_errors",
                 "Failures in the latest copy of topics, settings and offsets",
-                metrics.sync_errors,
+                self.sync_errors,
+            ),
+            (
+                "failover_ready",
+                "Whether this broker's part of a mirror can fail over, and would lose a minute at most",
+                self.failover_ready,
+            ),
+            (
+                "purged_records",
+                "Offsets that were skipped, because the source purged them after all its groups had read them",
+                self.purged_records,
             ),
         ] {
             registry.register(name, help, family);
@@ -84,12 +112,9 @@ impl MirrorOps {
         registry.register(
             "fetched_bytes",
             "Bytes of records that were fetched from the source",
-            metrics.fetched_bytes,
+            self.fetched_bytes,
         );
     }
-}
-
-impl MirrorMetrics {
     fn add_topic(&self, labels: &Labels, topic: &MirroredTopicStatus, broker: BrokerId) {
         let set = |family: &Gauges, value: Option<f64>| {
             value.map(|it| family.get_or_create(labels).set(it))
@@ -111,6 +136,14 @@ impl MirrorMetrics {
         } else if !led.is_empty() {
             let records: Option<u64> = led.iter().map(|it| it.lag_records).sum();
             set(&self.lag_records, records.map(|it| it as f64));
+            set(
+                &self.purged_records,
+                Some(
+                    led.iter()
+                        .map(|partition| partition.purged_records as f64)
+                        .sum(),
+                ),
+            );
             set(
                 &self.lag_seconds,
                 largest(led.iter().map(|it| it.lag_ms)).map(|ms| ms as f64 / 1e3),

@@ -1,24 +1,36 @@
 //! Mirrors, which copy topics from another cluster with their offsets (ADR 0057).
 //!
-//! - `manage`, `check`, `verify`, `promote` and `reverse` are the operations. `status` reports the state.
+//! - `manage`, `check`, `verify`, `promote`, `failover` and `reverse` are the operations. `equality` compares everything but
+//!   records for them. `status` and `readiness` report the state.
 //! - `background` runs the fetchers of `trimaran_mirror`, and on one broker for each mirror also `sync`,
-//!   which copies topics, settings, `group_offsets`, `schemas` and access rules.
+//!   which copies topics, settings, `group_offsets`, `schemas` and `access` rules, or all that a `standby` needs.
 //! - `leaders` completes promotions and reversals in the partitions that this broker leads.
+//! - `source_queries` serves the mirrors of other clusters.
 //!
 //! Whatever changes a mirror or connects to a source needs Alter on the cluster.
 
+mod access;
 mod background;
 mod check;
+mod diverged;
+mod equality;
+mod failover;
 mod fence;
 mod group_offsets;
+mod group_operations;
+mod key_scan;
 mod leaders;
+mod log_starts;
 mod manage;
 mod metrics;
 mod problems;
 mod promote;
+mod readiness;
 mod registry_source;
 mod reverse;
 mod schemas;
+mod source_queries;
+mod standby;
 mod status;
 mod sync;
 mod verify;
@@ -42,15 +54,17 @@ use trimaran_mirror::source::{Source, SourceError};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
 
+use crate::backup::BackupOps;
 use crate::controllers::Controllers;
 use crate::groups::GroupOps;
 use crate::metadata::BrokerMetadata;
+use crate::queues::QueueOps;
 use crate::schemas::SchemaOps;
 use crate::security::Authorizer;
 use crate::topics::TopicOps;
 use crate::{OpError, OpResult, Reason, RequestContext};
 
-pub use group_offsets::CopyOffsets;
+pub use group_operations::{CopyOffsets, CopyQueue};
 pub use status::MirrorReport;
 use status::SyncReport;
 
@@ -69,6 +83,11 @@ pub struct MirrorOps {
     pub(crate) router: Arc<PartitionRouter>,
     pub(crate) peers: PeerClient,
     pub(crate) codecs: CodecWork,
+    pub(crate) queues: Arc<QueueOps>,
+    pub(crate) backup: Arc<BackupOps>,
+    pub(crate) catalog_revision: Arc<Mutex<source_queries::CatalogRevision>>,
+    /// The comparisons of keys that a later request of a verification continues.
+    pub(crate) key_scans: Arc<Mutex<Vec<key_scan::KeyScan>>>,
     /// This broker's part in each mirror, by name.
     pub(crate) local: Arc<Mutex<BTreeMap<String, LocalMirror>>>,
 }
@@ -124,6 +143,21 @@ impl MirrorOps {
             .wait_until(|image| image.position.index >= index)
             .await;
         Ok(())
+    }
+
+    /// Commits a change on behalf of the mirror itself.
+    async fn change_internally(&self, mirror: &Mirror, change: MirrorChange) -> OpResult<()> {
+        self.change(
+            &RequestContext::internal(INTERNAL_TIMEOUT),
+            &mirror.name,
+            change,
+        )
+        .await
+    }
+
+    /// Returns whether the cluster has `metadata.version` 11, which standbys and recorded fences need.
+    fn has_standbys(&self) -> bool {
+        self.metadata.with_image(MetadataImage::metadata_version) >= MetadataVersion::V11
     }
 
     fn mirror(&self, name: &str) -> OpResult<Arc<Mirror>> {

@@ -7,6 +7,7 @@ use trimaran_broker_cluster::wall_clock;
 use trimaran_types::TopicIdPartition;
 
 use super::MirrorOps;
+use super::readiness::CUT_OVERDUE_MS;
 use super::status::{StatusFacts, SyncReport};
 
 /// A failure that lasts less, such as a leader change, is not reported.
@@ -21,6 +22,7 @@ impl MirrorOps {
             problems.extend(partition_problems(&facts, &status));
             if let Some(sync) = facts.syncs.get(&mirror.name) {
                 problems.extend(sync_problems(&status, sync));
+                problems.extend(cut_problem(&status, sync));
             }
         }
         problems
@@ -107,6 +109,19 @@ fn partition_problems(facts: &StatusFacts, mirror: &MirrorStatus) -> Vec<Problem
         ))
     });
     problems.collect()
+}
+
+/// Reports a standby whose source responds, but whose failover points do not advance.
+fn cut_problem(mirror: &MirrorStatus, sync: &SyncReport) -> Option<Problem> {
+    let since = sync
+        .cut_at
+        .or(sync.first_synced_at)
+        .filter(|_| mirror.options.standby && mirror.failover.is_some())?;
+    let name = &mirror.name;
+    (sync.synced_at?.0.abs_diff(since.0) > CUT_OVERDUE_MS).then(|| problem(Severity::Degraded,
+format!("standby {name} has no recent consistent cut, and delays deletions and compaction by up to an hour"),
+"a partition is behind or has stopped, or the source cannot hold its transactions".to_owned(),
+format!("run `trimaran mirror status {name}` here, and `trimaran health` against the source"), 0))
 }
 
 fn sync_problems(mirror: &MirrorStatus, sync: &SyncReport) -> Vec<Problem> {

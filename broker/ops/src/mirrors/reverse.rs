@@ -8,13 +8,18 @@ use trimaran_api::rest::mirrors::{
 };
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::{CopyEnd, Mirror};
+use trimaran_metadata::settings::is_compacted;
+use trimaran_mirror::rules::fence::{FENCE_OPERATIONS, fence_acl};
+use trimaran_mirror::rules::reversal::ReversalFacts;
+use trimaran_mirror::rules::settings::SettingsPlan;
 use trimaran_mirror::source::SourceCluster;
-use trimaran_security::acl::{Acl, AclFilter, PatternFilter};
+use trimaran_security::acl::{AclFilter, Operation, PatternFilter};
 use trimaran_types::ProducerId;
 
-use super::fence::is_fence;
+use super::group_operations::Stage;
 use super::manage::update_to;
-use super::{MirrorOps, conflict, invalid};
+use super::source_queries::SourceQuery;
+use super::{MirrorOps, conflict, invalid, source_of};
 use crate::fan_out::join_changes;
 use crate::{OpResult, RequestContext};
 
@@ -49,51 +54,84 @@ impl MirrorOps {
                     "no topic to reverse; promote them or fail over in the other cluster first",
                 ));
             }
-            let name = name.to_owned();
-            let (mirror, cluster) = self
-                .new_mirror(CreateMirrorRequest {
-                    name,
-                    source,
-                    source_config,
-                    options,
-                })
-                .await?;
-            let (image, name) = (self.metadata.image(), mirror.name.clone());
-            let changes: Vec<_> = topics
-                .iter()
-                .map(|it| reversal(&image, &cluster, it))
-                .collect::<OpResult<_>>()?;
-            let change = match image.mirrors.get(&name) {
-                // A running mirror would report the topics as conflicts until they are reversed.
-                None => MirrorChange::Create(Box::new(Mirror {
-                    is_paused: true,
-                    ..mirror
-                })),
-                Some(existing) if existing.source_cluster_id == cluster.id => update_to(mirror),
-                Some(_) => {
-                    return Err(conflict(format!(
-                        "mirror '{name}' exists here, and copies another cluster"
-                    )));
-                }
+            let request = CreateMirrorRequest {
+                name: name.to_owned(),
+                source,
+                source_config,
+                options,
             };
-            self.change(context, &name, change).await?;
-            let results = join_changes(
-                changes
-                    .into_iter()
-                    .map(|change| Box::pin(self.change(context, &name, change))),
-            )
-            .await;
-            results.into_iter().collect::<OpResult<()>>()?;
-            self.remove_fences(context, &image, &topics).await?;
-            let resumption = MirrorChange::Resume {
-                topics: Vec::new(),
-                accept_loss: false,
-            };
-            self.change(context, &name, resumption).await?;
-            self.rewind_groups().await?;
-            self.status(context, &name).await
+            let (mirror, cluster) = self.new_mirror(request).await?;
+            Box::pin(self.reverse(context, mirror, &cluster, &topics)).await?;
+            self.status(context, name).await
         })
         .await
+    }
+
+    async fn reverse(
+        &self,
+        context: &RequestContext,
+        mut mirror: Mirror,
+        cluster: &SourceCluster,
+        topics: &[MirroredTopicStatus],
+    ) -> OpResult<()> {
+        let image = self.metadata.image();
+        let name = &mirror.name.clone();
+        let mut source = source_of(&mirror).await?;
+        let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        let settings = source.settings(&names).await?;
+        let mut changes = Vec::new();
+        for topic in topics {
+            let keeps_all = matches!(settings.get(topic.name.as_str()), Some(Ok(settings)) if !SettingsPlan::new(settings, false).has_policy("compact"));
+            changes.push(reversal(
+                &image,
+                cluster,
+                topic,
+                keeps_all && is_compacted(&image, &topic.name),
+            )?);
+        }
+        let existing = image.mirrors.get(name);
+        if mirror.scope.standby || existing.is_some_and(|existing| existing.is_active_standby()) {
+            // While the other cluster still copies some topics from here, this one keeps the catalog.
+            mirror.scope.standby =
+                !self.is_followed_by(&SourceQuery::Summary.send(&mut source).await?);
+        }
+        let change = match existing {
+            // A running mirror would report the topics as conflicts until they are reversed.
+            None => MirrorChange::Create(Box::new(Mirror {
+                is_paused: true,
+                ..mirror.clone()
+            })),
+            Some(existing) if existing.source_cluster_id == cluster.id => update_to(mirror.clone()),
+            Some(_) => {
+                return Err(conflict(format!(
+                    "mirror '{name}' exists here, and copies another cluster"
+                )));
+            }
+        };
+        self.change(context, name, change).await?;
+        if mirror.scope.copy_acls && !mirror.scope.standby {
+            Box::pin(self.adopt_acls(&mirror, &mut source)).await?;
+        }
+        let results = join_changes(
+            changes
+                .into_iter()
+                .map(|change| Box::pin(self.change(context, name, change))),
+        )
+        .await;
+        results.into_iter().collect::<OpResult<()>>()?;
+        self.remove_fences(context, &image, topics).await?;
+        // The fetchers need the source's cleanup policies. The sync reports and repeats whatever fails here.
+        let _ = Box::pin(self.sync_topics(&mirror, &mut source, cluster)).await;
+        self.change(
+            context,
+            name,
+            MirrorChange::Resume {
+                topics: Vec::new(),
+                accept_loss: false,
+            },
+        )
+        .await?;
+        self.rewind_local_groups(Stage::Reversal).await
     }
 
     /// Deletes the ACLs with which the promotion fenced this cluster. The topics are read-only now, and
@@ -104,17 +142,26 @@ impl MirrorOps {
         image: &MetadataImage,
         topics: &[MirroredTopicStatus],
     ) -> OpResult<()> {
-        let is_reversed = |acl: &&Acl| {
-            topics
-                .iter()
-                .any(|it| it.name.as_str() == acl.resource_name)
-        };
-        let fences = image
-            .acls
-            .iter()
-            .filter(|acl| is_fence(acl))
-            .filter(is_reversed);
-        let filters = fences.map(|acl| AclFilter {
+        let mut fences = Vec::new();
+        for topic in topics {
+            // A cluster below `metadata.version` 11 has recorded nothing.
+            let is_fenced = |operation: &Operation| {
+                topic
+                    .fence
+                    .as_ref()
+                    .map_or(*operation == Operation::Write, |fence| {
+                        fence.contains(&operation.to_string())
+                    })
+            };
+            fences.extend(
+                FENCE_OPERATIONS
+                    .into_iter()
+                    .filter(is_fenced)
+                    .map(|operation| fence_acl(topic.name.as_str(), operation)),
+            );
+        }
+        fences.retain(|acl| image.acls.contains(acl));
+        let filters = fences.iter().map(|acl| AclFilter {
             resource_type: Some(acl.resource_type),
             resource_name: Some(acl.resource_name.clone()),
             pattern_type: PatternFilter::Literal,
@@ -143,20 +190,9 @@ fn reversal(
     image: &MetadataImage,
     source: &SourceCluster,
     promoted: &MirroredTopicStatus,
+    needs_new_copy: bool,
 ) -> OpResult<MirrorChange> {
     let name = &promoted.name;
-    let local = image
-        .topics
-        .by_name(name)
-        .filter(|it| Some(it.topic_id) == promoted.source_topic_id);
-    let local = local.ok_or_else(|| {
-        conflict(format!("this cluster does not have the original of topic {name}; send the reversal to the mirror's former source"))
-    })?;
-    if source.topics.get(name.as_str()).and_then(|it| it.id) != Some(promoted.topic_id) {
-        return Err(conflict(format!(
-            "the source does not have the promoted topic {name}; name the cluster that is writable now as the source"
-        )));
-    }
     let ends = (0..).zip(&promoted.partitions).map(|(index, it)| {
         let open = it
             .aborted_transactions
@@ -168,6 +204,7 @@ fn reversal(
         Some(CopyEnd {
             offset,
             open_transactions: open.collect(),
+            start: it.mirrored_start,
         })
     });
     let ends = ends
@@ -178,27 +215,30 @@ fn reversal(
             "topic {name} needs the mirrored_end of every partition, in order"
         ))
     })?;
-    // After a round trip, a status from its beginning would remove everything since.
-    let earlier = image.mirrors.topic(local.topic_id).filter(|it| {
-        it.link.phase.is_writable() && it.link.source_topic_id == Some(promoted.topic_id)
-    });
-    let is_stale = earlier.is_some_and(|earlier| {
-        (promoted.partitions.iter().zip(&ends)).any(|(it, end)| {
-            earlier
-                .partition(it.partition)
-                .end
-                .as_ref()
-                .is_some_and(|own| own.offset > end.offset)
-        })
-    });
-    if is_stale {
-        return Err(conflict(format!(
-            "topic {name} was promoted here after the other cluster's copy had ended; if the reversal is intended, delete this cluster's mirror first"
-        )));
-    }
+    let local_id = image.topics.by_name(name).map(|topic| topic.topic_id);
+    let earlier = local_id
+        .and_then(|id| image.mirrors.topic(id))
+        .filter(|topic| {
+            topic.link.phase.is_writable() && topic.link.source_topic_id == Some(promoted.topic_id)
+        });
+    let own_ends = promoted
+        .partitions
+        .iter()
+        .map(|status| Some(earlier?.partition(status.partition).end.as_ref()?.offset));
+    let facts = ReversalFacts {
+        requested_ids: (promoted.source_topic_id, promoted.topic_id),
+        local_id,
+        source_id: source.topics.get(name.as_str()).and_then(|topic| topic.id),
+        ends: ends.iter().map(|end| end.offset).collect(),
+        own_ends: own_ends.collect(),
+    };
+    let topic_id = facts
+        .admit()
+        .map_err(|error| conflict(format!("topic {name} cannot be reversed: {error}")))?;
     Ok(MirrorChange::Reverse {
-        topic_id: local.topic_id,
+        topic_id,
         source_topic_id: promoted.topic_id,
         ends,
+        needs_new_copy,
     })
 }

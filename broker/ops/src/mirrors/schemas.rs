@@ -127,6 +127,33 @@ impl SchemaMirror {
         (subjects, self.problems(result, "compared"))
     }
 
+    /// Returns the source's versions that differ here, and what could not be compared. It changes nothing.
+    pub(super) async fn compare(&mut self) -> (Vec<String>, Vec<String>) {
+        let mut different = Vec::new();
+        let comparing = async {
+            self.source.list_subjects().await.map_err(source_error)?;
+            self.source.read().await.map_err(source_error)?;
+            for (key, version) in &self.source.snapshot.versions {
+                let own = self
+                    .ops
+                    .metadata
+                    .image()
+                    .schemas
+                    .version(&key.0, SchemaVersion(key.1));
+                let is_equal = own.is_some_and(|own| own.deleted == version.is_deleted)
+                    && is_imported(&self.ops, key, version)
+                        .await
+                        .or_else(|error| rejection(error).map(|_| false))?;
+                different.extend(
+                    (!is_equal).then(|| format!("version {} of {}", key.1, owner_text(&key.0))),
+                );
+            }
+            Ok(())
+        };
+        let result = timeout(SYNC_TIMEOUT, Box::pin(comparing)).await.ok();
+        (different, self.problems(result, "compared"))
+    }
+
     /// Returns `None` after a timeout.
     async fn copy_within(&mut self, limit: Duration, is_full: bool) -> Option<OpResult<()>> {
         let copying = async {
@@ -191,16 +218,7 @@ impl SchemaMirror {
     async fn reserve_ids(&self) -> OpResult<()> {
         for (name, used) in self.source.used_ids() {
             let assigned = self.source.snapshot.highest_ids.get(&name).copied();
-            let own = self.ops.metadata.image().schemas.highest_id(&name);
-            if let Some(highest) = ids_to_reserve(own.0, used, assigned.unwrap_or(0)) {
-                let result = self
-                    .ops
-                    .reserve_ids(&self.context(), name, SchemaId(highest))
-                    .await;
-                result.map_err(|error| {
-                    OpError::new(error.code, format!("cannot reserve schema ids: {error}"))
-                })?;
-            }
+            reserve_ids(&self.ops, name, used, assigned.unwrap_or(0)).await?;
         }
         Ok(())
     }
@@ -360,6 +378,29 @@ pub(super) fn audited(options: &MirrorOptions) -> MirrorOptions {
         .schema_registry
         .take_if(|it| RegistryClient::parse_url(it).is_err());
     options
+}
+
+/// Reserves a range of ids above those that the source has `used` or `assigned` in a context.
+pub(super) async fn reserve_ids(
+    ops: &SchemaOps,
+    context: ContextName,
+    used: i32,
+    assigned: i32,
+) -> OpResult<()> {
+    let own = ops.metadata.image().schemas.highest_id(&context);
+    if let Some(highest) = ids_to_reserve(own.0, used, assigned) {
+        let result = ops
+            .reserve_ids(
+                &RequestContext::internal(ops.request_timeout),
+                context,
+                SchemaId(highest),
+            )
+            .await;
+        result.map_err(|error| {
+            OpError::new(error.code, format!("cannot reserve schema ids: {error}"))
+        })?;
+    }
+    Ok(())
 }
 
 /// Returns the id up to which to reserve, if this cluster's `own` highest id is too close to the ids that

@@ -1,25 +1,30 @@
 //! The status of mirrors, assembled from the metadata and from the reports of all brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{
     MirrorList, MirrorState, MirrorStatus, MirroredPartitionStatus, MirroredTopicStatus,
-    OpenTransaction, SkippedTopic,
+    OffsetConflict, OpenTransaction, SkippedTopic,
 };
 use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop, MirrorTopic};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
 use trimaran_mirror::fetcher::PartitionProgress;
 use trimaran_mirror::rules::ending::diverged_topic;
+use trimaran_mirror::rules::fence::recorded_fence;
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicIdPartition};
+use trimaran_types::{
+    BrokerId, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition,
+};
 
 use super::background::syncing_broker;
+use super::group_offsets::CopiedGroups;
+use super::readiness::{assess, assess_sync, omissions};
 use super::{LiveTopic, MirrorOps};
-use crate::security::is_topic_visible;
+use crate::security::{AuthorizerMode, is_topic_visible};
 use crate::{OpResult, RequestContext};
 
 /// After this long without a successful fetch, the lag in records is unknown.
@@ -36,7 +41,14 @@ pub struct MirrorReport {
 
 /// A leader's progress with one partition. The durations are measured on its own clock.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct PartitionReport {
+    /// The epoch of the offsets. A broker of an earlier release reports neither it nor the log start offset.
+    pub leader_epoch: Option<LeaderEpoch>,
+    pub log_start: Option<Offset>,
+    pub bytes: u64,
+    /// The time since the last gap in the copied records.
+    pub dense_ms: u64,
     pub committed_end: Option<Offset>,
     /// The source's end and when it was seen.
     pub source_end: Option<(Offset, Timestamp)>,
@@ -51,6 +63,7 @@ pub(super) struct PartitionReport {
 
 /// The result of the latest round of a mirror's sync.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct SyncReport {
     pub synced_at: Option<Timestamp>,
     pub errors: Vec<String>,
@@ -61,6 +74,34 @@ pub(super) struct SyncReport {
     /// The source's ends of the writable topics.
     pub source_ends: BTreeMap<String, Vec<Option<Offset>>>,
     pub source_seen_at: Option<Timestamp>,
+    pub conflicts: Vec<OffsetConflict>,
+    /// What a standby has found that it does not copy.
+    pub omissions: Vec<String>,
+    /// The time of a standby's latest complete cut. The metadata has it only if something had changed.
+    pub cut_at: Option<Timestamp>,
+    /// When this broker first completed a round.
+    pub first_synced_at: Option<Timestamp>,
+}
+
+impl SyncReport {
+    /// Keeps what stays true while the source is unknown.
+    pub(super) fn into_lasting(self) -> Self {
+        Self {
+            errors: Vec::new(),
+            failing_since: None,
+            source_ends: BTreeMap::new(),
+            source_seen_at: None,
+            ..self
+        }
+    }
+
+    pub(super) fn add_groups(&mut self, groups: CopiedGroups, started_at: Timestamp) {
+        self.errors.extend(groups.errors);
+        self.groups = groups.copied;
+        self.conflicts = groups.conflicts;
+        self.synced_at = Some(started_at);
+        self.first_synced_at.get_or_insert(started_at);
+    }
 }
 
 pub(super) type PartitionReports = BTreeMap<TopicIdPartition, PartitionReport>;
@@ -70,6 +111,9 @@ pub(super) struct StatusFacts {
     pub image: std::sync::Arc<MetadataImage>,
     pub partitions: PartitionReports,
     pub syncs: BTreeMap<String, SyncReport>,
+    pub enforces_acls: bool,
+    /// The broker whose report this is, unless all were queried.
+    only_broker: Option<BrokerId>,
 }
 
 impl MirrorOps {
@@ -138,6 +182,10 @@ impl MirrorOps {
         status
             .skipped_topics
             .retain(|it| access.is_visible(Operation::Describe, Resource::topic(&it.name)));
+        status.conflicts.retain(|conflict| {
+            is_topic_visible(&access, &conflict.topic)
+                && access.is_visible(Operation::Describe, Resource::group(&conflict.group))
+        });
         status
     }
 
@@ -165,7 +213,13 @@ impl MirrorOps {
                     last_timestamp,
                     ..
                 } = *progress;
-                let offsets = self.router.local().unconfirmed_offsets(id).ok();
+                let offsets = self.router.local().unconfirmed_offsets(id);
+                let offsets = offsets.as_ref().ok();
+                let handle = self
+                    .router
+                    .local()
+                    .get(id)
+                    .filter(|handle| !handle.status().is_start_unknown);
                 let stop = progress.stop.as_ref().map(|it| it.cause.clone());
                 let error = stop.or_else(|| progress.error.clone());
                 let is_current = |(_, at): &(Offset, Timestamp)| {
@@ -175,6 +229,19 @@ impl MirrorOps {
                     id,
                     PartitionReport {
                         committed_end: offsets.map(|it| it.high_watermark),
+                        leader_epoch: offsets.map(|offsets| offsets.leader_epoch),
+                        log_start: offsets
+                            .filter(|_| handle.is_some())
+                            .map(|offsets| offsets.log_start),
+                        bytes: handle.map_or(0, |handle| {
+                            handle.reader().bytes().max(
+                                handle
+                                    .tiered_manifest()
+                                    .map_or(0, |manifest| manifest.bytes()),
+                            )
+                        }),
+                        dense_ms: u64::try_from(progress.dense_since.elapsed().as_millis())
+                            .unwrap_or(u64::MAX),
                         source_end,
                         current_source_end: source_end.filter(is_current).map(|(end, _)| end),
                         idle_ms: age(progress.active_at),
@@ -215,11 +282,10 @@ impl MirrorOps {
 
     /// Returns the facts that this broker knows by itself.
     pub(super) fn local_facts(&self) -> StatusFacts {
-        self.combine([(self.metadata.broker_id(), self.local_progress())].into_iter())
-    }
-
-    pub(super) async fn partition_reports(&self) -> PartitionReports {
-        self.facts().await.partitions
+        StatusFacts {
+            only_broker: Some(self.metadata.broker_id()),
+            ..self.combine([(self.metadata.broker_id(), self.local_progress())].into_iter())
+        }
     }
 
     /// Keeps what each broker reports about its current duties.
@@ -244,12 +310,84 @@ impl MirrorOps {
             image,
             partitions,
             syncs,
+            enforces_acls: self.authorizer.security.mode() == AuthorizerMode::Enforce,
+            only_broker: None,
         }
     }
 }
 
 impl StatusFacts {
+    /// Returns a leader's report, unless the log may have been truncated since.
+    pub(super) fn current_report(&self, id: TopicIdPartition) -> Option<&PartitionReport> {
+        let epoch = self.image.partition(id)?.leader_epoch;
+        self.partitions
+            .get(&id)
+            .filter(|report| report.leader_epoch.is_none_or(|reported| reported == epoch))
+    }
+
+    /// Returns the time of the cut at which all the topics `ids` can fail over.
+    pub(super) fn consistent_at(&self, mirror: &Mirror, ids: &[TopicId]) -> Option<Timestamp> {
+        let mut latest = self.syncs.get(&mirror.name).and_then(|sync| sync.cut_at);
+        for id in ids {
+            let point = self
+                .image
+                .mirrors
+                .topic(*id)?
+                .point
+                .as_ref()
+                .filter(|point| point.is_complete)?;
+            latest = latest.max(Some(point.taken_at));
+        }
+        latest.filter(|_| !ids.is_empty())
+    }
+
     pub(super) fn mirror_status(&self, mirror: &Mirror) -> MirrorStatus {
+        let mut status = self.copy_status(mirror);
+        if status.state.is_writable() {
+            return status;
+        }
+        let sync = self.syncs.get(&mirror.name);
+        let mut recorded: BTreeSet<&String> = mirror.skipped_topics.iter().collect();
+        for topic in &status.skipped_topics {
+            recorded.remove(&topic.name);
+        }
+        let reason = "it could not be copied when the source last responded";
+        status
+            .skipped_topics
+            .extend(recorded.into_iter().map(|name| SkippedTopic {
+                name: name.clone(),
+                reason: reason.to_owned(),
+            }));
+        status.omissions = [
+            sync.map(|sync| sync.omissions.clone()).unwrap_or_default(),
+            omissions(self, mirror),
+        ]
+        .concat();
+        status.conflicts = sync.map(|sync| sync.conflicts.clone()).unwrap_or_default();
+
+        let copied: Vec<TopicId> = status
+            .topics
+            .iter()
+            .filter(|topic| !topic.state.is_writable())
+            .map(|topic| topic.topic_id)
+            .collect();
+        let is_known = |partition: &MirroredPartitionStatus| {
+            self.only_broker
+                .zip(partition.leader)
+                .is_none_or(|(broker, leader)| broker == leader)
+        };
+        let now = wall_clock::now();
+        let mut readiness = assess(&status, is_known, self.consistent_at(mirror, &copied), now);
+        if self.only_broker.is_none()
+            || self.only_broker == syncing_broker(&self.image, &mirror.name)
+        {
+            assess_sync(&mut readiness, &status, now);
+        }
+        status.failover = Some(readiness);
+        status
+    }
+
+    fn copy_status(&self, mirror: &Mirror) -> MirrorStatus {
         let topics = self.image.mirrored_topics(&mirror.name);
         let mut topics: Vec<_> = topics
             .map(|topic| self.topic_status(mirror, topic))
@@ -281,6 +419,9 @@ impl StatusFacts {
             errors: sync.map(|it| it.errors.clone()).unwrap_or_default(),
             skipped_topics: sync.map(|it| it.skipped_topics.clone()).unwrap_or_default(),
             topics,
+            omissions: Vec::new(),
+            conflicts: Vec::new(),
+            failover: None,
         }
     }
 
@@ -310,6 +451,12 @@ impl StatusFacts {
             lag_ms: largest(partitions.iter().map(|it| it.lag_ms)),
             diverged_records,
             diverged_topic: (diverged_records > 0).then(|| diverged_topic(&mirrored.link)),
+            purged_records: partitions
+                .iter()
+                .map(|partition| partition.purged_records)
+                .sum(),
+            fence: recorded_fence(&mirrored.link)
+                .map(|fence| fence.iter().map(ToString::to_string).collect()),
             partitions,
         }
     }
@@ -353,6 +500,8 @@ impl StatusFacts {
             leader,
             state,
             mirrored_end,
+            mirrored_start: stored.end.as_ref().and_then(|end| end.start),
+            purged_records: stored.purged_records.unwrap_or(0),
             source_end: source_end.map(|(end, _)| end),
             source_seen_at: source_end.map(|(_, at)| at),
             lag_records,
@@ -388,7 +537,8 @@ fn state_of(
     match (link.phase, stop) {
         (MirrorPhase::Promoted, _) => (MirrorState::Promoted, None),
         (MirrorPhase::FailedOver, _) => (MirrorState::FailedOver, None),
-        (MirrorPhase::Promoting | MirrorPhase::FailingOver, _) => (MirrorState::Promoting, problem),
+        _ if link.awaits_groups() => (MirrorState::Promoting, Some("its groups have not returned to the cut; stop their members, and start the brokers of their coordinators".to_owned())),
+(MirrorPhase::Promoting | MirrorPhase::FailingOver, _) => (MirrorState::Promoting, problem),
         (MirrorPhase::Reversing, _) => (MirrorState::Reversing, problem),
         (MirrorPhase::Mirroring, Some(stop)) => {
             (MirrorState::Stopped, Some(explain_stop(link, stop)))

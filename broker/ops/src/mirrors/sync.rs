@@ -8,21 +8,23 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use trimaran_api::controller::{
-    AlterTopicConfigsRequest, ConfigEntry, CreateTopicRequest, MirrorChange, QuotaChange,
-    SecurityChanged, SecurityChanges, TopicStatus,
+    AlterTopicConfigsRequest, ConfigEntry, CreateTopicRequest, MirrorChange, TopicStatus,
 };
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::SkippedTopic;
 use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorScope};
-use trimaran_metadata::{MetadataImage, MirroredTopic};
+use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic};
 use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::rules::settings::SettingsPlan;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster, SourceTopic};
-use trimaran_types::{KafkaError, TopicName};
+use trimaran_types::schemas::ContextName;
+use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
-use super::fence::is_fence;
-use super::schemas::SchemaMirror;
+use super::group_offsets::{CopyMode, GroupMemory, SourceGroups};
+use super::schemas::{SchemaMirror, reserve_ids};
+use super::source_queries::{SourceQuery, SourceSummary};
+use super::standby::{Cuts, SourceCatalog};
 use super::status::SyncReport;
 use super::{INTERNAL_TIMEOUT, MirrorOps, conflict, source_of};
 use crate::fan_out::join_changes;
@@ -30,10 +32,25 @@ use crate::{OpResult, RequestContext};
 
 /// The pause between two rounds. A slow round is followed by a pause of its own length.
 const SYNC_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause after a query that the source does not support or permit.
+const SUMMARY_RETRY_INTERVAL: Duration = Duration::from_secs(600);
 /// The most groups that a report remembers.
 const GROUPS_MAX: usize = 10_000;
 /// The most errors that a report lists.
 const ERRORS_MAX: usize = 20;
+
+/// The most skipped topics that the metadata records.
+const SKIPPED_TOPICS_MAX: usize = 1_000;
+
+/// What one round leaves to the next.
+#[derive(Debug, Default)]
+pub(super) struct SyncState {
+    /// When to query a source again that has not responded as Trimaran does.
+    next_summary_at: Option<Instant>,
+    pub catalog: SourceCatalog,
+    cuts: Cuts,
+    groups: GroupMemory,
+}
 
 /// What a mirror does with each topic of its source.
 #[derive(Debug, Default)]
@@ -75,8 +92,11 @@ pub(super) async fn plan_topics(
             selection.exclusion(name, topic.is_internal),
         ) {
             (Some(MirroredTopic { link, .. }), _) => {
-                let is_followed =
-                    link.phase == MirrorPhase::Mirroring && !topic.replaces(link.source_topic_id);
+                // Before version 11, a reversal relies on the topic's own cleanup policy.
+                let is_reversing = link.phase == MirrorPhase::Reversing
+                    && image.metadata_version() >= MetadataVersion::V11;
+                let is_followed = (link.phase == MirrorPhase::Mirroring || is_reversing)
+                    && !topic.replaces(link.source_topic_id);
                 wanted.extend(is_followed.then_some(name.as_str()));
             }
             (None, Some(reason)) => plan.excluded.push(skip(name, reason.to_owned())),
@@ -126,11 +146,18 @@ impl MirrorOps {
         let mut source = source_of(&mirror).await;
         let mut schemas =
             SchemaMirror::new(&self.schemas, &mirror.scope, mirror.credentials.as_ref()).await;
+        let mut state = SyncState::default();
         loop {
-            let (started, mut report) = (Instant::now(), SyncReport::default());
+            let started = Instant::now();
+            let previous = self
+                .local
+                .lock()
+                .get(&mirror.name)
+                .and_then(|local| local.sync.clone());
+            let mut report = previous.map(SyncReport::into_lasting).unwrap_or_default();
             let syncing = async {
                 match &mut source {
-                    Ok(source) => self.sync(&mirror, source, &mut report).await,
+                    Ok(source) => self.sync(&mirror, source, &mut state, &mut report).await,
                     Err(error) => Err(error.clone()),
                 }
             };
@@ -150,7 +177,7 @@ impl MirrorOps {
                 report.groups.sort();
                 report.groups.dedup();
                 report.groups.truncate(GROUPS_MAX);
-                report.synced_at = report.synced_at.or(previous.synced_at);
+
                 let failing_since = previous.failing_since.unwrap_or_else(wall_clock::now);
                 report.failing_since = (!report.errors.is_empty()).then_some(failing_since);
                 local.sync = Some(report);
@@ -163,6 +190,7 @@ impl MirrorOps {
         &self,
         mirror: &Mirror,
         source: &mut Source,
+        state: &mut SyncState,
         report: &mut SyncReport,
     ) -> OpResult<()> {
         let cluster = Box::pin(source.describe(None)).await?;
@@ -175,20 +203,112 @@ impl MirrorOps {
                 .mirrored_topics(&mirror.name)
                 .any(is_read_only)
         {
+            report.skipped_topics = Vec::new();
             return Ok(());
         }
-        report.skipped_topics = Box::pin(self.sync_topics(mirror, source, &cluster)).await?;
+        if let Err(error) = Box::pin(self.protect_schema_ids(mirror, source, state)).await {
+            if mirror.scope.standby {
+                return Err(error);
+            }
+            report.errors.push(error.message);
+        }
+        let plan = Box::pin(self.sync_topics(mirror, source, &cluster)).await?;
+        report.skipped_topics.clone_from(&plan.skipped);
+        self.record_skipped(mirror, &plan).await?;
+        let cluster = self.in_phase(mirror, cluster, |phase| phase == MirrorPhase::Mirroring);
+        let restored =
+            Box::pin(self.restore_log_starts(mirror, source, &cluster, &plan.copied)).await;
+        report
+            .errors
+            .extend(restored.err().map(|error| error.message));
+        if mirror.is_active_standby() {
+            return Box::pin(self.sync_standby(mirror, source, &cluster, state, report)).await;
+        }
         report
             .errors
             .extend(Box::pin(self.sync_access(mirror, source)).await);
-        let cluster = self.in_phase(mirror, cluster, |phase| phase == MirrorPhase::Mirroring);
         let started_at = wall_clock::now();
         let groups =
             Box::pin(source.groups(&cluster, &Selection::new(&mirror.scope)?.groups)).await?;
-        let copied = Box::pin(self.copy_offsets(mirror, &groups, false)).await;
-        report.errors.extend(copied.errors);
-        (report.synced_at, report.groups) = (Some(started_at), copied.copied);
+        let groups = SourceGroups {
+            groups,
+            ..SourceGroups::default()
+        };
+        let copied = self
+            .copy_groups(mirror, &groups, CopyMode::Follow, &state.groups)
+            .await;
+        state.groups.remember(&groups, &copied);
+        report.add_groups(copied, started_at);
         Ok(())
+    }
+
+    /// Copies the catalog after the cut, so that a failover point has the schemas of all its records.
+    async fn sync_standby(
+        &self,
+        mirror: &Mirror,
+        source: &mut Source,
+        cluster: &SourceCluster,
+        state: &mut SyncState,
+        report: &mut SyncReport,
+    ) -> OpResult<()> {
+        let started_at = wall_clock::now();
+        let latest = state.cuts.take(source).await;
+        let followed =
+            Box::pin(self.follow_catalog(mirror, source, &mut state.catalog, report)).await;
+        let latest = latest?;
+        let groups = SourceGroups::of_cut(&latest.cut, cluster, mirror)?;
+        let copied = self
+            .copy_groups(mirror, &groups, CopyMode::Follow, &state.groups)
+            .await;
+        state.groups.remember(&groups, &copied);
+        report.add_groups(copied, started_at);
+        followed?;
+        Box::pin(self.advance_points(mirror, &mut state.cuts, latest, report)).await
+    }
+
+    /// Keeps this cluster from assigning the schema ids that copied records may have.
+    pub(super) async fn protect_schema_ids(
+        &self,
+        mirror: &Mirror,
+        source: &mut Source,
+        state: &mut SyncState,
+    ) -> OpResult<()> {
+        if mirror.scope.schema_registry.is_some() || state.next_summary_at > Some(Instant::now()) {
+            return Ok(());
+        }
+        let summary: Option<SourceSummary> = match mirror.scope.standby {
+            true => Some(SourceQuery::Summary.send(source).await?),
+            false => SourceQuery::Summary.try_send(source).await?,
+        };
+        let Some(summary) = summary else {
+            reserve_ids(&self.schemas, ContextName::DEFAULT, 0, 0).await?;
+            state.next_summary_at = Some(Instant::now() + SUMMARY_RETRY_INTERVAL);
+            return Ok(());
+        };
+        if mirror.is_active_standby() && self.is_followed_by(&summary) {
+            return Err(conflict(
+                "the source is a standby of this cluster; run `trimaran mirror update --standby=false` in one of them",
+            ));
+        }
+        for (context, used, assigned) in summary.schema_ids {
+            reserve_ids(&self.schemas, context, used, assigned).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores the names of the skipped topics, so that a failover can report them after a restart without the source.
+    async fn record_skipped(&self, mirror: &Mirror, plan: &TopicPlan) -> OpResult<()> {
+        let names: Vec<String> = plan
+            .skipped
+            .iter()
+            .take(SKIPPED_TOPICS_MAX)
+            .map(|topic| topic.name.clone())
+            .collect();
+        if !self.has_standbys() || self.mirror(&mirror.name)?.skipped_topics == names {
+            return Ok(());
+        }
+        self.change_internally(mirror, MirrorChange::SetSkippedTopics(names))
+            .await
     }
 
     /// Copies schemas for as long as the mirror copies records, and returns what failed.
@@ -239,19 +359,31 @@ impl MirrorOps {
         report.source_seen_at = Some(wall_clock::now());
     }
 
-    /// Creates and updates the mirror's topics, and returns those for which that failed.
+    /// Creates and updates the mirror's topics, and returns the plan, in which those that failed are skipped.
     pub(super) async fn sync_topics(
         &self,
         mirror: &Mirror,
         source: &mut Source,
         cluster: &SourceCluster,
-    ) -> OpResult<Vec<SkippedTopic>> {
+    ) -> OpResult<TopicPlan> {
         let image = self.metadata.image();
         let mut plan = plan_topics(source, cluster, &image, Some(mirror), &mirror.scope).await?;
-        let copied: Vec<_> = plan.copied.into_iter().collect();
+        let mut added = cluster.clone();
+        added.topics.retain(|name, _| {
+            plan.copied.contains_key(name) && link_of(&image, mirror, name).is_none()
+        });
+        let starts = Box::pin(source.offsets(&added, Boundary::Start)).await;
+        let copied: Vec<_> = plan.copied.iter().collect();
         let changes = (0..copied.len()).map(|index| {
-            let (name, settings) = &copied[index];
-            Box::pin(self.sync_topic(&image, mirror, (name, &cluster.topics[name]), settings))
+            let (name, settings) = copied[index];
+            let starts = starts.get(name).map_or(&[][..], Vec::as_slice);
+            Box::pin(self.sync_topic(
+                &image,
+                mirror,
+                (name, &cluster.topics[name]),
+                settings,
+                starts,
+            ))
         });
         for ((name, _), result) in copied.iter().zip(join_changes(changes).await) {
             // Another broker may be syncing too. The next round shows whose topic it is.
@@ -260,12 +392,12 @@ impl MirrorOps {
                 .filter(|it| it.code != KafkaError::TopicAlreadyExists)
             {
                 plan.skipped.push(SkippedTopic {
-                    name: name.clone(),
+                    name: (*name).clone(),
                     reason: error.message,
                 });
             }
         }
-        Ok(plan.skipped)
+        Ok(plan)
     }
 
     async fn sync_topic(
@@ -274,6 +406,7 @@ impl MirrorOps {
         mirror: &Mirror,
         (name, source): (&str, &SourceTopic),
         settings: &SettingsPlan,
+        starts: &[Option<Offset>],
     ) -> OpResult<()> {
         let context = RequestContext::internal(INTERNAL_TIMEOUT);
         let entry = |(name, value): (&str, Option<String>)| ConfigEntry {
@@ -294,8 +427,12 @@ impl MirrorOps {
                     .collect(),
                 validate_only: false,
             };
+            let trimmed = (0..)
+                .zip(starts)
+                .filter(|(_, start)| **start != Some(Offset::ZERO));
             let change = MirrorChange::AddTopic {
                 topic,
+                trimmed_partitions: Some(trimmed.map(|(index, _)| PartitionIndex(index)).collect()),
                 source_topic_id: source.id,
             };
             return self.change(&context, &mirror.name, change).await;
@@ -318,88 +455,6 @@ impl MirrorOps {
             let _: TopicStatus = self
                 .controllers
                 .post_change(&context, &path, &request)
-                .await?;
-        }
-        Ok(())
-    }
-
-    /// Copies the ACLs and the quotas, if the mirror asks for them, and returns what failed.
-    pub(super) async fn sync_access(&self, mirror: &Mirror, source: &mut Source) -> Vec<String> {
-        let mut errors = Vec::new();
-        if mirror.scope.copy_acls
-            && let Err(error) = self.sync_acls(mirror, source).await
-        {
-            errors.push(format!("cannot copy the ACLs: {error}"));
-        }
-        if mirror.scope.copy_quotas
-            && let Err(error) = self.sync_quotas(source).await
-        {
-            errors.push(format!("cannot copy the quotas: {error}"));
-        }
-        errors
-    }
-
-    async fn sync_acls(&self, mirror: &Mirror, source: &mut Source) -> OpResult<()> {
-        let acls = source
-            .acls()
-            .await?
-            .ok_or_else(|| conflict("the source has no authoriser"))?;
-        let image = self.metadata.image();
-        let is_own_fence =
-            |acl: &_| is_fence(acl) && link_of(&image, mirror, &acl.resource_name).is_some();
-        let mut acls: BTreeSet<_> = acls
-            .into_iter()
-            .filter(|it| it.validate().is_ok() && !is_own_fence(it))
-            .collect();
-        // Once clients have moved here, tidying the source's ACLs must not lock them out.
-        if image
-            .mirrors
-            .topics_of(&mirror.name)
-            .any(|it| it.link.phase.is_writable())
-        {
-            acls.extend(
-                image
-                    .mirrors
-                    .acls_of(&mirror.name)
-                    .filter(|it| image.acls.contains(it))
-                    .cloned(),
-            );
-        }
-        let is_current = acls.iter().all(|it| image.acls.contains(it))
-            && image
-                .mirrors
-                .acls_of(&mirror.name)
-                .all(|it| acls.contains(it));
-        if is_current {
-            return Ok(());
-        }
-        let change = MirrorChange::FollowAcls(acls.into_iter().collect());
-        self.change(
-            &RequestContext::internal(INTERNAL_TIMEOUT),
-            &mirror.name,
-            change,
-        )
-        .await
-    }
-
-    async fn sync_quotas(&self, source: &mut Source) -> OpResult<()> {
-        let (quotas, image) = (source.quotas().await?, self.metadata.image());
-        let changes = quotas.into_iter().filter_map(|(entity, values)| {
-            let changed = values.into_iter().map(|(kind, value)| (kind, Some(value)));
-            let values: Vec<_> = changed
-                .filter(|(kind, value)| image.quotas.get(&entity, *kind) != *value)
-                .collect();
-            (!values.is_empty()).then_some(QuotaChange { entity, values })
-        });
-        let changes = SecurityChanges {
-            quotas: changes.collect(),
-            ..SecurityChanges::default()
-        };
-        if !changes.quotas.is_empty() {
-            let context = RequestContext::internal(INTERNAL_TIMEOUT);
-            let _: SecurityChanged = self
-                .controllers
-                .post_change(&context, paths::SECURITY, &changes)
                 .await?;
         }
         Ok(())

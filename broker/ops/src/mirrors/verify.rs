@@ -1,26 +1,32 @@
-//! [`MirrorOps::verify_mirror`]: compares a mirror's records with those of its source.
+//! [`MirrorOps::verify_mirror`]: compares a mirror with its source. This file compares the records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
-use trimaran_api::rest::mirrors::{Difference, Verification, VerifyCursor, VerifyMirrorRequest};
+use trimaran_api::rest::mirrors::{
+    Difference, Mismatch, Verification, VerifyCursor, VerifyMirrorRequest,
+};
+use trimaran_metadata::record::{Mirror, MirrorTopic};
+use trimaran_metadata::settings::is_compacted;
 use trimaran_metadata::{MetadataImage, MirroredTopic};
 use trimaran_mirror::rules::compare::compare;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster};
 use trimaran_records::{RecordBatch, split};
 use trimaran_security::acl::Operation;
 use trimaran_types::replica::{Isolation, ReadQuery};
-use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicIdPartition};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicIdPartition, TopicName};
 
+use super::equality::Comparison;
+use super::key_scan::ScanResult;
 use super::{MirrorOps, conflict, select, source_of};
 use crate::{OpError, OpResult, RequestContext};
 
 /// How long one request compares records.
 const STEP_TIME: Duration = Duration::from_secs(3);
 /// What is read from each side at once.
-const WINDOW_BYTES: i32 = 2 * 1024 * 1024;
+pub(super) const WINDOW_BYTES: i32 = 2 * 1024 * 1024;
 
 /// The state of one request.
 struct Verifier<'a> {
@@ -36,7 +42,7 @@ struct Verifier<'a> {
 
 impl MirrorOps {
     /// Compares records for a few seconds, and returns where to continue. It compares the offsets that
-    /// both sides have when a partition's turn comes, up to the end of the copy.
+    /// both sides have when a partition's turn comes, up to the end of the copy. The first request also compares everything else.
     ///
     /// # Errors
     /// Fails without Alter on the cluster, or if either side cannot be read.
@@ -49,17 +55,20 @@ impl MirrorOps {
         Box::pin(async move {
             self.authorizer
                 .require_on_cluster(context, Operation::Alter)?;
-            let (mirror, image) = (self.mirror(name)?, self.metadata.image());
+            let mirror = self.mirror(name)?;
+            let mut source = source_of(&mirror).await?;
+            let mut result = Box::pin(self.verify_state(&mirror, &mut source, &request)).await?;
+            let image = self.metadata.image();
             let topics = select(&image, name, &request.topics)?;
             let names: Vec<&str> = topics.iter().map(|(_, it)| it.name.as_str()).collect();
-            let mut source = source_of(&mirror).await?;
+
             let cluster = Box::pin(source.describe(Some(&names))).await?;
             let starts = Box::pin(source.offsets(&cluster, Boundary::Start)).await;
             let ends = Box::pin(source.offsets(&cluster, Boundary::End)).await;
-            let result = Verification {
-                partitions_total: topics.iter().map(|(_, it)| it.partition_count()).sum(),
-                ..Verification::default()
-            };
+            result.partitions_total = topics
+                .iter()
+                .map(|(_, topic)| topic.partition_count())
+                .sum();
             let deadline = Instant::now() + STEP_TIME;
             let mut verifier = Verifier {
                 ops: self,
@@ -73,19 +82,9 @@ impl MirrorOps {
             };
             for (mirrored, topic) in topics {
                 for partition in (0..topic.partition_count() as u32).map(PartitionIndex) {
-                    let cursor = match &request.from {
-                        Some(from) if (&from.topic, from.partition) > (&topic.name, partition) => {
-                            continue;
-                        }
-                        Some(from) if (&from.topic, from.partition) == (&topic.name, partition) => {
-                            from.clone()
-                        }
-                        _ => VerifyCursor {
-                            topic: topic.name.clone(),
-                            partition,
-                            offset: Offset::ZERO,
-                            end: None,
-                        },
+                    let Some(cursor) = cursor_in(&topic.name, partition, request.from.as_ref())
+                    else {
+                        continue;
                     };
                     verifier.result.next = Box::pin(verifier.verify(mirrored, cursor)).await?;
                     if verifier.result.next.is_some() {
@@ -96,6 +95,53 @@ impl MirrorOps {
             }
             Ok(verifier.result)
         })
+    }
+    /// Compares everything but the records, if the verification begins with this request.
+    async fn verify_state(
+        &self,
+        mirror: &Mirror,
+        source: &mut Source,
+        request: &VerifyMirrorRequest,
+    ) -> OpResult<Verification> {
+        let mut result = Verification::default();
+        if request.from.is_some() {
+            return Ok(result);
+        }
+        let (selected, copied) = self.topics_to_end(&mirror.name, &request.topics)?;
+        if let writable @ 1.. = selected.len() - copied.len() {
+            result.not_compared.push(format!("everything but the copied records of {writable} topics that no longer follow the source"));
+        }
+        if !copied.is_empty() || mirror.adds_topics {
+            let findings = Comparison::new(self, mirror, &copied, request.topics.is_empty())
+                .compare_all(source)
+                .await?;
+            result.mismatches.extend(
+                findings
+                    .mismatches
+                    .into_iter()
+                    .map(|(subject, cause)| Mismatch { subject, cause }),
+            );
+            result.not_compared.extend(findings.not_compared);
+        }
+        Ok(result)
+    }
+}
+
+/// Returns where the comparison of a partition begins, or `None` if earlier requests have finished it.
+fn cursor_in(
+    topic: &TopicName,
+    partition: PartitionIndex,
+    from: Option<&VerifyCursor>,
+) -> Option<VerifyCursor> {
+    match from {
+        Some(from) if (&from.topic, from.partition) > (topic, partition) => None,
+        Some(from) if (&from.topic, from.partition) == (topic, partition) => Some(from.clone()),
+        _ => Some(VerifyCursor {
+            topic: topic.clone(),
+            partition,
+            offset: Offset::ZERO,
+            end: None,
+        }),
     }
 }
 
@@ -146,7 +192,8 @@ impl Verifier<'_> {
                 source_end.distance_from(copied_end).max(0).unsigned_abs();
         }
         let end = *cursor.end.get_or_insert(copied_end.min(source_end));
-        cursor.offset = cursor.offset.max(source_start).max(local.log_start);
+        let start = source_start.max(local.log_start);
+        cursor.offset = cursor.offset.max(start);
         while cursor.offset < end {
             let (next, difference) = self.compare_window(topic, id, cursor.offset, end).await?;
             if let Some((offset, cause)) = difference {
@@ -161,7 +208,47 @@ impl Verifier<'_> {
         if source_end < copied_end && (stored.stop.is_some() || stored.end.is_some()) {
             return Ok(self.differ(&cursor, source_end, "the source's log ends before the copy"));
         }
-        Ok(None)
+        self.verify_keys(topic, id, start..end, cursor).await
+    }
+
+    /// Compares the live keys, if the partition is compacted and still copied.
+    async fn verify_keys(
+        &mut self,
+        topic: &MirroredTopic,
+        id: TopicIdPartition,
+        offsets: std::ops::Range<Offset>,
+        cursor: VerifyCursor,
+    ) -> OpResult<Option<VerifyCursor>> {
+        let name = &topic.link.name;
+        if offsets.is_empty() || topic.link.phase.is_writable() || !is_compacted(self.image, name) {
+            return Ok(None);
+        }
+        // A source that was upgraded has given its topics ids.
+        let link = MirrorTopic {
+            source_topic_id: self.cluster.topics[name.as_str()].id,
+            ..topic.link.clone()
+        };
+        Ok(
+            match Box::pin(self.ops.scan_keys(
+                &mut self.source,
+                (&link, id),
+                offsets,
+                self.deadline,
+            ))
+            .await?
+            {
+                ScanResult::Unfinished => Some(cursor),
+                ScanResult::Compared(difference) => {
+                    difference.and_then(|(offset, cause)| self.differ(&cursor, offset, cause))
+                }
+                ScanResult::Impossible(cause) => {
+                    self.result
+                        .not_compared
+                        .push(format!("the live keys of {name}-{}: {cause}", id.partition));
+                    None
+                }
+            },
+        )
     }
 
     /// Compares what one read of each side covers, and returns the offset after that.
@@ -205,10 +292,7 @@ impl Verifier<'_> {
                 Some((from, "the source returned records of earlier offsets")),
             ));
         }
-        let policy = self
-            .image
-            .effective_config(&topic.link.name, "cleanup.policy");
-        let is_compacted = policy.is_some_and(|it| it.contains("compact"));
+        let is_compacted = is_compacted(self.image, &topic.link.name);
         let comparing = move || compare(&ours, &theirs.batches, from..next, is_compacted);
         let comparison = self
             .ops

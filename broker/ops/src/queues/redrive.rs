@@ -298,14 +298,18 @@ impl Redrive<'_> {
     fn original_partition(&self, origin: &Origin) -> Option<TopicIdPartition> {
         let mut partitions = self.queue.partitions.iter();
         partitions.find(|it| it.topic == origin.topic && it.partition == origin.partition)?;
-        let topic_id = self
-            .ops
-            .metadata
-            .image()
-            .topics
-            .by_name(&origin.topic)?
-            .topic_id;
-        (origin.topic_id == Some(topic_id.to_string())).then_some(TopicIdPartition {
+        let image = self.ops.metadata.image();
+        let topic_id = image.topics.by_name(&origin.topic)?.topic_id;
+        // A mirrored letter names the topic's id in the source, where the record has the same offset.
+        let source_id = image
+            .mirrors
+            .topic(topic_id)
+            .and_then(|topic| topic.link.source_topic_id);
+        let is_same = source_id
+            .into_iter()
+            .chain([topic_id])
+            .any(|id| origin.topic_id == Some(id.to_string()));
+        is_same.then_some(TopicIdPartition {
             topic_id,
             partition: origin.partition,
         })

@@ -155,6 +155,7 @@ impl SchemaOps {
         change: &SchemaChange,
     ) -> OpResult<Result<SchemaOutcome, SchemaRejection>> {
         self.require_registry().await?;
+        self.metadata.reject_on_standby(context, "schemas")?;
         let is_qualified = |subject: &SubjectName| !subject.context().is_default();
         let needs_contexts = match change {
             SchemaChange::Register(RegisterSchema { subject, .. })

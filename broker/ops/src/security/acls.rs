@@ -235,6 +235,16 @@ impl SecurityOps {
         context: &RequestContext,
         changes: &SecurityChanges,
     ) -> OpResult<SecurityChanged> {
+        let policy = &self.authorizer.security.policy;
+        let is_own = !changes.users.is_empty()
+            && changes
+                .users
+                .iter()
+                .all(|user| policy.is_super_user(&trimaran_security::Principal::user(&user.name)));
+        if !is_own {
+            self.metadata
+                .reject_on_standby(context, "users, ACLs and quotas")?;
+        }
         let changed: SecurityChanged = self
             .controllers
             .post_change(context, paths::SECURITY, changes)

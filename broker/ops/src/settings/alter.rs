@@ -133,6 +133,36 @@ impl SettingsOps {
             && current == entry.value.as_ref()
     }
 
+    /// Only its source deletes a mirror's records, so no client may have them compacted.
+    fn check_mirrored_policy(
+        &self,
+        topic: &trimaran_types::TopicName,
+        configs: &[ConfigEntry],
+    ) -> OpResult<()> {
+        let image = self.metadata.image();
+        let is_mirrored = image
+            .topics
+            .by_name(topic)
+            .is_some_and(|topic| image.mirrors.follows_deletions(topic.topic_id));
+        let compacts = |entry: &ConfigEntry| {
+            entry.name == "cleanup.policy"
+                && entry
+                    .value
+                    .as_ref()
+                    .is_some_and(|policy| policy.contains("compact"))
+        };
+        if is_mirrored
+            && configs.iter().any(compacts)
+            && !trimaran_metadata::settings::is_compacted(&image, topic)
+        {
+            let message = format!(
+                "topic '{topic}' is mirrored; change its cleanup.policy in its source cluster"
+            );
+            return Err(OpError::new(KafkaError::PolicyViolation, message));
+        }
+        Ok(())
+    }
+
     async fn commit_settings(
         &self,
         context: &RequestContext,
@@ -149,6 +179,7 @@ impl SettingsOps {
         let committed = match resource {
             SettingsResource::Topic(topic) => {
                 self.topics.check_bucket(&configs)?;
+                self.check_mirrored_policy(topic, &configs)?;
                 let path = paths::fill(paths::TOPIC_CONFIGS, &[topic]);
                 let request = AlterTopicConfigsRequest {
                     configs,
@@ -162,6 +193,7 @@ impl SettingsOps {
             }
             SettingsResource::Group(group) => {
                 check_group_id(group)?;
+                self.metadata.reject_on_standby(context, "group settings")?;
                 let request = AlterGroupConfigsRequest {
                     group: group.clone(),
                     configs,

@@ -24,7 +24,7 @@ use trimaran_broker_ops::forwarding::{Forwarded, GroupOperation};
 use trimaran_broker_ops::groups::{
     ClearOffsets, DeleteGroup, DescribeGroup, ListOffsets, MeasureLag, SetOffsets,
 };
-use trimaran_broker_ops::mirrors::CopyOffsets;
+use trimaran_broker_ops::mirrors::{CopyOffsets, CopyQueue};
 use trimaran_broker_ops::queues::{
     CorrectLeases, DescribeQueue, Exchange, ReleaseAll, Requeue, SeekQueue,
 };
@@ -50,6 +50,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(route::<ClearOffsets>(|ops| &ops.groups))
         .merge(route::<RestoreQueueOffsets>(|ops| &ops.groups))
         .merge(route::<CopyOffsets>(|ops| &ops.groups))
+        .merge(route::<CopyQueue>(|ops| &ops.groups))
         .merge(route::<CreateConsumer>(|ops| &ops.consumers))
         .merge(route::<DeleteConsumer>(|ops| &ops.consumers))
         .merge(route::<RemoveMember>(|ops| &ops.consumers))

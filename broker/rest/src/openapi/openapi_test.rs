@@ -78,6 +78,7 @@ async fn broker_with_mirror(operations: &mut [Operation]) -> TestBroker {
         .find(|it| it.name.as_str() == "t")
         .unwrap();
     let mirror = Mirror {
+        skipped_topics: Vec::new(),
         name: "m".to_owned(),
         source: SOURCE.to_owned(),
         source_cluster_id: String::new(),
@@ -87,6 +88,9 @@ async fn broker_with_mirror(operations: &mut [Operation]) -> TestBroker {
         adds_topics: true,
     };
     let link = MirrorTopic {
+        trimmed_partitions: None,
+        fence: Vec::new(),
+        rewind: None,
         mirror: mirror.name.clone(),
         topic_id: topic.topic_id,
         name: topic.name.clone(),

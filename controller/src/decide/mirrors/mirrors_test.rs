@@ -6,7 +6,8 @@ use trimaran_api::controller::{
 };
 use trimaran_metadata::Snapshot;
 use trimaran_metadata::record::{
-    CopyEnd, MirrorPartitionState, MirrorPhase, MirrorScope, MirrorStop, SourceCredentials,
+    CopyEnd, FailoverPoint, MirrorPartitionState, MirrorPhase, MirrorScope, MirrorStop,
+    PartitionPoint, SourceCredentials,
 };
 use trimaran_security::acl::{Operation, PatternType, Permission, ResourceType};
 use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, TopicName};
@@ -54,6 +55,7 @@ fn creation() -> MirrorChange {
         scope: MirrorScope::default(),
         is_paused: false,
         adds_topics: true,
+        skipped_topics: Vec::new(),
     }))
 }
 
@@ -78,6 +80,7 @@ fn with_topic() -> TestCluster {
         MirrorChange::AddTopic {
             topic,
             source_topic_id: None,
+            trimmed_partitions: Some(Vec::new()),
         },
     );
     cluster
@@ -114,6 +117,7 @@ fn end_at(offset: i64) -> CopyEnd {
     CopyEnd {
         offset: Offset(offset),
         open_transactions: Vec::new(),
+        start: None,
     }
 }
 
@@ -207,6 +211,7 @@ fn a_reversal_truncates_each_partition_once_in_a_new_leader_epoch() {
         topic_id,
         source_topic_id: id(901),
         ends: vec![end_at(5)],
+        needs_new_copy: false,
     };
     commit(&mut cluster, reversal.clone());
     assert_eq!(
@@ -308,4 +313,106 @@ fn mirrors_need_metadata_version_10() {
             .message
             .contains("delete all mirrors")
     );
+}
+
+fn point_at(end: i64, epochs: [i32; 2]) -> MirrorChange {
+    let offsets = PartitionPoint {
+        start: Offset::ZERO,
+        stable_end: Offset(end),
+        end: Offset(end),
+    };
+    let point = FailoverPoint {
+        topic_id: id(900),
+        taken_at: Timestamp(1),
+        is_complete: true,
+        partitions: vec![offsets; 2],
+        groups: Vec::new(),
+    };
+    MirrorChange::SetFailoverPoints(vec![(point, epochs.map(LeaderEpoch).into())])
+}
+
+#[test]
+fn a_consistent_failover_needs_a_complete_point_truncated_logs_and_rewound_groups() {
+    let mut cluster = with_topic();
+    let update = MirrorChange::Update {
+        source: "main:9092".to_owned(),
+        credentials: SourceCredentials::default(),
+        scope: MirrorScope {
+            standby: true,
+            ..MirrorScope::default()
+        },
+    };
+    commit(&mut cluster, update);
+    assert!(check_downgrade(&cluster.image).is_err());
+    commit(&mut cluster, point_at(5, [0, 0]));
+    report(&mut cluster, 0, 0, MirrorEvent::CopyAgain);
+    assert_eq!(
+        cluster.state("orders", 0).history.unclean_epoch,
+        Some(LeaderEpoch(1))
+    );
+    let rewind = MirrorChange::Rewind {
+        topics: vec![id(900)],
+        is_final: false,
+    };
+    for rejected in [rewind.clone(), point_at(6, [0, 0]), point_at(4, [1, 0])] {
+        assert!(decide(&cluster, rejected).is_err());
+    }
+    commit(&mut cluster, point_at(6, [1, 0]));
+    commit(&mut cluster, rewind);
+    assert!(cluster.image.mirrors.standby().is_none());
+    for (index, epoch) in [(0, 1), (1, 0)] {
+        report(&mut cluster, index, epoch, MirrorEvent::Sealed(end_at(9)));
+        report(
+            &mut cluster,
+            index,
+            epoch,
+            MirrorEvent::Saved {
+                cut_at: Offset(6),
+                records: 3,
+            },
+        );
+        report(
+            &mut cluster,
+            index,
+            epoch + 1,
+            MirrorEvent::Sealed(end_at(6)),
+        );
+        let (phase, state) = phase_and_state(&cluster, index);
+        assert_eq!(
+            (phase, state.end),
+            (MirrorPhase::FailingOver, Some(end_at(6)))
+        );
+    }
+    commit(&mut cluster, MirrorChange::GroupsRewound(vec![id(900)]));
+    assert_eq!(phase_and_state(&cluster, 0).0, MirrorPhase::FailedOver);
+}
+
+#[test]
+fn purged_records_are_counted_once_and_a_downgrade_forgets_them() {
+    let mut cluster = with_topic();
+    for (from, until, total) in [(10, 20, 10), (10, 20, 10), (10, 25, 15), (30, 32, 17)] {
+        report(
+            &mut cluster,
+            0,
+            0,
+            MirrorEvent::Purged {
+                from: Offset(from),
+                until: Offset(until),
+            },
+        );
+        assert_eq!(phase_and_state(&cluster, 0).1.purged_records, Some(total));
+    }
+    let downgrade = UpdateFeaturesRequest {
+        metadata_version: Some(MetadataVersion::V10),
+        allow_downgrade: true,
+        validate_only: false,
+    };
+    let decision = update_features(&cluster.image, &downgrade, &SupportedLevels::default());
+    cluster.commit(decision.unwrap());
+    for record in Snapshot::from_image(&cluster.image).records {
+        assert!(
+            record.metadata_version() <= MetadataVersion::V10,
+            "{record:?}"
+        );
+    }
 }

@@ -1,6 +1,8 @@
 //! [`change_mirror`]: creates, changes and deletes mirrors. `topics` moves their topics through
-//! their phases.
+//! their phases, `reports` records what the leaders have done, and `standby` has the changes of a standby.
 
+mod reports;
+mod standby;
 mod topics;
 
 #[cfg(test)]
@@ -10,7 +12,7 @@ use std::collections::BTreeSet;
 
 use trimaran_api::controller::{MirrorChange, MirrorChangeRequest};
 use trimaran_metadata::record::{
-    AccessControlEntry, Mirror, MirrorAcl, RemoveAccessControlEntry, RemoveMirror,
+    AccessControlEntry, Mirror, MirrorAcl, MirrorPhase, RemoveAccessControlEntry, RemoveMirror,
 };
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_security::acl::Acl;
@@ -59,12 +61,15 @@ pub(crate) fn change_mirror(
             )));
         }
     };
+    if let Some(level) = records.iter().map(MetadataRecord::metadata_version).max() {
+        require_level(view, level, "standbys")?;
+    }
     let mut budget = RecordBudget::full_entry();
     if !records.iter().all(|record| budget.try_reserve(record)) {
         let message = "the change does not fit into one metadata log entry; select fewer topics";
         return Err(DecisionError::new(KafkaError::PolicyViolation, message));
     }
-    view_with(view, &records)?;
+    standby::check(&view_with(view, &records)?)?;
     Ok(Decision {
         records,
         response: (),
@@ -100,35 +105,69 @@ fn change_existing(
         MirrorChange::AddTopic {
             topic,
             source_topic_id,
-        } => topics::add(view, mirror, topic, *source_topic_id, inputs),
+            trimmed_partitions,
+        } => topics::add(
+            view,
+            mirror,
+            topic,
+            (*source_topic_id, trimmed_partitions.clone()),
+            inputs,
+        ),
         MirrorChange::AddPartitions(id, count) => topics::grow(view, *id, *count, inputs.seed),
         MirrorChange::FollowAcls(acls) => Ok(follow_acls(view, mirror, acls)),
+        MirrorChange::AdoptAcls(acls) => Ok(adopt_acls(view, mirror, acls)),
+        MirrorChange::FollowCatalog(records) => standby::follow_catalog(view, mirror, records),
+        MirrorChange::SetSkippedTopics(names) => Ok(edit(mirror, |mirror| {
+            mirror.skipped_topics.clone_from(names)
+        })),
+        MirrorChange::SetFences(fences) => Ok(topics::set_fences(view, fences)),
+        MirrorChange::SetFailoverPoints(points) => standby::set_points(view, mirror, points),
         MirrorChange::Reverse {
             topic_id,
             source_topic_id,
             ends,
-        } => topics::reverse(
-            view,
-            mirror,
-            (*topic_id, *source_topic_id),
-            ends,
-            inputs.now,
-        ),
+            needs_new_copy,
+        } => {
+            let ids = (*topic_id, *source_topic_id);
+            topics::reverse(view, mirror, ids, ends, *needs_new_copy, inputs.now)
+        }
         MirrorChange::End {
             topics,
             phase,
             is_final,
-        } => {
-            let mut records = edit(mirror, |it| {
-                it.adds_topics &= !is_final;
-                // Nothing is left to pause, and the mirror must watch its source.
-                it.is_paused &= !is_final;
-            });
-            records.extend(topics::end(view, mirror, topics, *phase)?);
-            Ok(records)
+        } => topics::end(view, mirror, topics, *phase, *is_final),
+        MirrorChange::Rewind { topics, is_final } => {
+            standby::rewind(view, mirror, topics, *is_final, inputs.now)
         }
-        MirrorChange::Report(reports) => topics::record_reports(view, reports),
+        MirrorChange::GroupsRewound(topics) => standby::finish_rewind(view, mirror, topics),
+        MirrorChange::Report(reports) => reports::record_reports(view, reports),
     }
+}
+
+/// Returns whether the cluster can store version 1 of the mirrors' records.
+fn has_version_1(view: &MetadataImage) -> bool {
+    view.metadata_version() >= MetadataVersion::V11
+}
+
+/// Returns what prevents a downgrade below `metadata.version` 11.
+pub(super) fn check_downgrade(view: &MetadataImage) -> Result<(), String> {
+    for mirror in view.mirrors.iter() {
+        let name = &mirror.name;
+        if mirror.scope.standby {
+            return Err(format!(
+                "mirror '{name}' is a standby, which needs metadata.version 11; delete it, or run `trimaran mirror update {name} --standby=false`"
+            ));
+        }
+        if view
+            .mirrored_topics(name)
+            .any(|(topic, _)| topic.link.phase == MirrorPhase::Reversing)
+        {
+            return Err(format!(
+                "mirror '{name}' is being reversed; wait until that has ended"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn create(view: &MetadataImage, mirror: &Mirror) -> Records {
@@ -164,6 +203,20 @@ fn remove(view: &MetadataImage, mirror: &Mirror) -> Records {
         )));
     }
     Ok(vec![RemoveMirror { name }.into()])
+}
+
+fn adopt_acls(view: &MetadataImage, mirror: &Mirror, acls: &[Acl]) -> Vec<MetadataRecord> {
+    let existing = acls.iter().filter(|acl| view.acls.contains(acl));
+    existing
+        .map(|acl| {
+            MirrorAcl {
+                mirror: mirror.name.clone(),
+                acl: acl.clone(),
+                is_followed: true,
+            }
+            .into()
+        })
+        .collect()
 }
 
 /// Creates the source's ACLs, and deletes the copies of those that it no longer has. An ACL that

@@ -5,26 +5,23 @@
 
 use std::collections::BTreeSet;
 
-use trimaran_api::controller::{
-    AddPartitionsRequest, CreateTopicRequest, MirrorEvent, MirrorLeaderReport,
-};
+use trimaran_api::controller::{AddPartitionsRequest, CreateTopicRequest};
 use trimaran_metadata::record::{
-    CopyEnd, Mirror, MirrorCut, MirrorPartition, MirrorPartitionState, MirrorPhase, MirrorTopic,
-    PartitionChange, RemotePartition, RemoteState,
+    CopyEnd, Mirror, MirrorPartition, MirrorPartitionState, MirrorPhase, MirrorTopic,
 };
-use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord, MirroredTopic, TopicImage};
-use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
+use trimaran_metadata::{MetadataImage, MetadataRecord, MirroredTopic, TopicImage};
+use trimaran_security::acl::Operation;
+use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 
-use super::{MirrorInputs, Records, conflict};
+use super::{MirrorInputs, Records, conflict, edit, has_version_1};
 use crate::decide::topics::{create_topic, extend_topic};
-use crate::decide::view_with;
 
 /// Creates a topic that is read-only from its first moment.
 pub(super) fn add(
     view: &MetadataImage,
     mirror: &Mirror,
     request: &CreateTopicRequest,
-    source_topic_id: Option<TopicId>,
+    (source_topic_id, trimmed_partitions): (Option<TopicId>, Option<Vec<PartitionIndex>>),
     inputs: MirrorInputs,
 ) -> Records {
     if !mirror.adds_topics {
@@ -44,6 +41,9 @@ pub(super) fn add(
         source_topic_id,
         joined_at: inputs.now,
         phase: MirrorPhase::Mirroring,
+        trimmed_partitions: trimmed_partitions.filter(|_| has_version_1(view)),
+        fence: Vec::new(),
+        rewind: None,
     };
     created.records.push(link.into());
     Ok(created.records)
@@ -77,6 +77,7 @@ pub(super) fn resume(
             let mut state = mirrored.partition(index).clone();
             if let Some(stop) = state.stop.take() {
                 state.accepts_loss_at = (accept_loss && stop.is_skippable).then_some(stop.at);
+                state.skips_until = None;
                 records.push(partition_record(topic.topic_id, index, state));
             }
         }
@@ -90,8 +91,22 @@ pub(super) fn end(
     mirror: &Mirror,
     ids: &[TopicId],
     phase: MirrorPhase,
+    is_final: bool,
 ) -> Records {
-    let mut records = Vec::new();
+    let ending: BTreeSet<&TopicId> = ids.iter().collect();
+    let copies_more = view.mirrored_topics(&mirror.name).any(|(mirrored, topic)| {
+        matches!(
+            mirrored.link.phase,
+            MirrorPhase::Mirroring | MirrorPhase::Reversing
+        ) && !ending.contains(&topic.topic_id)
+    });
+    // A cluster whose topics have all moved must not give up its own catalog for the source's.
+    let is_final = is_final || (mirror.scope.standby && !copies_more);
+    let mut records = edit(mirror, |mirror| {
+        mirror.adds_topics &= !is_final;
+        // Nothing is left to pause, and the mirror must watch its source.
+        mirror.is_paused &= !is_final;
+    });
     for (mirrored, topic) in selected(view, mirror, ids).filter(|_| phase.is_ending()) {
         match mirrored.link.phase {
             MirrorPhase::Mirroring => records.push(phase_record(mirrored, phase)),
@@ -113,6 +128,7 @@ pub(super) fn reverse(
     mirror: &Mirror,
     (topic_id, source_topic_id): (TopicId, TopicId),
     ends: &[CopyEnd],
+    needs_new_copy: bool,
     now: Timestamp,
 ) -> Records {
     let topic = view.topics.get(topic_id);
@@ -130,7 +146,7 @@ pub(super) fn reverse(
             }
         }
     }
-    let mut records = super::edit(mirror, |it| it.adds_topics = true);
+    let mut records = edit(mirror, |it| it.adds_topics = true);
     records.push(MetadataRecord::from(MirrorTopic {
         mirror: mirror.name.clone(),
         topic_id,
@@ -138,104 +154,51 @@ pub(super) fn reverse(
         source_topic_id: Some(source_topic_id),
         joined_at: now,
         phase: MirrorPhase::Reversing,
+        trimmed_partitions: has_version_1(view).then(Vec::new),
+        fence: Vec::new(),
+        rewind: None,
     }));
     records.extend(topic.partitions().map(|(index, _)| {
         // The other cluster has nothing of a partition that it never saw.
         let end = ends.get(index.0 as usize).cloned().unwrap_or(CopyEnd {
             offset: Offset::ZERO,
             open_transactions: Vec::new(),
+            start: None,
         });
         let state = MirrorPartitionState {
             reversed_from: Some(end),
+            needs_new_copy,
             ..MirrorPartitionState::default()
+        };
+        let state = if has_version_1(view) {
+            state
+        } else {
+            state.to_version_0()
         };
         partition_record(topic_id, index, state)
     }));
     Ok(records)
 }
 
-/// Records the reports of current leaders, and advances each topic whose partitions are all done.
-pub(super) fn record_reports(view: &MetadataImage, reports: &[MirrorLeaderReport]) -> Records {
-    let mut records: Vec<_> = (reports.iter())
-        .flat_map(|report| record_report(view, report).unwrap_or_default())
-        .collect();
-    let after = view_with(view, &records)?;
-    let ids: BTreeSet<TopicId> = reports.iter().map(|it| it.partition.topic_id).collect();
-    records.extend(ids.into_iter().filter_map(|id| advance(&after, id)));
-    Ok(records)
+/// Records which ACLs of a fence each topic has in the source.
+pub(super) fn set_fences(
+    view: &MetadataImage,
+    fences: &[(TopicId, Vec<Operation>)],
+) -> Vec<MetadataRecord> {
+    let changed = fences.iter().filter_map(|(id, fence)| {
+        let link = &view.mirrors.topic(*id)?.link;
+        (link.fence != *fence).then(|| {
+            MirrorTopic {
+                fence: fence.clone(),
+                ..link.clone()
+            }
+            .into()
+        })
+    });
+    changed.collect()
 }
 
-fn record_report(view: &MetadataImage, report: &MirrorLeaderReport) -> Option<Vec<MetadataRecord>> {
-    let TopicIdPartition {
-        topic_id,
-        partition: index,
-    } = report.partition;
-    let current = view.partition(report.partition)?;
-    let leader = current
-        .leader
-        .filter(|_| current.leader_epoch == report.leader_epoch)?;
-    let mirrored = view.mirrors.topic(topic_id)?;
-    let (phase, mut state) = (mirrored.link.phase, mirrored.partition(index).clone());
-    let mut records = Vec::new();
-    match &report.event {
-        MirrorEvent::Stopped(stop) if phase == MirrorPhase::Mirroring => {
-            state.stop.get_or_insert_with(|| stop.clone());
-        }
-        // The first end stands, because a later leader's log may include markers.
-        MirrorEvent::Ended(end) | MirrorEvent::Sealed(end) if phase.is_ending() => {
-            state.end.get_or_insert_with(|| end.clone());
-            state.is_sealed |= matches!(report.event, MirrorEvent::Sealed(_));
-        }
-        MirrorEvent::Saved {
-            cut_at,
-            records: saved_records,
-        } if phase == MirrorPhase::Reversing
-            && state.cut.is_none()
-            && view.brokers.is_active(leader) =>
-        {
-            // A new leader epoch makes every replica begin its role again, and truncate before that.
-            let mut change = PartitionChange::new(topic_id, index, ChangeReason::Elected);
-            change.leader = Some(Some(leader));
-            records.push(change.into());
-            // A restored log would otherwise restart above the cut again.
-            let remote = view.topics.get(topic_id)?.remote_state(index);
-            records.extend(remote.map(|_| {
-                let partition = TopicIdPartition {
-                    topic_id,
-                    partition: index,
-                };
-                let state = Some(RemoteState::Uploaded);
-                MetadataRecord::from(RemotePartition { partition, state })
-            }));
-            state.cut = Some(MirrorCut {
-                offset: *cut_at,
-                leader_epoch: LeaderEpoch(current.leader_epoch.0.checked_add(1)?),
-                saved_records: *saved_records,
-            });
-        }
-        _ => {}
-    }
-    if state != *mirrored.partition(index) {
-        records.push(partition_record(topic_id, index, state));
-    }
-    Some(records)
-}
-
-fn advance(view: &MetadataImage, id: TopicId) -> Option<MetadataRecord> {
-    let (mirrored, topic) = (view.mirrors.topic(id)?, view.topics.get(id)?);
-    let mut states = topic
-        .partitions()
-        .map(|(index, _)| mirrored.partition(index));
-    let next = match mirrored.link.phase {
-        MirrorPhase::Reversing if states.all(|it| it.cut.is_some()) => MirrorPhase::Mirroring,
-        MirrorPhase::Promoting if states.all(|it| it.is_sealed) => MirrorPhase::Promoted,
-        MirrorPhase::FailingOver if states.all(|it| it.is_sealed) => MirrorPhase::FailedOver,
-        _ => return None,
-    };
-    Some(phase_record(mirrored, next))
-}
-
-fn selected<'a>(
+pub(super) fn selected<'a>(
     view: &'a MetadataImage,
     mirror: &'a Mirror,
     ids: &'a [TopicId],
@@ -245,12 +208,12 @@ fn selected<'a>(
     topics.filter(|(mirrored, _)| mirrored.link.mirror == mirror.name)
 }
 
-fn phase_record(topic: &MirroredTopic, phase: MirrorPhase) -> MetadataRecord {
+pub(super) fn phase_record(topic: &MirroredTopic, phase: MirrorPhase) -> MetadataRecord {
     let link = topic.link.clone();
     MirrorTopic { phase, ..link }.into()
 }
 
-fn partition_record(
+pub(super) fn partition_record(
     topic_id: TopicId,
     partition: PartitionIndex,
     state: MirrorPartitionState,

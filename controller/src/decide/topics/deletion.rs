@@ -2,10 +2,13 @@
 
 use trimaran_api::controller::{DeletedTopicStatus, DeletedTopics, UndeleteTopicRequest};
 use trimaran_metadata::record::{
-    Annotation, DeferredMarker, PurgeBackup, RemoveTopic, RestoreTopic, SoftDeleteTopic,
+    Annotation, DeferredMarker, Mirror, MirrorPhase, MirrorScope, MirrorTopic, PurgeBackup,
+    RemoveTopic, RestoreTopic, SoftDeleteTopic, SourceCredentials,
 };
 use trimaran_metadata::settings::{DELETION_PROTECTION, MaintenanceSettings, has_checkpoints};
-use trimaran_metadata::{DeletedTopic, MetadataImage, MetadataRecord, PartitionRef, TopicImage};
+use trimaran_metadata::{
+    DeletedTopic, MetadataImage, MetadataRecord, MetadataVersion, PartitionRef, TopicImage,
+};
 use trimaran_types::heartbeat::SpaceLevel;
 use trimaran_types::{KafkaError, Timestamp, TopicId, TopicName};
 
@@ -68,6 +71,8 @@ pub(crate) fn delete_topic(
                 offset: view.position.next_offset,
                 expires_at: Timestamp(deleted_at.0.saturating_add_unsigned(grace_ms)),
                 has_purged_namesake: false,
+                was_mirrored: view.metadata_version() >= MetadataVersion::V11
+                    && view.mirrors.read_only_phase(topic_id).is_some(),
             };
             vec![deletion.into()]
         }
@@ -133,6 +138,9 @@ pub(crate) fn undelete_topic(
         }
         .into(),
     );
+    if deleted.deletion.was_mirrored && view.mirrors.topic(deleted.topic.topic_id).is_none() {
+        records.extend(fail_over_copy(&deleted.topic, now));
+    }
     let restored = view_with(view, &records)?;
     let partitions = deleted
         .topic
@@ -150,6 +158,32 @@ pub(crate) fn undelete_topic(
         records,
         response: deleted.into(),
     })
+}
+
+/// Gives a copy that has outlived its mirror a temporary one, whose failover ends the source's transactions.
+fn fail_over_copy(topic: &TopicImage, now: Timestamp) -> [MetadataRecord; 2] {
+    let mirror = Mirror {
+        name: format!("restored-{}", topic.topic_id),
+        source: String::new(),
+        source_cluster_id: String::new(),
+        credentials: Some(SourceCredentials::default()),
+        scope: MirrorScope::default(),
+        is_paused: true,
+        adds_topics: false,
+        skipped_topics: Vec::new(),
+    };
+    let link = MirrorTopic {
+        mirror: mirror.name.clone(),
+        topic_id: topic.topic_id,
+        name: topic.name.clone(),
+        source_topic_id: None,
+        joined_at: now,
+        phase: MirrorPhase::FailingOver,
+        trimmed_partitions: None,
+        fence: Vec::new(),
+        rewind: None,
+    };
+    [mirror.into(), link.into()]
 }
 
 /// Rejects the replacement of a topic that would be purged at once, or might be within seconds.

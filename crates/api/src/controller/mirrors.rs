@@ -1,11 +1,12 @@
 //! The changes to mirrors that brokers request from the controllers.
 
 use serde::{Deserialize, Serialize};
+use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{
-    CopyEnd, Mirror, MirrorPhase, MirrorScope, MirrorStop, SourceCredentials,
+    CopyEnd, FailoverPoint, Mirror, MirrorPhase, MirrorScope, MirrorStop, SourceCredentials,
 };
-use trimaran_security::acl::Acl;
-use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicIdPartition};
+use trimaran_security::acl::{Acl, Operation};
+use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicIdPartition};
 
 use super::CreateTopicRequest;
 
@@ -50,11 +51,34 @@ pub enum MirrorChange {
         topic: CreateTopicRequest,
         /// Its id in the source.
         source_topic_id: Option<TopicId>,
+        /// The partitions whose logs in the source may begin above offset 0.
+        #[serde(default)]
+        trimmed_partitions: Option<Vec<PartitionIndex>>,
     },
     /// Raises the partition count of a read-only topic.
     AddPartitions(TopicId, u32),
     /// Makes the ACLs that the mirror has copied equal to these.
     FollowAcls(Vec<Acl>),
+    /// Lets the mirror delete these existing ACLs when the source lacks them.
+    AdoptAcls(Vec<Acl>),
+    /// Changes the catalog of a standby.
+    FollowCatalog(Vec<MetadataRecord>),
+    /// Records the selected topics that cannot be copied.
+    SetSkippedTopics(Vec<String>),
+    /// Records the operations for which each topic has the ACLs of a fence in the source.
+    SetFences(Vec<(TopicId, Vec<Operation>)>),
+    /// Moves the failover points of all topics to one cut. Each comes with the leader epochs in which the copies
+    /// were inspected, because a log may be truncated in a later one.
+    SetFailoverPoints(Vec<(FailoverPoint, Vec<LeaderEpoch>)>),
+    /// Fails topics over at their failover points.
+    Rewind {
+        /// The topics.
+        topics: Vec<TopicId>,
+        /// Whether the mirror stops adding topics.
+        is_final: bool,
+    },
+    /// Records that the groups are at the failover points of these topics.
+    GroupsRewound(Vec<TopicId>),
     /// Makes a writable topic follow the cluster that has replaced this one.
     Reverse {
         /// The topic.
@@ -63,6 +87,9 @@ pub enum MirrorChange {
         source_topic_id: TopicId,
         /// Where the other cluster's copy of each partition ended.
         ends: Vec<CopyEnd>,
+        /// Whether the whole logs are discarded and copied again.
+        #[serde(default)]
+        needs_new_copy: bool,
     },
     /// Ends the copying of topics, which become writable once their leaders have sealed them.
     End {
@@ -94,6 +121,15 @@ pub struct MirrorLeaderReport {
 pub enum MirrorEvent {
     /// The copy cannot continue.
     Stopped(MirrorStop),
+    /// The copy lacks records or deletions of the source, and must begin again.
+    CopyAgain,
+    /// The source has purged records that all its groups had read, so the copy continues after them.
+    Purged {
+        /// The end of the copy.
+        from: Offset,
+        /// The source's log start offset.
+        until: Offset,
+    },
     /// The copy has ended here. The leader writes its markers only after this is committed.
     Ended(CopyEnd),
     /// The copy has ended here, and all markers are committed.

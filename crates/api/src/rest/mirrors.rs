@@ -51,6 +51,10 @@ pub struct MirrorOptions {
     pub keep_deleted_records: bool,
     /// The URL of the source's schema registry, whose schemas are copied with their ids.
     pub schema_registry: Option<String>,
+    /// Whether schemas, users, ACLs, quotas and queues are kept equal to those of a Trimaran source, and the topics
+    /// can fail over at a consistent cut.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
 }
 
 /// Converts between the form in the API and the stored one, which has the same fields.
@@ -67,6 +71,7 @@ macro_rules! convert_options {
                     copy_quotas: options.copy_quotas,
                     keep_deleted_records: options.keep_deleted_records,
                     schema_registry: options.schema_registry,
+                    standby: options.standby,
                 }
             }
         }
@@ -263,6 +268,78 @@ pub struct MirrorStatus {
     pub topics: Vec<MirroredTopicStatus>,
     /// The selected topics that cannot be copied.
     pub skipped_topics: Vec<SkippedTopic>,
+    /// What else the source may have that is not copied.
+    #[serde(default)]
+    pub omissions: Vec<String>,
+    /// The positions that differ from the source's, because their groups have consumed in this cluster.
+    #[serde(default)]
+    pub conflicts: Vec<OffsetConflict>,
+    /// What a failover would lose now; null once all topics are writable.
+    pub failover: Option<FailoverReadiness>,
+}
+
+/// A group's position that differs from its position in the source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct OffsetConflict {
+    /// The group id.
+    pub group: String,
+    /// Whether the group is a queue.
+    pub is_queue: bool,
+    /// The topic.
+    pub topic: TopicName,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// The group's offset in this cluster.
+    pub local_offset: Offset,
+    /// Its offset in the source.
+    pub source_offset: Offset,
+    /// Whether it has members in this cluster, so that its offsets cannot be replaced.
+    pub has_members: bool,
+}
+
+impl fmt::Display for OffsetConflict {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            group,
+            topic,
+            partition,
+            local_offset,
+            source_offset,
+            ..
+        } = self;
+        let kind = if self.is_queue { "queue" } else { "group" };
+        write!(
+            formatter,
+            "{kind} {group} in {topic}-{partition}: offset {local_offset} here, and {source_offset} in the source"
+        )
+    }
+}
+
+/// Whether a mirror can fail over now, and what that would lose.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FailoverReadiness {
+    /// The verdict.
+    pub verdict: FailoverVerdict,
+    /// Why the verdict is not `ready`.
+    pub causes: Vec<String>,
+    /// The number of offsets that the source had beyond the copies when it was last seen; null if that is unknown.
+    pub missing_records: Option<u64>,
+    /// The time up to which the mirrored topics have all records; null if that is unknown.
+    pub complete_until: Option<Timestamp>,
+    /// The time of the cut that a consistent failover would use; null if there is none.
+    pub consistent_at: Option<Timestamp>,
+}
+
+/// Whether a mirror can fail over now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum FailoverVerdict {
+    /// At most the changes of the last minute would be lost.
+    Ready,
+    /// A failover is possible, but may lose more.
+    Lossy,
+    /// Some topics cannot become writable now.
+    Blocked,
 }
 
 /// A topic of a mirror.
@@ -282,10 +359,15 @@ pub struct MirroredTopicStatus {
     pub lag_records: Option<u64>,
     /// The largest of their lags in time; null if one of them is unknown.
     pub lag_ms: Option<u64>,
-    /// The number of records that a reversal removed from this topic.
+    /// The number of records that a reversal or a consistent failover removed from this topic.
     pub diverged_records: u64,
     /// The topic that holds those records.
     pub diverged_topic: Option<String>,
+    /// The sum of the partitions' `purged_records`.
+    #[serde(default)]
+    pub purged_records: u64,
+    /// The operations for which a promotion has created ACLs in the source; null if that was not recorded.
+    pub fence: Option<Vec<String>>,
     /// The partitions, by index.
     pub partitions: Vec<MirroredPartitionStatus>,
 }
@@ -301,6 +383,11 @@ pub struct MirroredPartitionStatus {
     pub state: MirrorState,
     /// The offset after the last record that is copied and committed; null if that is unknown.
     pub mirrored_end: Option<Offset>,
+    /// The log start offset of the copy at its failover.
+    pub mirrored_start: Option<Offset>,
+    /// The number of offsets that were skipped, because the source purged them after all its groups had read them.
+    #[serde(default)]
+    pub purged_records: u64,
     /// The end of the source's partition when it was last seen; null if that is unknown.
     pub source_end: Option<Offset>,
     /// When the source's partition was last seen.
@@ -364,8 +451,23 @@ pub struct Verification {
     pub uncopied_offsets: u64,
     /// The first difference of each partition that has one.
     pub differences: Vec<Difference>,
+    /// Whatever differs besides records.
+    #[serde(default)]
+    pub mismatches: Vec<Mismatch>,
+    /// What could not be compared, each with the reason.
+    #[serde(default)]
+    pub not_compared: Vec<String>,
     /// Where to continue; null at the end.
     pub next: Option<VerifyCursor>,
+}
+
+/// A topic, setting, offset, schema or access rule in which the two sides differ.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Mismatch {
+    /// The item, such as `topic orders`.
+    pub subject: String,
+    /// How it differs.
+    pub cause: String,
 }
 
 /// An offset at which the two sides differ.
@@ -393,6 +495,9 @@ pub struct PromoteMirrorRequest {
     pub quiet_ms: Option<u32>,
     /// How long to wait for missing records and open transactions: 60,000 by default, at most 600,000.
     pub timeout_ms: Option<u32>,
+    /// Whether groups that have consumed further here keep their offsets, instead of getting the source's.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_local_offsets: bool,
 }
 
 /// Body of `POST /v1/mirrors/{mirror}/failover`.
@@ -401,6 +506,12 @@ pub struct PromoteMirrorRequest {
 pub struct FailOverMirrorRequest {
     /// The patterns of the topics. By default all fail over, and the mirror adds no more topics.
     pub topics: Vec<String>,
+    /// Whether a standby's topics and groups return to the source's last complete cut. Later records are saved in other topics.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub consistent: bool,
+    /// Whether groups that have consumed further here keep their offsets, instead of getting the source's.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_local_offsets: bool,
 }
 
 /// The result of a promotion or a failover.
@@ -413,6 +524,8 @@ pub struct Promotion {
     pub groups: Vec<String>,
     /// When group offsets were last copied; null if that is unknown.
     pub offsets_copied_at: Option<Timestamp>,
+    /// The time of the cut to which a consistent failover has returned.
+    pub consistent_at: Option<Timestamp>,
     /// What needs attention, such as groups that still have members in the source.
     pub warnings: Vec<String>,
 }

@@ -169,6 +169,7 @@ fn offset_of_a_transaction_that_spans_a_deletion_is_restored_with_the_topic() {
                 deleted_at: Timestamp(0),
                 offset: world.image.position.next_offset,
                 expires_at: Timestamp(1),
+                was_mirrored: false,
                 has_purged_namesake: false,
             };
             world.apply_metadata(&[deletion.into()]);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use trimaran_metadata::record::GroupPosition;
 use trimaran_metadata::{MetadataImage, ShareGroupSettings};
 use trimaran_types::{MonotonicTime, Offset, PartitionIndex, TopicId, TopicIdPartition};
 
@@ -387,6 +388,44 @@ impl ShareGroups {
             self.seek(context, id, *partition, *offset);
         }
         self.remove_partitions(id, |partition| cleared.contains(partition));
+        Ok(())
+    }
+
+    /// Returns a group's progress in each partition.
+    pub fn positions(&self, id: &GroupId) -> Vec<(TopicIdPartition, GroupPosition)> {
+        let partitions = self
+            .by_id
+            .get(id)
+            .into_iter()
+            .flat_map(|group| &group.partitions);
+        partitions
+            .map(|(partition, state)| (*partition, state.position()))
+            .collect()
+    }
+
+    /// Replaces a group's progress in some partitions, or removes it. It creates the group if necessary.
+    ///
+    /// # Errors
+    /// The group has members.
+    pub fn set_positions(
+        &mut self,
+        context: Context<'_>,
+        id: &GroupId,
+        positions: &[(TopicIdPartition, Option<GroupPosition>)],
+    ) -> Result<(), GroupError> {
+        let removed = positions.iter().filter(|(_, position)| position.is_none());
+        let removed: Vec<_> = removed
+            .map(|(partition, _)| (*partition, Offset(-1)))
+            .collect();
+        self.reset_offsets(context, id, &removed)?;
+        for (partition, position) in positions {
+            if let Some(position) = position {
+                self.begin_reading(context, id, *partition, position.next_offset);
+                self.update(context, id, *partition, |state, rules| {
+                    state.set_position(rules, position)
+                });
+            }
+        }
         Ok(())
     }
 

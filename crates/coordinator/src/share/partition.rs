@@ -4,6 +4,7 @@
 //! contains it, and otherwise finished. A record has one state, and therefore at most one lease.
 
 use trimaran_metadata::ShareGroupSettings;
+use trimaran_metadata::record::{GroupPosition, UnfinishedRun};
 use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
 
 use super::messages::Losses;
@@ -531,6 +532,61 @@ impl SharePartition {
             .saturating_add(OffsetRange::new(offset, next).count() - after);
         self.progress.losses = Losses::default();
         self.continue_at(offset);
+    }
+
+    /// Returns the progress for another cluster. Leased records and pending dead letters are delivered again there.
+    pub(super) fn position(&self) -> GroupPosition {
+        let unfinished = self.runs.iter().map(|run| UnfinishedRun {
+            first: run.range.first,
+            end: run.range.end,
+            delivery_count: run.delivery_count,
+            due_at: match run.state {
+                RecordState::Delayed { until, .. } => Some(until),
+                _ => None,
+            },
+        });
+        GroupPosition {
+            unfinished: unfinished.collect(),
+            ..GroupPosition::at(self.progress.next_offset)
+        }
+    }
+
+    /// Replaces the progress with another cluster's. The records from the first run that does not fit are new again.
+    pub(super) fn set_position(&mut self, rules: Rules<'_>, position: &GroupPosition) {
+        if self.position() == *position {
+            return;
+        }
+        self.runs.take(ALL_OFFSETS, |_| true);
+        let mut next_offset = position.next_offset;
+        let mut previous_end = Offset::ZERO;
+        for run in &position.unfinished {
+            let range = OffsetRange::new(run.first, run.end);
+            if !(previous_end <= run.first && run.first < run.end && run.end <= next_offset)
+                || self.runs.counts().total() + range.count()
+                    > UNFINISHED_RECORDS_MAX + self.delayed_max
+            {
+                next_offset = run.first.min(next_offset).max(previous_end);
+                break;
+            }
+            let state = run.due_at.map_or(RecordState::Available, |until| {
+                let remaining_ms = until.0.saturating_sub(rules.wall_time.0);
+                let duration_ms = remaining_ms.clamp(0, DELAY_MS_MAX.into()) as u32;
+                RecordState::Delayed {
+                    until,
+                    duration_ms,
+                    due_at: rules.now.plus_ms(duration_ms.into()),
+                }
+            });
+            self.runs.insert(Run {
+                range,
+                delivery_count: run.delivery_count,
+                state,
+            });
+            previous_end = run.end;
+        }
+        // The log may have been truncated, so its end must be reported again.
+        self.readable_end = Offset::ZERO;
+        self.continue_at(next_offset);
     }
 
     pub(super) fn describe(&self, partition: TopicIdPartition) -> SharePartitionDescription {

@@ -82,6 +82,9 @@ impl Shared {
             let limit = handle
                 .checkpoint_cut()
                 .map_or(limit, |cut| limit.min(cut.stable_end));
+            // A standby must be able to return to its failover point.
+            let point = image.mirrors.failover_limits(handle.id());
+            let limit = point.map_or(limit, |point| limit.min(point.stable_end));
             let plan = handle.reader().plan_cleaning(limit, &settings, now)?;
             ratio_max = ratio_max.max(plan.dirty_ratio());
             if !plan.is_due(&settings) {

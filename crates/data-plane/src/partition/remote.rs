@@ -50,6 +50,18 @@ pub struct RemoteSettings {
 }
 
 impl RemoteSettings {
+    /// Lets no record expire. Local segments that are in the bucket still do.
+    pub(super) fn suspend_retention(&mut self, log: &mut trimaran_commit_log::LogConfig) {
+        self.retention = Retention {
+            age_ms: None,
+            bytes: None,
+        };
+        if self.mode != RemoteMode::Tiered || self.is_frozen {
+            log.retention_ms = None;
+            log.retention_bytes = None;
+        }
+    }
+
     /// Returns the settings of `topic`, and lowers the retention of `log` to the local limits.
     pub(super) fn split_from<'a>(
         log: &mut trimaran_commit_log::LogConfig,

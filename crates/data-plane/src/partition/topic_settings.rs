@@ -50,13 +50,16 @@ impl TopicSettings {
         let local_id = defaults.broker_id;
         let setting_value = |key: &str| image.effective_config_on_broker(local_id, topic, key);
         let mut log = log_config(&defaults.log, setting_value);
-        let remote = RemoteSettings::split_from(&mut log, (image, topic), setting_value);
+        let mut remote = RemoteSettings::split_from(&mut log, (image, topic), setting_value);
         let expiration = image.broker_config(local_id, "producer.id.expiration.ms");
         if let Some(ms) = expiration.and_then(|ms| ms.parse().ok()) {
             log.producer_id_expiration_ms = ms;
         }
         let topic_id = image.topics.by_name(topic).map(|it| it.topic_id);
         let mirror = topic_id.and_then(|id| image.mirrors.read_only_phase(id));
+        if topic_id.is_some_and(|id| image.mirrors.follows_deletions(id)) {
+            remote.suspend_retention(&mut log);
+        }
         if mirror.is_some() && image.producer_ids.counts_from_zero() {
             // The promotion must reset every producer that a new replica would find in the log.
             log.producer_id_expiration_ms = i32::MAX.unsigned_abs().into();

@@ -6,6 +6,7 @@ pub mod alter_replica_log_dirs;
 pub mod describe_cluster;
 pub mod describe_log_dirs;
 pub mod describe_quorum;
+pub mod describe_source;
 pub mod elect_leaders;
 pub mod list_partition_reassignments;
 pub mod remove_raft_voter;

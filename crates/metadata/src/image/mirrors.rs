@@ -12,8 +12,8 @@ use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
 
 use super::{MetadataImage, TopicImage};
 use crate::record::{
-    Mirror, MirrorAcl, MirrorPartition, MirrorPartitionState, MirrorPhase, MirrorTopic,
-    RemoveMirror, SourceCredentials,
+    FailoverPoint, Mirror, MirrorAcl, MirrorPartition, MirrorPartitionState, MirrorPhase,
+    MirrorTopic, PartitionPoint, RemoveMirror, SourceCredentials,
 };
 use crate::{InvalidRecord, MetadataRecord};
 
@@ -32,6 +32,9 @@ pub struct MirroredTopic {
     #[serde(flatten)]
     pub link: MirrorTopic,
     partitions: OrdMap<PartitionIndex, MirrorPartitionState>,
+    /// The point to which a standby's read-only topic can return.
+    #[serde(skip)]
+    pub point: Option<Arc<FailoverPoint>>,
 }
 
 static UNCHANGED: MirrorPartitionState = MirrorPartitionState {
@@ -41,6 +44,10 @@ static UNCHANGED: MirrorPartitionState = MirrorPartitionState {
     is_sealed: false,
     reversed_from: None,
     cut: None,
+    needs_new_copy: false,
+    is_rewinding: false,
+    skips_until: None,
+    purged_records: None,
 };
 
 impl MirroredTopic {
@@ -82,6 +89,30 @@ impl MirrorsImage {
         Some(self.topic(id)?.link.phase).filter(|phase| !phase.is_writable())
     }
 
+    /// Returns the mirror that makes this cluster a standby.
+    pub fn standby(&self) -> Option<&Arc<Mirror>> {
+        self.iter().find(|mirror| mirror.is_active_standby())
+    }
+
+    /// Returns whether only the source deletes a topic's records, so that no retention applies here.
+    pub fn follows_deletions(&self, id: TopicId) -> bool {
+        self.copying_mirror(id)
+            .is_some_and(|mirror| !mirror.scope.keep_deleted_records)
+    }
+
+    /// Returns the offsets that limit deletion and compaction in a standby's partition.
+    pub fn failover_limits(&self, id: TopicIdPartition) -> Option<PartitionPoint> {
+        self.copying_mirror(id.topic_id)
+            .filter(|mirror| mirror.scope.standby)?;
+        let point = self.topic(id.topic_id)?.point.as_ref();
+        Some(point.map_or(PartitionPoint::EMPTY, |point| point.partition(id.partition)))
+    }
+
+    fn copying_mirror(&self, id: TopicId) -> Option<&Arc<Mirror>> {
+        self.read_only_phase(id)?;
+        self.get(&self.topic(id)?.link.mirror)
+    }
+
     /// Iterates over the ACLs that a mirror has copied.
     pub fn acls_of(&self, mirror: &str) -> impl Iterator<Item = &Acl> {
         self.acls.get(mirror).into_iter().flatten()
@@ -110,7 +141,48 @@ impl MirrorsImage {
     pub(crate) fn set_mirror(&mut self, record: &Mirror) -> Result<(), InvalidRecord> {
         self.by_name
             .insert(record.name.clone(), Arc::new(record.clone()));
+        let outdated: Vec<TopicId> = self
+            .topics_of(&record.name)
+            .filter(|topic| topic.point.is_some() && !record.scope.standby)
+            .map(|topic| topic.link.topic_id)
+            .collect();
+        for id in outdated {
+            self.topic_mut(id)?.point = None;
+        }
         Ok(())
+    }
+
+    pub(crate) fn set_point(&mut self, record: &FailoverPoint) -> Result<(), InvalidRecord> {
+        self.topic_mut(record.topic_id)?.point = Some(Arc::new(record.clone()));
+        Ok(())
+    }
+
+    fn topic_mut(&mut self, topic_id: TopicId) -> Result<&mut MirroredTopic, InvalidRecord> {
+        let topic = self.topics.get_mut(&topic_id).map(Arc::make_mut);
+        topic.ok_or(InvalidRecord::UnknownTopic { topic_id })
+    }
+
+    /// Removes what a snapshot below `metadata.version` 11 cannot hold. A cluster with a standby is not downgraded.
+    pub(crate) fn downgrade(&mut self) {
+        for (name, mirror) in self.by_name.clone() {
+            let mirror = Mirror {
+                skipped_topics: Vec::new(),
+                ..Mirror::clone(&mirror)
+            };
+            self.by_name.insert(name, Arc::new(mirror));
+        }
+        for (id, topic) in self.topics.clone() {
+            let states = topic
+                .partitions
+                .iter()
+                .map(|(index, state)| (*index, state.to_version_0()));
+            let topic = MirroredTopic {
+                link: topic.link.to_version_0(),
+                partitions: states.filter(|(_, state)| *state != UNCHANGED).collect(),
+                point: None,
+            };
+            self.topics.insert(id, Arc::new(topic));
+        }
     }
 
     pub(crate) fn remove_mirror(&mut self, record: &RemoveMirror) -> Result<(), InvalidRecord> {
@@ -130,6 +202,9 @@ impl MirrorsImage {
         let current = current.filter(|it| it.link.joined_at == record.joined_at);
         let topic = MirroredTopic {
             link: record.clone(),
+            point: current
+                .and_then(|topic| topic.point.clone())
+                .filter(|_| !record.phase.is_writable()),
             partitions: current.map(|it| it.partitions.clone()).unwrap_or_default(),
         };
         self.topics.insert(record.topic_id, Arc::new(topic));
@@ -137,9 +212,7 @@ impl MirrorsImage {
     }
 
     pub(crate) fn set_partition(&mut self, record: &MirrorPartition) -> Result<(), InvalidRecord> {
-        let topic_id = record.partition.topic_id;
-        let topic = self.topics.get_mut(&topic_id);
-        let topic = Arc::make_mut(topic.ok_or(InvalidRecord::UnknownTopic { topic_id })?);
+        let topic = self.topic_mut(record.partition.topic_id)?;
         let index = record.partition.partition;
         match record.state == UNCHANGED {
             true => topic.partitions.remove(&index),
@@ -186,6 +259,7 @@ impl MirrorsImage {
         }
         for (&topic_id, topic) in &self.topics {
             records.push(topic.link.clone().into());
+            records.extend(topic.point.as_deref().cloned().map(MetadataRecord::from));
             records.extend(topic.partitions.iter().map(|(&partition, state)| {
                 MetadataRecord::from(MirrorPartition {
                     partition: TopicIdPartition {

@@ -13,12 +13,12 @@ use trimaran_types::schemas::SubjectName;
 
 use super::{
     AccessControlEntry, Annotation, BrokerRegistrationChange, ClientQuota, Config,
-    ConfigResourceType, DeferredMarker, DeleteSubjectVersions, FeatureLevel, LogDirectories,
-    Mirror, MirrorAcl, MirrorPartition, MirrorTopic, NoOp, Partition, PartitionChange, ProducerIds,
-    PurgeBackup, RegisterBroker, RemotePartition, RemoveAccessControlEntry, RemoveMirror,
-    RemoveTopic, RemoveUserScramCredential, ReservedSchemaIds, RestoreTopic, RetiredSchemaId,
-    Schema, SchemaCompatibility, SchemaMode, SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic,
-    UnregisterBroker, UserScramCredential,
+    ConfigResourceType, DeferredMarker, DeleteSubjectVersions, FailoverPoint, FeatureLevel,
+    LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorTopic, NoOp, Partition,
+    PartitionChange, ProducerIds, PurgeBackup, RegisterBroker, RemotePartition,
+    RemoveAccessControlEntry, RemoveMirror, RemoveTopic, RemoveUserScramCredential,
+    ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode,
+    SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic, UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 use crate::settings::is_consumer_setting;
@@ -152,19 +152,21 @@ metadata_records! {
     /// Schema ids were reserved for an import.
     ReservedSchemaIds = 0;
     /// A mirror was created or changed.
-    Mirror = 0;
+    Mirror = 1;
     /// A mirror was deleted.
     RemoveMirror = 0;
     /// A topic joined a mirror, or entered another phase.
-    MirrorTopic = 0;
+    MirrorTopic = 1;
     /// The state of a mirrored partition was replaced.
-    MirrorPartition = 0;
+    MirrorPartition = 1;
     /// A mirror copied an ACL, or no longer follows it.
     MirrorAcl = 0;
     /// A partition got a manifest in the bucket, or no longer has one.
     RemotePartition = 0;
     /// A purged topic must leave the backup too.
     PurgeBackup = 0;
+    /// The failover point of a standby's topic has moved.
+    FailoverPoint = 0;
 }
 
 impl MetadataRecord {
@@ -216,7 +218,14 @@ impl MetadataRecord {
             Self::Config(record) if matches!(record.resource_type, ConfigResourceType::Group) => 1,
             Self::FeatureLevel(record) if record.origin.is_some() => 1,
             Self::Partition(record) => (!record.history.is_empty()).into(),
-            Self::SoftDeleteTopic(record) => record.has_purged_namesake.into(),
+            Self::SoftDeleteTopic(record) => {
+                (record.has_purged_namesake || record.was_mirrored).into()
+            }
+            Self::Mirror(record) => {
+                (record.scope.standby || !record.skipped_topics.is_empty()).into()
+            }
+            Self::MirrorTopic(record) => (*record != record.to_version_0()).into(),
+            Self::MirrorPartition(record) => (record.state != record.state.to_version_0()).into(),
             Self::RegisterBroker(_) | Self::Config(_) | Self::FeatureLevel(_) => 0,
             _ => self.record_type().version_max(),
         }
@@ -265,7 +274,8 @@ impl MetadataRecord {
             (RecordType::Config, 1) => MetadataVersion::V6,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)
-            | (RecordType::PurgeBackup, _) => MetadataVersion::V11,
+            | (RecordType::Mirror | RecordType::MirrorTopic | RecordType::MirrorPartition, 1)
+            | (RecordType::PurgeBackup | RecordType::FailoverPoint, _) => MetadataVersion::V11,
             (
                 RecordType::SoftDeleteTopic
                 | RecordType::RestoreTopic

@@ -87,6 +87,7 @@ fn deletion_with_purged_namesake() -> MetadataRecord {
         deleted_at: Timestamp(1_000),
         offset: MetadataOffset(7),
         expires_at: Timestamp(901_000),
+        was_mirrored: false,
         has_purged_namesake: true,
     })
 }
@@ -307,6 +308,7 @@ fn maintenance_samples() -> Vec<(&'static str, MetadataRecord)> {
         deleted_at: Timestamp(1_000),
         offset: MetadataOffset(7),
         expires_at: Timestamp(901_000),
+        was_mirrored: false,
         has_purged_namesake: false,
     };
     let marker = DeferredMarker {
@@ -395,6 +397,7 @@ fn context_samples() -> Vec<(&'static str, MetadataRecord)> {
 fn mirror_partition_state() -> MirrorPartitionState {
     let end = CopyEnd {
         offset: Offset(8),
+        start: None,
         open_transactions: vec![(ProducerId(3), Offset(6))],
     };
     MirrorPartitionState {
@@ -412,6 +415,7 @@ fn mirror_partition_state() -> MirrorPartitionState {
             leader_epoch: LeaderEpoch(4),
             saved_records: 5,
         }),
+        ..MirrorPartitionState::default()
     }
 }
 
@@ -429,6 +433,7 @@ fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
         },
         is_paused: false,
         adds_topics: true,
+        skipped_topics: Vec::new(),
     };
     let topic = MirrorTopic {
         mirror: name(),
@@ -437,6 +442,9 @@ fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
         source_topic_id: IDS[2].parse().ok(),
         joined_at: Timestamp(7),
         phase: MirrorPhase::FailingOver,
+        trimmed_partitions: None,
+        fence: Vec::new(),
+        rewind: None,
     };
     let state = mirror_partition_state();
     let partition = TopicIdPartition {
@@ -472,6 +480,71 @@ fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
     ]
 }
 
+fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
+    let mut samples = Vec::new();
+    for (_, record) in mirror_samples() {
+        match record {
+            MetadataRecord::Mirror(mut mirror) => {
+                mirror.scope.standby = true;
+                mirror.skipped_topics = vec!["taken".to_owned()];
+                samples.push(("standby", mirror.into()));
+            }
+            MetadataRecord::MirrorTopic(mut topic) => {
+                topic.trimmed_partitions = Some(vec![PartitionIndex(1)]);
+                topic.fence = vec![Operation::Write];
+                topic.rewind = Some(TopicRewind {
+                    started_at: Timestamp(8),
+                    has_groups: true,
+                });
+                samples.push(("standby-topic", topic.into()));
+            }
+            MetadataRecord::MirrorPartition(mut partition) => {
+                partition.state = MirrorPartitionState {
+                    end: Some(CopyEnd {
+                        offset: Offset(9),
+                        open_transactions: Vec::new(),
+                        start: Some(Offset(2)),
+                    }),
+                    needs_new_copy: true,
+                    is_rewinding: true,
+                    skips_until: Some(Offset(4)),
+                    purged_records: Some(3),
+                    ..partition.state
+                };
+                samples.push(("standby-partition", partition.into()));
+            }
+            _ => {}
+        }
+    }
+    let position = GroupPosition {
+        next_offset: Offset(5),
+        metadata: "m".to_owned(),
+        unfinished: vec![UnfinishedRun {
+            first: Offset(2),
+            end: Offset(3),
+            delivery_count: 1,
+            due_at: Some(Timestamp(9)),
+        }],
+    };
+    let point = FailoverPoint {
+        topic_id: topic_id(),
+        taken_at: Timestamp(7),
+        is_complete: true,
+        partitions: vec![PartitionPoint {
+            start: Offset(1),
+            stable_end: Offset(6),
+            end: Offset(8),
+        }],
+        groups: vec![GroupPoint {
+            id: "g".to_owned(),
+            is_queue: true,
+            positions: vec![(PartitionIndex(0), position)],
+        }],
+    };
+    samples.push(("failover-point", point.into()));
+    samples
+}
+
 fn remote_samples() -> Vec<(&'static str, MetadataRecord)> {
     use crate::record::{RemotePartition, RemoteState};
     let partition = TopicIdPartition {
@@ -504,6 +577,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         maintenance_samples(),
         context_samples(),
         mirror_samples(),
+        standby_samples(),
         remote_samples(),
         vec![
             ("partition-history", partition_with_history()),
@@ -720,9 +794,12 @@ fn maintenance_records_require_metadata_version_8() {
 }
 
 #[test]
-fn mirror_records_require_metadata_version_10() {
+fn mirrors_require_metadata_version_10_and_standbys_11() {
     for (name, record) in mirror_samples() {
         assert_eq!(record.metadata_version(), MetadataVersion::V10, "{name}");
+    }
+    for (name, record) in standby_samples() {
+        assert_eq!(record.metadata_version(), MetadataVersion::V11, "{name}");
     }
 }
 

@@ -1,12 +1,15 @@
 //! The records of mirrors, which copy topics from another cluster with their offsets (ADR 0057).
+//!
+//! A field that serialises only if it is set needs version 1 of its record, and `metadata.version` 11.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use trimaran_security::acl::Acl;
+use trimaran_security::acl::{Acl, Operation};
 use trimaran_types::{
-    LeaderEpoch, Offset, ProducerId, Timestamp, TopicId, TopicIdPartition, TopicName,
+    LeaderEpoch, Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicIdPartition,
+    TopicName,
 };
 
 /// A mirror was created or changed.
@@ -27,6 +30,9 @@ pub struct Mirror {
     pub is_paused: bool,
     /// Whether new topics of the source are added. That ends when all topics are promoted at once.
     pub adds_topics: bool,
+    /// The selected topics that could not be copied when the source last responded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_topics: Vec<String>,
 }
 
 /// The settings of a Kafka client. Their `Debug` output omits them.
@@ -41,6 +47,16 @@ impl fmt::Debug for SourceCredentials {
 }
 
 impl Mirror {
+    /// Returns whether this cluster's schemas, users, ACLs, quotas and group settings follow the source's.
+    pub const fn is_active_standby(&self) -> bool {
+        self.scope.standby && self.adds_topics
+    }
+
+    /// Returns whether the mirror exists only until it has failed over a restored copy.
+    pub const fn is_temporary(&self) -> bool {
+        self.source.is_empty()
+    }
+
     /// Removes the credentials, if there are any.
     pub fn blank_credentials(&mut self) {
         self.credentials.take_if(|it| !it.0.is_empty());
@@ -67,6 +83,9 @@ pub struct MirrorScope {
     pub keep_deleted_records: bool,
     /// The URL of the source's schema registry.
     pub schema_registry: Option<String>,
+    /// Whether the cluster is a standby of its source (ADR 0065).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
 }
 
 /// A mirror was deleted. Its topics and ACLs remain as ordinary ones.
@@ -94,6 +113,43 @@ pub struct MirrorTopic {
     pub joined_at: Timestamp,
     /// The phase.
     pub phase: MirrorPhase,
+    /// The partitions whose logs in the source began above offset 0 when the topic joined, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trimmed_partitions: Option<Vec<PartitionIndex>>,
+    /// The operations for which a promotion has created an ACL in the source.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fence: Vec<Operation>,
+    /// Set if the topic fails over, or has failed over, at its failover point.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rewind: Option<TopicRewind>,
+}
+
+/// The return of a topic to its failover point.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TopicRewind {
+    /// When it began.
+    pub started_at: Timestamp,
+    /// Whether the groups have their positions of that point.
+    pub has_groups: bool,
+}
+
+impl MirrorTopic {
+    /// Returns whether the groups must still return to the topic's failover point.
+    pub fn awaits_groups(&self) -> bool {
+        self.rewind.is_some_and(|rewind| !rewind.has_groups)
+    }
+
+    /// Returns the part that version 0 of the record can store.
+    #[must_use]
+    pub fn to_version_0(&self) -> Self {
+        Self {
+            trimmed_partitions: None,
+            fence: Vec::new(),
+            rewind: None,
+            ..self.clone()
+        }
+    }
 }
 
 /// What a mirror does with a topic.
@@ -150,8 +206,37 @@ pub struct MirrorPartitionState {
     pub is_sealed: bool,
     /// Where the other cluster's copy of this partition ended, if the mirror is a reversal.
     pub reversed_from: Option<CopyEnd>,
-    /// The truncation that completed the reversal.
+    /// The latest truncation: by a reversal, for a second copy, or to a failover point.
     pub cut: Option<MirrorCut>,
+    /// Whether the reversal must discard the whole log, because only this cluster has compacted it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_new_copy: bool,
+    /// Whether the log has yet to be truncated to its failover point.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rewinding: bool,
+    /// The offset up to which `accepts_loss_at` applies, if the mirror has accepted the loss by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skips_until: Option<Offset>,
+    /// The number of offsets that the mirror has skipped in that way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purged_records: Option<u64>,
+}
+
+impl MirrorPartitionState {
+    /// Returns the part that version 0 of the record can store.
+    #[must_use]
+    pub fn to_version_0(&self) -> Self {
+        let without_start = |end: CopyEnd| CopyEnd { start: None, ..end };
+        Self {
+            stop: self.stop.clone(),
+            accepts_loss_at: self.accepts_loss_at.filter(|_| self.skips_until.is_none()),
+            end: self.end.clone().map(without_start),
+            is_sealed: self.is_sealed,
+            reversed_from: self.reversed_from.clone().map(without_start),
+            cut: self.cut,
+            ..Self::default()
+        }
+    }
 }
 
 /// The end of a copy.
@@ -162,6 +247,9 @@ pub struct CopyEnd {
     pub offset: Offset,
     /// The producer and the first offset of each transaction that was open there.
     pub open_transactions: Vec<(ProducerId, Offset)>,
+    /// The log start offset of a copy that failed over. The source may have the only copy of earlier records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start: Option<Offset>,
 }
 
 /// A truncation that every replica applies to its own log.

@@ -11,6 +11,7 @@ mod change_origin;
 mod client_quota;
 mod codec;
 mod config;
+mod failover_point;
 mod feature_level;
 mod leader_recovery;
 mod log_directories;
@@ -38,12 +39,13 @@ pub use client_quota::ClientQuota;
 pub(crate) use codec::DecodedRecord;
 pub use codec::{MetadataRecord, RecordType};
 pub use config::{Config, ConfigResourceType};
+pub use failover_point::{FailoverPoint, GroupPoint, GroupPosition, PartitionPoint, UnfinishedRun};
 pub use feature_level::FeatureLevel;
 pub use leader_recovery::LeaderRecovery;
 pub use log_directories::LogDirectories;
 pub use mirror::{
     CopyEnd, Mirror, MirrorAcl, MirrorCut, MirrorPartition, MirrorPartitionState, MirrorPhase,
-    MirrorScope, MirrorStop, MirrorTopic, RemoveMirror, SourceCredentials,
+    MirrorScope, MirrorStop, MirrorTopic, RemoveMirror, SourceCredentials, TopicRewind,
 };
 pub use no_op::NoOp;
 pub use partition::Partition;

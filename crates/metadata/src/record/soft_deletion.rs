@@ -21,6 +21,9 @@ pub struct SoftDeleteTopic {
     /// 11, so it is set only in snapshots, in version 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_purged_namesake: bool,
+    /// Whether the topic was a read-only copy, which may have open transactions of its source. It needs version 1.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_mirrored: bool,
 }
 
 /// A deleted topic was restored with its partitions and settings. Their elections follow in the

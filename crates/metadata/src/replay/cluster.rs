@@ -58,7 +58,7 @@ pub(super) fn set_feature_level(
     super::replica_history::on_level_change(image, previous_level);
     image.schemas.set_metadata_version(image.metadata_version());
     if image.metadata_version() < MetadataVersion::V11 {
-        super::topics::clear_namesake_marks(image);
+        super::topics::clear_deletion_marks(image);
     }
     if image.metadata_version() < MetadataVersion::V8 {
         image.log_directories.clear();

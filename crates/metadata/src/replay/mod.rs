@@ -261,6 +261,7 @@ impl MetadataImage {
             MetadataRecord::MirrorTopic(record) => self.mirrors.set_topic(record),
             MetadataRecord::MirrorPartition(record) => self.mirrors.set_partition(record),
             MetadataRecord::MirrorAcl(record) => self.mirrors.set_acl(record),
+            MetadataRecord::FailoverPoint(record) => self.mirrors.set_point(record),
             MetadataRecord::SchemaMode(record) => {
                 self.schemas.set_mode(record);
                 Ok(())

@@ -86,13 +86,24 @@ pub(super) fn after_change(
         _ => {}
     }
     // A replica that is away for the whole life of the mirror never sees the order to truncate.
-    let phase = image.mirrors.read_only_phase(change.topic_id);
-    if change.leader.is_some() && phase == Some(MirrorPhase::Reversing) {
+    if change.leader.is_some() && truncates_mirror(image, change, leader_epoch) {
         history.unclean_epoch = Some(leader_epoch);
     }
     history.exempt = exempt_replicas(image, old, change, history.unclean_epoch);
     history.removed.shrink_to_fit();
     history
+}
+
+fn truncates_mirror(
+    image: &MetadataImage,
+    change: &PartitionChange,
+    leader_epoch: LeaderEpoch,
+) -> bool {
+    image.mirrors.topic(change.topic_id).is_some_and(|topic| {
+        let cut = topic.partition(change.partition).cut;
+        topic.link.phase == MirrorPhase::Reversing
+            || cut.is_some_and(|cut| cut.leader_epoch == leader_epoch)
+    })
 }
 
 /// Returns whether `change` elects `leader` for the records that it has kept.
@@ -152,8 +163,9 @@ pub(super) fn on_level_change(image: &mut MetadataImage, previous_level: Metadat
     if has_histories == (previous_level >= MetadataVersion::V11) {
         return;
     }
-    // The same level has introduced this list.
+    // The same level has introduced this list, and several fields of mirrors.
     image.purged_backups.clear();
+    image.mirrors.downgrade();
     let before = image.clone();
     let deleted = before.deleted_topics.iter().map(|deleted| &deleted.topic);
     for topic in before.topics.iter().chain(deleted) {

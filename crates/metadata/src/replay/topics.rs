@@ -45,20 +45,31 @@ pub(super) fn remove(image: &mut MetadataImage, record: &RemoveTopic) -> Result<
 /// Records a purge in the topics of the same name that were deleted before the offset `before`.
 fn mark_namesakes(image: &mut MetadataImage, name: &TopicName, before: MetadataOffset) {
     if image.metadata_version() >= MetadataVersion::V11 {
-        set_namesake_marks(image, true, |deleted| {
+        let is_namesake = |deleted: &DeletedTopic| {
             deleted.topic.name == *name && deleted.deletion.offset < before
-        });
+        };
+        edit_deletions(
+            image,
+            |deletion| deletion.has_purged_namesake = true,
+            is_namesake,
+        );
     }
 }
 
-/// Removes the marks of purged namesakes, which a snapshot below `metadata.version` 11 cannot hold.
-pub(super) fn clear_namesake_marks(image: &mut MetadataImage) {
-    set_namesake_marks(image, false, |deleted| deleted.deletion.has_purged_namesake);
+/// Removes the marks of deleted topics, which a snapshot below `metadata.version` 11 cannot hold.
+pub(super) fn clear_deletion_marks(image: &mut MetadataImage) {
+    let clear = |deletion: &mut SoftDeleteTopic| {
+        deletion.has_purged_namesake = false;
+        deletion.was_mirrored = false;
+    };
+    edit_deletions(image, clear, |deleted| {
+        deleted.deletion.has_purged_namesake || deleted.deletion.was_mirrored
+    });
 }
 
-fn set_namesake_marks(
+fn edit_deletions(
     image: &mut MetadataImage,
-    is_marked: bool,
+    edit: impl Fn(&mut SoftDeleteTopic),
     is_selected: impl Fn(&DeletedTopic) -> bool,
 ) {
     let selected = image
@@ -68,7 +79,7 @@ fn set_namesake_marks(
     let ids: Vec<TopicId> = selected.map(|deleted| deleted.topic.topic_id).collect();
     for id in ids {
         if let Some(deleted) = image.deleted_topics.by_id.get_mut(&id) {
-            Arc::make_mut(deleted).deletion.has_purged_namesake = is_marked;
+            edit(&mut Arc::make_mut(deleted).deletion);
         }
     }
 }

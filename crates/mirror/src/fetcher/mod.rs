@@ -20,9 +20,10 @@ use trimaran_data_plane::partition::Clock;
 use trimaran_data_plane::replicas::Replicas;
 use trimaran_kafka_client::{ClientConfig, Endpoint};
 use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop};
-use trimaran_metadata::{MetadataImage, MirroredTopic};
+use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
+use crate::rules::tombstones::TOMBSTONE_MS_MIN;
 use crate::source::{Source, SourceCluster, SourceError};
 use lane::Lane;
 use partition::Work;
@@ -173,6 +174,7 @@ impl MirrorFetcher {
                 let is_copied =
                     phase == MirrorPhase::Mirroring && !is_stopped && !self.mirror.is_paused;
                 entry.set_duty(phase, is_copied, now);
+                entry.start_limit = image.mirrors.failover_limits(id).map(|point| point.start);
                 if is_copied {
                     work.push(self.work(&image, mirrored, id, state.leader_epoch));
                 }
@@ -191,6 +193,12 @@ impl MirrorFetcher {
         let setting = |key| image.effective_config_on_broker(self.broker_id, &topic.link.name, key);
         let is_compacted = setting("cleanup.policy").is_some_and(|it| it.contains("compact"));
         let tombstone_ms = setting("delete.retention.ms").and_then(|it| it.parse().ok());
+        let state = topic.partition(id.partition);
+        let follows_start = !self.mirror.scope.keep_deleted_records;
+        let has_remedies = follows_start && image.metadata_version() >= MetadataVersion::V11;
+        let tombstone_ms_min = if has_remedies { 0 } else { TOMBSTONE_MS_MIN };
+        let trimmed = topic.link.trimmed_partitions.as_ref();
+        let is_second_copy = state.cut.is_some() && follows_start;
         Work {
             id,
             name: topic.link.name.clone(),
@@ -198,9 +206,15 @@ impl MirrorFetcher {
             joined_at: topic.link.joined_at,
             leader_epoch,
             source_epoch: -1,
-            tombstone_ms: is_compacted.then(|| tombstone_ms.unwrap_or(86_400_000)),
-            accepts_loss_at: topic.partition(id.partition).accepts_loss_at,
-            follows_start: !self.mirror.scope.keep_deleted_records,
+            tombstone_ms: is_compacted
+                .then(|| tombstone_ms.unwrap_or(86_400_000).max(tombstone_ms_min)),
+            accepts_loss_at: state.accepts_loss_at,
+            skips_until: state.skips_until,
+            may_begin_late: is_second_copy
+                || trimmed.is_none_or(|trimmed| trimmed.contains(&id.partition)),
+            is_reversed: state.reversed_from.is_some(),
+            follows_start,
+            has_remedies,
         }
     }
 
@@ -241,7 +255,10 @@ impl MirrorFetcher {
                     is_skippable: false,
                     cause: "the source's topic has been deleted and created again".to_owned(),
                 };
-                self.progress.update(work.id, |it| it.stop = Some(stop));
+                self.progress.update(work.id, |progress| {
+                    progress.stop = Some(stop);
+                    progress.remedy = None;
+                });
                 return;
             }
             (Some(topic), _) => match topic.leaders.get(index) {

@@ -16,15 +16,14 @@ use trimaran_types::{
 
 use super::Shared;
 use crate::rules::batches::SourceBatches;
-use crate::rules::copy::{CopyStart, PartitionCopy, SourceRecords, Step};
+use crate::rules::copy::{CopyStart, PartitionCopy, SourceRecords, Step, has_gap};
+use crate::rules::lag::LagClock;
+use crate::rules::tombstones::{CopyAge, TombstoneRisk};
 use crate::source::FetchTarget;
 
 /// How long an append may wait for slow followers or a slow disk. The lane's other partitions wait too.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 2_000);
-/// The least time for which a source is assumed to keep tombstones. Without it, a topic with a tiny
-/// `delete.retention.ms` could never be copied.
-const TOMBSTONE_MS_MIN: i64 = 60_000;
 
 /// A partition to copy. If anything in it changes, the copy is confirmed again.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,7 +39,12 @@ pub(super) struct Work {
     /// `delete.retention.ms`, if the topic is compacted.
     pub tombstone_ms: Option<i64>,
     pub accepts_loss_at: Option<Offset>,
+    pub skips_until: Option<Offset>,
+    pub may_begin_late: bool,
+    pub is_reversed: bool,
     pub follows_start: bool,
+    /// Whether the copy may discard or skip records without an operator.
+    pub has_remedies: bool,
 }
 
 /// A partition of a lane.
@@ -126,7 +130,15 @@ impl CopiedPartition {
         shared.progress.update(self.work.id, |progress| {
             (progress.stop, progress.last_timestamp) =
                 (None, last_batch.as_ref().and_then(timestamp_of));
-            if last_batch.is_none() || accepted_loss.is_some() {
+            if end == Offset::ZERO
+                && progress
+                    .source_end
+                    .is_some_and(|(source_end, _)| source_end > end)
+            {
+                // The log may have been discarded for a second copy.
+                progress.clock = LagClock::default();
+            }
+            if status.local_start >= end || accepted_loss.is_some() {
                 progress.restarted_at = Some(Clock::wall());
             }
         });
@@ -135,6 +147,8 @@ impl CopiedPartition {
             last_batch,
             is_compacted: self.work.tombstone_ms.is_some(),
             accepted_loss,
+            skips_until: self.work.skips_until,
+            may_begin_late: self.work.may_begin_late,
         };
         Ok((PartitionCopy::new(start), handle))
     }
@@ -151,7 +165,9 @@ impl CopiedPartition {
         let Some((copy, handle)) = &mut self.copy else {
             return;
         };
-        if handle.status().log_end == Offset::ZERO {
+        if handle.status().log_end == Offset::ZERO
+            && (self.work.may_begin_late || !self.work.follows_start)
+        {
             self.first_offset = Some(source_start);
         }
         let step = copy.on_out_of_range(source_start);
@@ -166,7 +182,8 @@ impl CopiedPartition {
             .progress
             .fetched_bytes
             .fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        let (source_end, is_overdue) = (Offset(response.high_watermark), self.is_overdue(shared));
+        let source_end = Offset(response.high_watermark);
+        let risk = self.tombstone_risk(shared);
         let Some((copy, _)) = &mut self.copy else {
             return;
         };
@@ -174,20 +191,25 @@ impl CopiedPartition {
             content: SourceBatches::parse(bytes),
             high_watermark: source_end,
         };
-        let step = copy.on_records(records, is_overdue, Clock::wall());
+        let step = copy.on_records(records, risk, Clock::wall());
         self.execute(shared, step).await;
         let Some((_, handle)) = self.copy.as_ref().filter(|(copy, _)| copy.is_confirmed()) else {
             return;
         };
         self.backoff.reset();
         let status = handle.status();
-        shared.progress.update(self.work.id, |it| {
-            it.observe(source_end, status.high_watermark)
+        let limit = shared.progress.update(self.work.id, |progress| {
+            progress.observe(source_end, status.high_watermark);
+            progress.start_limit
         });
-        let start = match self.work.follows_start {
-            true => Offset(response.log_start_offset),
-            false => self.first_offset.unwrap_or(Offset::ZERO),
+        let source_start = Offset(response.log_start_offset);
+        let start = match limit {
+            Some(limit) if self.work.follows_start => {
+                limit.map_or(source_start, |limit| limit.min(source_start))
+            }
+            _ => Offset::ZERO,
         };
+        let start = start.max(self.first_offset.unwrap_or(Offset::ZERO));
         if status.log_start < start && start <= status.high_watermark {
             // The followers learn the offset from their fetches, so there is no need to wait.
             let _ = handle.follow_log_start(start, Duration::ZERO).await;
@@ -195,31 +217,42 @@ impl CopiedPartition {
     }
 
     /// Returns whether the source may have purged a tombstone that is newer than the copy.
-    fn is_overdue(&self, shared: &Shared) -> bool {
-        let Some(tombstone_ms) = self.work.tombstone_ms else {
-            return false;
-        };
-        let times = |it: &mut super::PartitionProgress| {
-            it.clock
-                .complete_at()
-                .max(it.restarted_at)
-                .max(it.last_timestamp)
-        };
-        let safe_since = shared.progress.update(self.work.id, times).flatten();
-        let safe_since = safe_since.map_or(self.work.joined_at, |it| it.max(self.work.joined_at));
-        Clock::wall().0.saturating_sub(safe_since.0) > tombstone_ms.max(TOMBSTONE_MS_MIN)
+    fn tombstone_risk(&self, shared: &Shared) -> TombstoneRisk {
+        let risk = self.work.tombstone_ms.and_then(|tombstone_ms| {
+            shared.progress.update(self.work.id, |progress| {
+                let age = CopyAge {
+                    joined_at: self.work.joined_at,
+                    is_reversed: self.work.is_reversed,
+                    complete_at: progress.clock.complete_at(),
+                    restarted_at: progress.restarted_at,
+                    last_timestamp: progress.last_timestamp,
+                };
+                age.risk(tombstone_ms, Clock::wall())
+            })
+        });
+        risk.unwrap_or(TombstoneRisk::None)
     }
 
     async fn execute(&mut self, shared: &Shared, step: Step) {
         match step {
             Step::Continue => {}
-            Step::Stop(stop) => {
+            Step::Stop(stop, remedy) => {
+                let remedy = remedy.filter(|_| self.work.has_remedies);
                 (self.copy, self.due_at) = (None, None);
-                shared
-                    .progress
-                    .update(self.work.id, |it| it.stop = Some(stop));
+                shared.progress.update(self.work.id, |progress| {
+                    progress.stop = Some(stop);
+                    progress.remedy = remedy.map(|remedy| (remedy, self.work.leader_epoch));
+                });
             }
             Step::Append(batches) => {
+                if batches
+                    .first()
+                    .is_some_and(|first| has_gap(&batches, first.header().base_offset))
+                {
+                    shared.progress.update(self.work.id, |progress| {
+                        progress.dense_since = Instant::now()
+                    });
+                }
                 let timestamp = batches.last().and_then(timestamp_of);
                 let origin = AppendOrigin::Mirror {
                     leader_epoch: self.work.leader_epoch,

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
 use parking_lot::{Mutex, MutexGuard};
+use tokio::time::Instant;
 use trimaran_data_plane::partition::Clock;
 use trimaran_metadata::record::{MirrorPhase, MirrorStop};
-use trimaran_types::{Offset, Timestamp, TopicIdPartition};
+use trimaran_types::{LeaderEpoch, Offset, Timestamp, TopicIdPartition};
 
+use crate::rules::copy::Remedy;
 use crate::rules::lag::LagClock;
 
 /// The progress of one mirror on this broker. It outlives the mirror's fetchers.
@@ -37,6 +39,12 @@ pub struct PartitionProgress {
     pub error: Option<String>,
     /// A stop that the controllers have not recorded yet.
     pub stop: Option<MirrorStop>,
+    /// How the copy may continue despite that stop, and the leader epoch in which it stopped.
+    pub remedy: Option<(Remedy, LeaderEpoch)>,
+    /// Since when this leader has copied without a gap.
+    pub dense_since: Instant,
+    /// The offset up to which a standby's failover point allows deletions.
+    pub(super) start_limit: Option<Offset>,
 }
 
 impl Progress {
@@ -76,6 +84,9 @@ impl PartitionProgress {
             restarted_at: None,
             error: None,
             stop: None,
+            remedy: None,
+            dense_since: Instant::now(),
+            start_limit: None,
         }
     }
 

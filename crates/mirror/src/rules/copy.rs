@@ -10,6 +10,7 @@ use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::batches::{SourceBatches, abort_markers};
 use super::compare::compare;
+use super::tombstones::TombstoneRisk;
 
 /// The local log from which a copy continues.
 #[derive(Debug, Clone)]
@@ -23,6 +24,10 @@ pub struct CopyStart {
     /// Whether an operator lets the copy skip records here, and if so the transactions that are open.
     /// Their markers may be among the skipped records.
     pub accepted_loss: Option<Vec<(ProducerId, ProducerEpoch)>>,
+    /// The offset at which the accepted loss ends, if it is limited.
+    pub skips_until: Option<Offset>,
+    /// Whether an empty log may begin at the source's log start offset, wherever that is.
+    pub may_begin_late: bool,
 }
 
 /// The source's response to a fetch at [`PartitionCopy::fetch_offset`].
@@ -41,8 +46,17 @@ pub enum Step {
     Continue,
     /// Append these batches, and discard the state if that fails.
     Append(Vec<RecordBatch>),
-    /// Stop the partition.
-    Stop(MirrorStop),
+    /// Stop the partition, unless the remedy applies.
+    Stop(MirrorStop, Option<Remedy>),
+}
+
+/// How a copy may continue without an operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Remedy {
+    /// It discards its log, and begins again.
+    CopyAgain,
+    /// It continues at this offset, if all the source's groups have read the records before it.
+    SkipTo(Offset),
 }
 
 /// The state of one partition's copy.
@@ -55,6 +69,8 @@ pub struct PartitionCopy {
     unconfirmed: Option<RecordBatch>,
     /// Whether the next fetch asks if the source's log reaches the log end at all.
     probes_end: bool,
+    skips_until: Option<Offset>,
+    may_begin_late: bool,
     is_compacted: bool,
     accepted_loss: Option<Vec<(ProducerId, ProducerEpoch)>>,
 }
@@ -67,6 +83,8 @@ impl PartitionCopy {
             next: start.log_end,
             unconfirmed: start.last_batch.filter(|it| it.header().record_count > 0),
             probes_end: false,
+            skips_until: start.skips_until,
+            may_begin_late: start.may_begin_late,
             is_compacted: start.is_compacted,
             accepted_loss: start.accepted_loss,
         }
@@ -94,22 +112,24 @@ impl PartitionCopy {
                 format!("the source's log has been truncated below offset {end}"),
             );
         }
-        if source_start > end && end > Offset::ZERO && self.accepted_loss.is_none() {
+        let is_beginning = end == Offset::ZERO && self.may_begin_late;
+        let is_accepted = self.accepted_loss.is_some()
+            && self.skips_until.is_none_or(|until| source_start <= until);
+        if source_start > end && !is_beginning && !is_accepted {
             let last = source_start.plus(-1);
             let cause =
                 format!("the source deleted offsets {end} to {last} before they were copied");
-            return self.stop(true, cause);
+            return self.stop_for_loss(cause, Some(Remedy::SkipTo(source_start)));
         }
         (self.unconfirmed, self.next) = (None, source_start.max(self.next));
         Step::Continue
     }
 
-    /// Handles a response without an error. `is_overdue` states that the copy has been incomplete for
-    /// longer than the source keeps tombstones.
+    /// Handles a response without an error.
     pub fn on_records(
         &mut self,
         response: SourceRecords,
-        is_overdue: bool,
+        risk: TombstoneRisk,
         now: Timestamp,
     ) -> Step {
         if let Some(error) = &response.content.damage {
@@ -146,12 +166,13 @@ impl PartitionCopy {
             None => return Step::Continue,
         };
         if self.is_compacted
-            && is_overdue
+            && risk != TombstoneRisk::None
             && self.accepted_loss.is_none()
             && has_gap(&batches, self.next)
         {
             let cause = "the copy was behind for longer than delete.retention.ms, so the source may have removed tombstones or transaction markers that are missing here";
-            return self.stop(true, cause.to_owned());
+            let remedy = (risk == TombstoneRisk::StaleCopy).then_some(Remedy::CopyAgain);
+            return self.stop_for_loss(cause.to_owned(), remedy);
         }
         self.append(first, batches, now)
     }
@@ -218,16 +239,30 @@ impl PartitionCopy {
     }
 
     const fn stop(&self, is_skippable: bool, cause: String) -> Step {
-        Step::Stop(MirrorStop {
-            at: self.log_end,
-            is_skippable,
-            cause,
-        })
+        Step::Stop(
+            MirrorStop {
+                at: self.log_end,
+                is_skippable,
+                cause,
+            },
+            None,
+        )
+    }
+
+    const fn stop_for_loss(&self, cause: String, remedy: Option<Remedy>) -> Step {
+        Step::Stop(
+            MirrorStop {
+                at: self.log_end,
+                is_skippable: true,
+                cause,
+            },
+            remedy,
+        )
     }
 }
 
 /// Returns whether compaction has removed a record between `from` and the end of `batches`.
-fn has_gap(batches: &[RecordBatch], mut from: Offset) -> bool {
+pub(crate) fn has_gap(batches: &[RecordBatch], mut from: Offset) -> bool {
     batches.iter().map(RecordBatch::header).any(|header| {
         let expected = std::mem::replace(&mut from, header.next_offset());
         header.base_offset > expected || !header.is_dense()

@@ -4,14 +4,17 @@ use trimaran_records::RecordBatch;
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::batches::SourceBatches;
-use super::copy::{CopyStart, PartitionCopy, SourceRecords, Step};
+use super::copy::{CopyStart, PartitionCopy, Remedy, SourceRecords, Step};
 use super::test_batches::batch;
+use super::tombstones::TombstoneRisk;
 
 const EMPTY: CopyStart = CopyStart {
     log_end: Offset::ZERO,
     last_batch: None,
     is_compacted: false,
     accepted_loss: None,
+    skips_until: None,
+    may_begin_late: true,
 };
 
 fn after(last: &RecordBatch) -> CopyStart {
@@ -31,7 +34,12 @@ fn respond(copy: &mut PartitionCopy, bytes: Vec<u8>, end: i64, is_overdue: bool)
         content: SourceBatches::parse(bytes.into()),
         high_watermark: Offset(end),
     };
-    copy.on_records(response, is_overdue, Timestamp(1))
+    let risk = if is_overdue {
+        TombstoneRisk::StaleCopy
+    } else {
+        TombstoneRisk::None
+    };
+    copy.on_records(response, risk, Timestamp(1))
 }
 
 /// Returns the first offset, the next offset and the record count of each appended batch.
@@ -46,7 +54,7 @@ fn appended(step: Step) -> Vec<(i64, i64, u32)> {
 }
 
 fn stopped(step: Step) -> (bool, String) {
-    let Step::Stop(stop) = step else {
+    let Step::Stop(stop, _) = step else {
         panic!("{step:?}")
     };
     (stop.is_skippable, stop.cause)
@@ -200,6 +208,7 @@ fn compaction_stops_only_a_copy_that_may_have_missed_tombstones() {
     );
     assert_eq!(appended(step), [(1, 5, 0), (5, 6, 1), (8, 9, 1)]);
     let step = respond(&mut PartitionCopy::new(start.clone()), compacted, 9, true);
+    assert!(matches!(step, Step::Stop(_, Some(Remedy::CopyAgain))));
     assert!(stopped(step).1.contains("delete.retention.ms"));
     let step = respond(
         &mut PartitionCopy::new(start),
@@ -225,4 +234,24 @@ fn a_corrupt_batch_is_never_appended() {
             .1
             .contains("offset 1 is invalid")
     );
+}
+
+#[test]
+fn an_empty_copy_skips_only_up_to_the_accepted_offset() {
+    for (skips_until, expected) in [(None, Some(60)), (Some(59), Some(60)), (Some(60), None)] {
+        let start = CopyStart {
+            may_begin_late: false,
+            accepted_loss: skips_until.map(|_| Vec::new()),
+            skips_until: skips_until.map(Offset),
+            ..EMPTY
+        };
+        let remedy = match PartitionCopy::new(start).on_out_of_range(Offset(60)) {
+            Step::Stop(_, remedy) => remedy,
+            _ => None,
+        };
+        assert_eq!(
+            remedy,
+            expected.map(|offset| Remedy::SkipTo(Offset(offset)))
+        );
+    }
 }

@@ -1,5 +1,6 @@
-//! Ends a copy: whether a partition may be promoted, the markers that prepare it for clients, and the
-//! records that a reversal must save.
+//! Ends a copy: the markers that prepare a partition for clients, and the records that must be saved before a truncation.
+
+use std::collections::BTreeMap;
 
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_metadata::ProducerIdsImage;
@@ -7,7 +8,7 @@ use trimaran_metadata::record::{CopyEnd, MirrorTopic};
 use trimaran_records::{BatchBuilder, Record, RecordBatch, TimestampType};
 use trimaran_types::limits::{BATCH_BYTES_MAX, TOPIC_NAME_LENGTH_MAX};
 use trimaran_types::replica::AbortedRange;
-use trimaran_types::{Offset, ProducerEpoch, Timestamp};
+use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::batches::abort_markers;
 use super::compare::decode;
@@ -20,41 +21,6 @@ const ORIGINAL_OFFSET: &str = "trimaran.original.offset";
 /// The size at which a batch of saved records ends.
 const SAVED_BATCH_BYTES: usize = 1024 * 1024;
 
-/// What is known about a partition before its promotion.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct PromotionFacts {
-    /// The source's high watermark, read last.
-    pub source_end: Option<Offset>,
-    /// The source's last stable offset.
-    pub source_stable: Option<Offset>,
-    /// The source's high watermark as the fetcher saw it, after it had confirmed the last batch.
-    pub confirmed_end: Option<Offset>,
-    /// The local high watermark.
-    pub committed_end: Option<Offset>,
-}
-
-impl PromotionFacts {
-    /// Returns why the partition cannot be promoted yet (P-MIRROR).
-    pub fn obstacle(self) -> Option<String> {
-        let (Some(end), Some(stable)) = (self.source_end, self.source_stable) else {
-            return Some("the source does not report its end".to_owned());
-        };
-        match self.committed_end {
-            _ if stable < end => Some(format!(
-                "the source has an open transaction at offset {stable}"
-            )),
-            None => Some("its leader in this cluster does not respond".to_owned()),
-            Some(copied) if copied != end => Some(format!(
-                "the copy ends at offset {copied}, and the source at {end}"
-            )),
-            _ if self.confirmed_end != Some(end) => {
-                Some("the copy has not been compared with the source yet".to_owned())
-            }
-            _ => None,
-        }
-    }
-}
-
 /// Returns the end of a copy whose log ends at `log_end`.
 pub fn copy_end(log_end: Offset, producers: &[SnapshotProducer]) -> CopyEnd {
     let open = producers
@@ -63,6 +29,21 @@ pub fn copy_end(log_end: Offset, producers: &[SnapshotProducer]) -> CopyEnd {
     CopyEnd {
         offset: log_end,
         open_transactions: open.collect(),
+        start: None,
+    }
+}
+
+/// Updates the transactions that are open after `batches`, each with its first offset.
+pub fn track_transactions(open: &mut BTreeMap<ProducerId, Offset>, batches: &[RecordBatch]) {
+    for header in batches.iter().map(RecordBatch::header) {
+        let Some(producer) = header.producer else {
+            continue;
+        };
+        if header.attributes.is_control() {
+            open.remove(&producer.id);
+        } else if header.attributes.is_transactional() {
+            open.entry(producer.id).or_insert(header.base_offset);
+        }
     }
 }
 
@@ -85,9 +66,14 @@ pub fn closing_markers(
     abort_markers(markers, log_end, now).collect()
 }
 
-/// Returns the name of the topic in which a reversal saves the records that it removes.
+/// Returns the name of the topic in which a reversal or a consistent failover saves the records that it removes.
 pub fn diverged_topic(link: &MirrorTopic) -> String {
-    let suffix = format!(".diverged-{}", link.joined_at.0 / 1_000);
+    let joined = link.joined_at.0 / 1_000;
+    // The names must differ even if the clock has been set back.
+    let seconds = link.rewind.map_or(joined, |rewind| {
+        (rewind.started_at.0 / 1_000).max(joined + 1)
+    });
+    let suffix = format!(".diverged-{seconds}");
     let room = TOPIC_NAME_LENGTH_MAX - suffix.len();
     match link.name.as_str() {
         name if name.len() <= room => format!("{name}{suffix}"),
@@ -101,8 +87,8 @@ pub fn first_diverged(copy: &CopyEnd) -> Offset {
     starts.fold(copy.offset, Offset::min)
 }
 
-/// Returns the records from `from` on that the other cluster's readers do not see: those after the
-/// end of its copy, and those of the transactions that it aborted. Records that are aborted here too
+/// Returns the records from `from` on that the other cluster's readers do not see: those outside
+/// its copy, and those of the transactions that it aborted. Records that are aborted here too
 /// are left out.
 ///
 /// # Errors
@@ -123,15 +109,16 @@ pub fn diverged_records(
         let is_of = |producer| transaction.is_some_and(|it| it.id == producer);
         let mut open = copy.open_transactions.iter();
         let is_lost = base >= copy.offset || open.any(|(id, first)| is_of(*id) && *first <= base);
+        let is_missing = |offset| is_lost || Some(offset) < copy.start;
         let is_aborted =
             (aborted.iter()).any(|it| is_of(it.producer) && (it.first..=it.last).contains(&base));
-        if !is_lost || is_aborted || header.attributes.is_control() {
+        if !is_missing(base) || is_aborted || header.attributes.is_control() {
             continue;
         }
         for record in decode(batch)
             .ok_or(base)?
             .iter()
-            .filter(|it| it.offset >= from)
+            .filter(|record| record.offset >= from && is_missing(record.offset))
         {
             if builder.bytes() >= SAVED_BATCH_BYTES {
                 saved.extend(std::mem::replace(&mut builder, new_builder()).build());
@@ -167,44 +154,9 @@ pub fn last_saved_offset(batch: &RecordBatch) -> Option<Offset> {
 #[cfg(test)]
 mod tests {
     use trimaran_commit_log::Sequence;
-    use trimaran_types::ProducerId;
 
     use super::*;
     use crate::rules::test_batches::{batch, transactional};
-
-    #[test]
-    fn a_promotion_needs_every_record_committed_and_confirmed() {
-        let at = |offset| Some(Offset(offset));
-        let ready = PromotionFacts {
-            source_end: at(9),
-            source_stable: at(9),
-            confirmed_end: at(9),
-            committed_end: at(9),
-        };
-        assert_eq!(ready.obstacle(), None);
-        for other in [None, at(8)] {
-            for facts in [
-                PromotionFacts {
-                    source_end: other,
-                    ..ready
-                },
-                PromotionFacts {
-                    source_stable: other,
-                    ..ready
-                },
-                PromotionFacts {
-                    confirmed_end: other,
-                    ..ready
-                },
-                PromotionFacts {
-                    committed_end: other,
-                    ..ready
-                },
-            ] {
-                assert!(facts.obstacle().is_some(), "{facts:?}");
-            }
-        }
-    }
 
     #[test]
     fn only_a_cluster_that_counts_from_zero_resets_producers() {
@@ -257,6 +209,7 @@ mod tests {
         let copy = CopyEnd {
             offset: Offset(4),
             open_transactions: vec![(ProducerId(1), Offset(2))],
+            start: None,
         };
         let aborted = [AbortedRange {
             producer: ProducerId(2),
@@ -277,6 +230,15 @@ mod tests {
         };
         assert_eq!(values(save(first_diverged(&copy))), ["torn", "tail", "end"]);
         assert_eq!(values(save(Offset(6))), ["end"]);
+        let trimmed = CopyEnd {
+            offset: Offset(7),
+            open_transactions: Vec::new(),
+            start: Some(Offset(6)),
+        };
+        let prefix = diverged_records(&log, Offset(3), &trimmed, &aborted)
+            .unwrap()
+            .remove(0);
+        assert_eq!(values(prefix), ["copied", "tail"]);
         assert_eq!(last_saved_offset(&save(Offset(2))), Some(Offset(6)));
     }
 }

@@ -1,30 +1,38 @@
-//! [`replaces`]: decides whether a source's committed offset replaces a group's offset here.
+//! [`resolve`]: decides whether a group's offset in the source replaces its offset here.
 
 use trimaran_metadata::record::MirrorCut;
-use trimaran_types::{Offset, Timestamp};
+use trimaran_types::Offset;
 
-/// The offset that a group without members has in this cluster.
+/// What becomes of the offset of a group that may have consumed in this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LocalOffset {
-    /// The next offset to read.
-    pub offset: Offset,
-    /// When it was committed.
-    pub committed_at: Timestamp,
-    /// Whether consumers of this cluster have used the group.
-    pub has_consumers: bool,
+pub enum Resolution {
+    /// The source's offset replaces it.
+    Replace,
+    /// It stays until the copy has the records that the group has passed in the source.
+    Keep,
+    /// The group is further here. It has either moved here, or has only rehearsed.
+    Conflict,
 }
 
-/// Returns whether to commit `source`, which is already limited to the end of the copy. `joined_at` is
-/// when the topic joined the mirror.
-pub fn replaces(source: Offset, local: Option<LocalOffset>, joined_at: Timestamp) -> bool {
-    match local {
-        None => true,
-        Some(local) if local.offset == source => false,
-        // An offset from before a reversal may point into records that were removed.
-        Some(local) if local.committed_at < joined_at => true,
-        // A group that has moved here must not return to where it left the source.
-        Some(local) => source > local.offset || !local.has_consumers,
+/// Compares a group's `local` offset with its `source` offset, which is `copied` when limited to the records here.
+///
+/// # Panics
+/// Panics if `copied` exceeds `source`.
+pub fn resolve(local: Offset, source: Offset, copied: Offset) -> Resolution {
+    assert!(copied <= source, "the limit raised {source} to {copied}");
+    if local > source {
+        Resolution::Conflict
+    } else if local > copied {
+        Resolution::Keep
+    } else {
+        Resolution::Replace
     }
+}
+
+/// Returns whether the records before `end` were purged after use. `positions` has the offset in the partition of
+/// each group that reads the topic.
+pub fn are_consumed(positions: &[Option<Offset>], end: Offset) -> bool {
+    !positions.is_empty() && positions.iter().all(|position| *position >= Some(end))
 }
 
 /// Returns whether a commit may refer to records that a reversal has removed at `cut`. A consumer can
@@ -56,25 +64,26 @@ mod tests {
     }
 
     #[test]
-    fn only_a_group_that_has_not_moved_here_goes_back() {
-        for (source, committed_at, has_consumers, expected) in [
-            (9, 100, true, true),
-            (5, 100, false, false),
-            (3, 100, false, true),
-            (3, 100, true, false),
-            (3, 99, true, true),
-        ] {
-            let local = LocalOffset {
-                offset: Offset(5),
-                committed_at: Timestamp(committed_at),
-                has_consumers,
-            };
-            assert_eq!(
-                replaces(Offset(source), Some(local), Timestamp(100)),
-                expected,
-                "{source} {local:?}"
-            );
+    fn only_a_group_that_is_ahead_of_the_source_conflicts() {
+        let resolutions = [4, 5, 6, 8, 9].map(|local| resolve(Offset(local), Offset(8), Offset(5)));
+        assert_eq!(
+            resolutions,
+            [
+                Resolution::Replace,
+                Resolution::Replace,
+                Resolution::Keep,
+                Resolution::Keep,
+                Resolution::Conflict
+            ]
+        );
+    }
+
+    #[test]
+    fn records_are_consumed_only_if_there_are_groups_and_all_have_passed_them() {
+        let at = |offset| Some(Offset(offset));
+        assert!(are_consumed(&[at(20), at(25)], Offset(20)));
+        for positions in [&[][..], &[at(20), at(19)], &[at(20), None]] {
+            assert!(!are_consumed(positions, Offset(20)));
         }
-        assert!(replaces(Offset(0), None, Timestamp(100)));
     }
 }

@@ -90,6 +90,23 @@ impl SettingsPlan {
         plan
     }
 
+    /// Returns the source's `retention.ms` or `retention.bytes`, if it deletes records by that limit.
+    pub fn retention(&self, name: &str) -> Option<u64> {
+        self.copied
+            .get(name)
+            .filter(|_| self.has_policy("delete"))?
+            .parse()
+            .ok()
+    }
+
+    /// Returns whether the source's `cleanup.policy` includes `policy`.
+    pub fn has_policy(&self, policy: &str) -> bool {
+        self.copied
+            .get("cleanup.policy")
+            .map_or("delete", String::as_str)
+            .contains(policy)
+    }
+
     /// Returns the changes for an existing topic with the settings `current`. `None` removes a setting.
     pub fn changes(&self, current: &BTreeMap<&str, &str>) -> Vec<(&'static str, Option<String>)> {
         let names = TOPIC_SETTINGS.iter().map(|setting| setting.name);

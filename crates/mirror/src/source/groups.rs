@@ -1,4 +1,4 @@
-//! Reads the source's consumer groups and their committed offsets.
+//! Reads the source's consumer groups and queues, and their positions.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,19 @@ use trimaran_kafka_wire::groups::list_groups::ListGroupsRequest;
 use trimaran_kafka_wire::groups::offset_fetch::{
     OffsetFetchRequest, OffsetFetchResponse, RequestGroup,
 };
+use trimaran_kafka_wire::share::describe_share_group_offsets::{
+    self, DescribeShareGroupOffsetsRequest,
+};
+use trimaran_metadata::record::GroupPosition;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicId};
 
 use super::{Source, SourceCluster, SourceError};
 use crate::rules::selection::Patterns;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// A position in each of some partitions, which are given by topic and index.
+type Positions = Vec<(String, PartitionIndex, GroupPosition)>;
 
 /// A group of the source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,10 +29,10 @@ pub struct SourceGroup {
     pub id: String,
     /// Whether the group has members.
     pub is_active: bool,
-    /// Whether it is a share group, whose state is not a list of offsets.
+    /// Whether it is a share group.
     pub is_queue: bool,
-    /// The topic, the partition, the offset and the metadata of each commit.
-    pub offsets: Result<Vec<(String, PartitionIndex, Offset, String)>, ClientError>,
+    /// The committed offsets of a consumer group, or the progress of a queue.
+    pub offsets: Result<Positions, ClientError>,
 }
 
 impl Source {
@@ -41,20 +48,19 @@ impl Source {
         self.read_groups(cluster, patterns, None).await
     }
 
-    /// Like [`Self::groups`], for a promotion. A group whose offsets an open transaction may change has
-    /// an error. No broker lists a group while its coordinator moves, so the `known` groups are also
-    /// looked up by name.
+    /// Like [`Self::groups`], but no group may be missing. A promotion also names the `known` groups, because no broker lists
+    /// a group while its coordinator moves. A group whose offsets an open transaction may change then has an error.
     ///
     /// # Errors
     /// Also fails if a coordinator is missing or moves meanwhile.
-    pub async fn final_groups(
+    pub async fn all_groups(
         &mut self,
         cluster: &SourceCluster,
         patterns: &Patterns,
-        known: &[String],
+        known: Option<&[String]>,
     ) -> Result<Vec<SourceGroup>, SourceError> {
         let before = self.describe(Some(&[OFFSETS_TOPIC])).await?.topics;
-        let groups = self.read_groups(cluster, patterns, Some(known)).await?;
+        let groups = self.read_groups(cluster, patterns, known).await?;
         let after = self.describe(Some(&[OFFSETS_TOPIC])).await?.topics;
         let mut leaders = after.values().flat_map(|it| &it.leaders);
         if before != after || leaders.any(|(id, _)| !cluster.brokers.contains_key(id)) {
@@ -104,8 +110,11 @@ impl Source {
         {
             let is_queue = protocol_type == "share";
             let offsets = match is_queue {
-                true => Ok(OffsetFetchResponse::default()),
-                false => self.fetch_offsets(&target, &id, known.is_some()).await,
+                true => self.start_offsets(&target, &id, cluster).await,
+                false => self
+                    .fetch_offsets(&target, &id, known.is_some())
+                    .await
+                    .and_then(|response| commits(response, cluster, &names)),
             };
             // The other groups of an unreachable broker would each wait for it too.
             if let Err(error @ ClientError::Network(..)) = offsets {
@@ -115,10 +124,54 @@ impl Source {
                 id,
                 is_active: !matches!(state.as_str(), "" | "Empty" | "Dead"),
                 is_queue,
-                offsets: offsets.and_then(|it| commits(it, cluster, &names)),
+                offsets,
             });
         }
         Ok(groups)
+    }
+
+    async fn start_offsets(
+        &mut self,
+        coordinator: &Target,
+        group: &str,
+        cluster: &SourceCluster,
+    ) -> Result<Positions, ClientError> {
+        let groups = vec![describe_share_group_offsets::RequestGroup {
+            group_id: group.to_owned(),
+            topics: None,
+        }];
+        let response = self
+            .client
+            .call(
+                coordinator,
+                &DescribeShareGroupOffsetsRequest { groups },
+                |_| Ok(()),
+            )
+            .await?;
+        let mut positions = Vec::new();
+        for group in response.groups {
+            check(group.error_code, &group.error_message)?;
+            for topic in group
+                .topics
+                .iter()
+                .filter(|topic| cluster.topics.contains_key(&topic.topic_name))
+            {
+                for partition in &topic.partitions {
+                    check(partition.error_code, &partition.error_message)?;
+                    if let (Ok(index), start @ 0..) = (
+                        u32::try_from(partition.partition_index),
+                        partition.start_offset,
+                    ) {
+                        positions.push((
+                            topic.topic_name.clone(),
+                            PartitionIndex(index),
+                            GroupPosition::at(Offset(start)),
+                        ));
+                    }
+                }
+            }
+        }
+        Ok(positions)
     }
 
     async fn fetch_offsets(
@@ -158,7 +211,7 @@ fn commits(
     mut response: OffsetFetchResponse,
     cluster: &SourceCluster,
     names: &BTreeMap<TopicId, &String>,
-) -> Result<Vec<(String, PartitionIndex, Offset, String)>, ClientError> {
+) -> Result<Positions, ClientError> {
     check(group_error(&response), &None)?;
     let topics = response
         .groups
@@ -185,8 +238,10 @@ fn commits(
                 commits.push((
                     name.clone(),
                     PartitionIndex(index),
-                    Offset(offset),
-                    metadata,
+                    GroupPosition {
+                        metadata,
+                        ..GroupPosition::at(Offset(offset))
+                    },
                 ));
             }
         }

@@ -9,10 +9,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use trimaran_kafka_client::{
     Client, ClientConfig, ClientError, ConfigError, Endpoint, Properties, Target, check,
 };
 use trimaran_kafka_wire::cluster::describe_log_dirs::DescribeLogDirsRequest;
+use trimaran_kafka_wire::cluster::describe_source::{DescribeSourceRequest, MIRROR_SOFTWARE_NAME};
 use trimaran_kafka_wire::settings::describe_configs::{
     DescribeConfigsRequest, RequestResource, ResponseResource,
 };
@@ -24,7 +26,7 @@ use crate::rules::settings::{SettingOrigin, SourceSetting};
 
 pub use access::SourceQuota;
 pub use groups::SourceGroup;
-pub use records::Boundary;
+pub use records::{Boundary, SourceOffsets};
 pub(crate) use records::{FetchTarget, fetch_request, list_offsets_request};
 
 /// How long a call retries. Its caller reports the error, and retries with new metadata.
@@ -116,6 +118,7 @@ impl Source {
             .await
             .map_err(|_| ClientError::from(KafkaError::UnknownServerError))??;
         config.retry_timeout = RETRY_TIMEOUT;
+        config.software_name = MIRROR_SOFTWARE_NAME;
         Ok(Self {
             client: Client::new(config),
             cluster_id: cluster_id.map(str::to_owned),
@@ -149,6 +152,23 @@ impl Source {
             }
         }
         Ok(cluster)
+    }
+
+    /// Sends a query that only Trimaran understands. Returns `None` if the source lacks that API.
+    ///
+    /// # Errors
+    /// Fails if the source does not respond, or rejects the query.
+    pub async fn query(&mut self, query: Vec<u8>) -> Result<Option<Bytes>, SourceError> {
+        let request = DescribeSourceRequest {
+            query: query.into(),
+        };
+        let response = self.client.call(&Target::Any, &request, |response| {
+            check(response.error_code, &response.error_message)
+        });
+        match response.await {
+            Err(ClientError::Unsupported(_)) => Ok(None),
+            response => Ok(Some(response?.result.0)),
+        }
     }
 
     /// Returns the settings of each topic.

@@ -6,7 +6,7 @@ use trimaran_kafka_client::{Target, check};
 use trimaran_kafka_wire::ErrorCode;
 use trimaran_kafka_wire::records::fetch::{self, FetchRequest, FetchResponse};
 use trimaran_kafka_wire::records::list_offsets::{self, ListOffsetsRequest};
-use trimaran_types::{KafkaError, Offset, TopicId};
+use trimaran_types::{KafkaError, Offset, ProducerId, Timestamp, TopicId};
 
 use super::{Source, SourceCluster, SourceError};
 use crate::rules::batches::SourceBatches;
@@ -20,7 +20,12 @@ pub enum Boundary {
     Stable,
     /// The high watermark.
     End,
+    /// The first record with at least this timestamp. It is the largest offset if there is none.
+    Since(Timestamp),
 }
+
+/// An offset of each partition whose leader has reported it, by topic.
+pub type SourceOffsets = BTreeMap<String, Vec<Option<Offset>>>;
 
 /// A partition in a fetch request.
 #[derive(Debug, Clone, Copy)]
@@ -36,11 +41,7 @@ pub(crate) struct FetchTarget<'a> {
 impl Source {
     /// Looks up an offset of every partition in `cluster`. It is `None` if the leader does not
     /// report it.
-    pub async fn offsets(
-        &mut self,
-        cluster: &SourceCluster,
-        boundary: Boundary,
-    ) -> BTreeMap<String, Vec<Option<Offset>>> {
+    pub async fn offsets(&mut self, cluster: &SourceCluster, boundary: Boundary) -> SourceOffsets {
         let mut offsets = BTreeMap::new();
         let mut by_leader: BTreeMap<i32, Vec<(&str, i32, i32)>> = BTreeMap::new();
         for (name, topic) in &cluster.topics {
@@ -64,12 +65,16 @@ impl Source {
                     .partitions
                     .iter()
                     .filter(|it| it.error_code == ErrorCode::NONE);
-                for partition in found.filter(|it| it.offset >= 0) {
+                for partition in found {
                     let slots = offsets.get_mut(&topic.name);
                     if let Some(slot) =
                         slots.and_then(|it| it.get_mut(partition.partition_index as usize))
                     {
-                        *slot = Some(Offset(partition.offset));
+                        *slot = match (partition.offset, boundary) {
+                            (offset @ 0.., _) => Some(Offset(offset)),
+                            (_, Boundary::Since(_)) => Some(Offset(i64::MAX)),
+                            _ => None,
+                        };
                     }
                 }
             }
@@ -83,11 +88,57 @@ impl Source {
     /// Fails if the partition's leader does not respond, or does not have the offset.
     pub async fn read(
         &mut self,
-        (topic, topic_id): (&str, Option<TopicId>),
+        topic: (&str, Option<TopicId>),
         partition: u32,
         offset: Offset,
         bytes_max: i32,
     ) -> Result<SourceBatches, SourceError> {
+        let response = self
+            .fetch(topic, partition, offset, bytes_max, false)
+            .await?;
+        Ok(SourceBatches::parse(response.records.into_bytes()))
+    }
+
+    /// Reads before the last stable offset. It also returns that offset, and the producer and the first offset of each
+    /// aborted transaction.
+    ///
+    /// # Errors
+    /// Fails as [`Self::read`] does.
+    pub async fn read_committed(
+        &mut self,
+        topic: (&str, Option<TopicId>),
+        partition: u32,
+        offset: Offset,
+        bytes_max: i32,
+    ) -> Result<(SourceBatches, Offset, Vec<(ProducerId, Offset)>), SourceError> {
+        let response = self
+            .fetch(topic, partition, offset, bytes_max, true)
+            .await?;
+        let aborted = response
+            .aborted_transactions
+            .into_iter()
+            .flatten()
+            .map(|aborted| {
+                (
+                    ProducerId(aborted.producer_id),
+                    Offset(aborted.first_offset),
+                )
+            });
+        Ok((
+            SourceBatches::parse(response.records.into_bytes()),
+            Offset(response.last_stable_offset),
+            aborted.collect(),
+        ))
+    }
+
+    async fn fetch(
+        &mut self,
+        (topic, topic_id): (&str, Option<TopicId>),
+        partition: u32,
+        offset: Offset,
+        bytes_max: i32,
+        is_committed: bool,
+    ) -> Result<fetch::ResponsePartition, SourceError> {
         let target = FetchTarget {
             topic,
             topic_id,
@@ -95,7 +146,10 @@ impl Source {
             leader_epoch: -1,
             offset,
         };
-        let request = fetch_request([target], bytes_max, bytes_max, 0);
+        let request = FetchRequest {
+            isolation_level: is_committed.into(),
+            ..fetch_request([target], bytes_max, bytes_max, 0)
+        };
         let verify = |response: &FetchResponse| {
             check(response.error_code, &None)?;
             let first = response
@@ -113,9 +167,7 @@ impl Source {
             .into_iter()
             .flat_map(|it| it.partitions)
             .next();
-        Ok(SourceBatches::parse(
-            first.map(|it| it.records.into_bytes()).unwrap_or_default(),
-        ))
+        Ok(first.unwrap_or_default())
     }
 }
 
@@ -167,7 +219,11 @@ pub(crate) fn list_offsets_request<'a>(
             .push(list_offsets::RequestPartition {
                 partition_index,
                 current_leader_epoch,
-                timestamp: if boundary == Boundary::Start { -2 } else { -1 },
+                timestamp: match boundary {
+                    Boundary::Start => -2,
+                    Boundary::Stable | Boundary::End => -1,
+                    Boundary::Since(time) => time.0.max(0),
+                },
             });
     }
     let topic = |(name, partitions): (&str, _)| list_offsets::RequestTopic {

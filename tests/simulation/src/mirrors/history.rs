@@ -44,7 +44,7 @@ pub(super) fn surviving_failover(history: History, cutover: &Cutover) -> History
 
 /// Joins `histories` without the epochs and generations, which each cluster counts by itself. After a
 /// failover, groups read records again, so their offsets and copies are left out too.
-pub(super) fn merge(histories: [History; 3], has_failed_over: bool) -> History {
+pub(super) fn merge(histories: &[History], has_failed_over: bool) -> History {
     let mut merged = History::default();
     for event in histories.iter().flat_map(History::events) {
         merged.push(event);

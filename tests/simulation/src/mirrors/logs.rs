@@ -34,7 +34,7 @@ impl Cutover {
     /// Fails if the status lacks the end of a partition's copy.
     pub(super) fn new(topics: Vec<MirroredTopicStatus>) -> Outcome<Self> {
         let mut ends = Ends::new();
-        for topic in &topics {
+        for topic in topics.iter().filter(|topic| is_of_workloads(topic)) {
             for partition in &topic.partitions {
                 let end = partition.mirrored_end.ok_or_else(|| {
                     Violation::new("valid-responses", format!("a copy has no end: {topic:?}"))
@@ -84,7 +84,7 @@ impl Cutover {
         for topic in self
             .topics
             .iter()
-            .filter(|it| it.name.as_str() != COMPACTED_TOPIC)
+            .filter(|topic| is_of_workloads(topic) && topic.name.as_str() != COMPACTED_TOPIC)
         {
             for status in &topic.partitions {
                 let (name, index) = (topic.name.as_str(), status.partition);
@@ -193,6 +193,10 @@ impl Cutover {
     }
 }
 
+fn is_of_workloads(topic: &MirroredTopicStatus) -> bool {
+    !super::state::TOPICS.contains(&topic.name.as_str())
+}
+
 /// Returns the log end offsets of the workloads' topics.
 pub(super) fn read_ends(site: &Site) -> Ends {
     let mut ends = Ends::new();
@@ -268,7 +272,11 @@ fn open_transactions(log: &Batches, end: Offset) -> BTreeMap<i64, Vec<Offset>> {
 }
 
 /// Returns the logs of the in-sync replicas with their brokers' names, the leader first.
-fn read_replicas(site: &Site, topic: &str, index: PartitionIndex) -> Vec<(&'static str, Batches)> {
+pub(super) fn read_replicas(
+    site: &Site,
+    topic: &str,
+    index: PartitionIndex,
+) -> Vec<(&'static str, Batches)> {
     let image = site.cluster.metadata.image();
     let entry = image.topics.iter().find(|it| it.name.as_str() == topic);
     let Some(state) = entry.and_then(|it| it.partition(index)) else {
@@ -294,7 +302,7 @@ fn parse(batch: &Batch) -> RecordBatch {
     parsed.expect("a recovered replica has only valid batches")
 }
 
-fn records(batch: &Batch) -> Vec<Record> {
+pub(super) fn records(batch: &Batch) -> Vec<Record> {
     let plain = decompress(&parse(batch), &DecompressLimits::default());
     let records = plain
         .ok()

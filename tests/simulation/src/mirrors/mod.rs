@@ -1,8 +1,7 @@
-//! The mirror mode: an application moves from cluster A to cluster B and back, during faults in and
-//! between both.
+//! The mirror mode: an application moves from cluster A to cluster B and back, twice, during faults in and between both.
 //!
-//! The first move is a promotion or a failover, and the second is a promotion. After each, the
-//! former source becomes a mirror, and a new [`Generation`] of clients runs on the other cluster.
+//! A standby fails over, once at a consistent cut, and another mirror is promoted or fails over. The way back is a promotion.
+//! After each move, the former source becomes a mirror, and a new [`Generation`] of clients runs on the other cluster.
 //!
 //! | check of P-MIRROR | what must hold |
 //! |---|---|
@@ -12,6 +11,8 @@
 //! | `diverged-records` | A reversal saves every committed record that the other cluster lacks. |
 //! | `no-second-copy` | A reversal keeps the batches that both clusters have. |
 //! | `group-offsets` | A copied offset is never ahead of the group's commits, nor behind after a promotion. |
+//! | `whole-transactions` | A consistent failover keeps all records and offsets of a transaction, or none. |
+//! | `equal-state` | Both clusters have the operator's records, keys, settings, ACLs, schemas and queue, and `verify` passes. |
 //! | `read-only` | A mirrored topic rejects writes. |
 //! | `never-stopped`, `steps-end` | No partition stops, and each step ends in a bounded time. |
 //!
@@ -22,6 +23,7 @@ mod history;
 mod logs;
 mod offsets;
 mod site;
+mod state;
 
 use std::time::Duration;
 
@@ -39,9 +41,10 @@ use crate::runtime::{Violation, random};
 use crate::scenario::{check_history, draw_subset, expect_progress};
 use crate::seed::Results;
 use crate::workloads::Workload;
-use generation::Generation;
+use generation::{Generation, unavailable};
 use logs::Cutover;
 use site::Site;
+use state::OperatorState;
 
 /// The faults of which a seed draws a subset. The others take long or need three controllers.
 const FAULTS: [FaultKind; 13] = [
@@ -65,6 +68,53 @@ const LOW_PRODUCER_ID: u64 = 1_000;
 
 type Outcome<T = ()> = Result<T, Violation>;
 
+/// How a mirror becomes writable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Move {
+    Promotion,
+    Failover,
+    ConsistentFailover,
+}
+
+const fn is_standby(seed: u64) -> bool {
+    seed % 10 < 8
+}
+
+/// Returns the two moves to cluster B. Only a run without a failover lets the history checker judge the groups.
+const fn moves_of(seed: u64) -> [Move; 2] {
+    match (is_standby(seed), seed % 4 < 2) {
+        (true, true) => [Move::Failover, Move::ConsistentFailover],
+        (true, false) => [Move::ConsistentFailover, Move::Failover],
+        (false, true) => [Move::Promotion; 2],
+        (false, false) => [Move::Failover; 2],
+    }
+}
+
+/// The generations that have ended.
+#[derive(Default)]
+struct Past {
+    /// Their histories, without what a failover has lost.
+    surviving: Vec<History>,
+    /// The histories whose commits may still be a group's offsets.
+    with_valid_commits: Vec<History>,
+    /// The latest failover.
+    failover: Option<Cutover>,
+}
+
+impl Past {
+    fn add(&mut self, history: History, failover: Option<Cutover>, were_gone: bool) {
+        // A consumer that outlives the reversal may keep its position in the removed records.
+        if failover.is_none() || !were_gone {
+            self.with_valid_commits.push(history.clone());
+        }
+        self.surviving.push(match &failover {
+            Some(cutover) => history::surviving_failover(history, cutover),
+            None => history,
+        });
+        self.failover = failover.or(self.failover.take());
+    }
+}
+
 struct Run<'a> {
     a: Site,
     b: Site,
@@ -75,7 +125,7 @@ struct Run<'a> {
 }
 
 /// Runs the scenario on the operator's machine. In odd seeds both clusters have the same producer
-/// ids, and of every four seeds two fail over.
+/// ids.
 pub(crate) async fn run(
     seed: u64,
     scenario: &Scenario,
@@ -83,13 +133,14 @@ pub(crate) async fn run(
     results: &Results,
 ) -> Outcome {
     // The recorders are created together, so that they have the same clock.
-    let recorders = [(); 3].map(|()| Recorder::default());
+    let recorders = [(); 5].map(|()| Recorder::default());
     let faults = scenario.faults.clone().unwrap_or(draw_subset(&FAULTS));
-    let (enabled, fails_over) = (draw_workloads(), seed % 4 < 2);
+    let enabled = draw_workloads();
+    let moves = moves_of(seed);
     if seed % 2 == 1 {
         settings.first_producer_id = LOW_PRODUCER_ID;
     }
-    tracing::info!(target: "simulation", fails_over, ?faults, workloads = ?enabled, ?settings, "seed {seed}");
+    tracing::info!(target: "simulation", ?moves, ?faults, workloads = ?enabled, ?settings, "seed {seed}");
     let [a, b] = ["a-", "b-"].map(|host_prefix| {
         settings.host_prefix = host_prefix;
         Cluster::start(settings.clone())
@@ -106,7 +157,7 @@ pub(crate) async fn run(
         has_low_ids: settings.first_producer_id == LOW_PRODUCER_ID,
         results,
     };
-    Box::pin(run.move_and_return(recorders, fails_over)).await?;
+    Box::pin(run.move_and_return_twice(recorders, moves)).await?;
     check_history(results)?;
     try_join(run.a.check_idle(), run.b.check_idle()).await?;
     for site in [&run.a, &run.b] {
@@ -131,61 +182,101 @@ fn draw_workloads() -> Vec<Workload> {
 }
 
 impl Run<'_> {
-    async fn move_and_return(&self, recorders: [Recorder; 3], fails_over: bool) -> Outcome {
-        let (a, b) = (&self.a, &self.b);
-        let [first, second, third] = recorders;
-        let first = Generation::start(a, first, self.results).await?;
-        self.stage("create", b.create_mirror(a)).await?;
-        b.expect_rejected_writes().await?;
-
-        let move_to_b = async {
-            let cutover = if fails_over {
-                self.fail_over().await?
-            } else {
-                self.promote(b, a, &first).await?
-            };
-            offsets::check_not_ahead(b, || vec![first.history()], None).await?;
-            Ok((cutover, Generation::start(b, second, self.results).await?))
-        };
-        let (mut cutover, second) = self.stage("move to B", move_to_b).await?;
-        cutover.check_copy(a, b)?;
-
-        // Otherwise the clients of a failed cluster still run when its topics become read-only.
-        let is_first_gone = !fails_over || random::one_in(2);
-        if is_first_gone {
-            first.kill();
+    async fn move_and_return_twice(&self, recorders: [Recorder; 5], moves: [Move; 2]) -> Outcome {
+        let [first, later @ ..] = recorders;
+        let mut state = OperatorState::create(&self.a).await?;
+        let mut clients = Generation::start(&self.a, first, self.results).await?;
+        self.stage("create", self.b.create_mirror(&self.a)).await?;
+        self.b.expect_rejected_writes().await?;
+        let mut past = Past::default();
+        let mut sites = (&self.a, &self.b);
+        for (kind, recorder) in [moves[0], Move::Promotion, moves[1], Move::Promotion]
+            .into_iter()
+            .zip(later)
+        {
+            let (source, target) = sites;
+            state.check(source, target).await?;
+            let (cutover, next) =
+                Box::pin(self.move_clients(sites, kind, &clients, recorder, &past)).await?;
+            // Otherwise the clients of a failed cluster still run when its topics become read-only.
+            let are_gone = kind == Move::Promotion || random::one_in(2);
+            if are_gone {
+                clients.kill();
+            }
+            clients.workloads.allow_failures();
+            if kind != Move::Promotion {
+                Box::pin(state.diverge(source, target)).await?;
+            }
+            Box::pin(self.reverse(source, target, &cutover, &clients)).await?;
+            expect_progress(&next.workloads).await?;
+            past.add(
+                clients.history(),
+                (kind != Move::Promotion).then_some(cutover),
+                are_gone,
+            );
+            clients = next;
+            sites = (target, source);
         }
-        first.workloads.allow_failures();
-        self.reverse(a, b, &cutover, &first).await?;
-        expect_progress(&second.workloads).await?;
+        state.check(&self.a, &self.b).await?;
+        self.read_back(&clients).await?;
 
-        let mut merged = first.history();
-        let move_to_a = async {
-            let returned = self.promote(a, b, &second).await?;
-            // A consumer that outlives the reversal may keep its position in the removed records.
-            let has_valid_commits = !fails_over || !is_first_gone;
-            let histories = || {
-                let first = has_valid_commits.then(|| first.history());
-                first.into_iter().chain([second.history()]).collect()
-            };
-            offsets::check_not_ahead(a, histories, fails_over.then_some(&cutover)).await?;
-            Ok((returned, Generation::start(a, third, self.results).await?))
-        };
-        let (mut returned, third) = self.stage("move to A", move_to_a).await?;
-        returned.check_copy(b, a)?;
-        self.reverse(b, a, &returned, &second).await?;
-        self.read_back(&third).await?;
-
-        if fails_over {
-            merged = history::surviving_failover(merged, &cutover);
+        past.surviving.push(clients.history());
+        let mut merged = history::merge(&past.surviving, past.failover.is_some());
+        for topic in &mut merged.topics {
+            topic.has_markers = self.has_low_ids;
         }
-        let histories = [merged, second.history(), third.history()];
-        let mut merged: History = history::merge(histories, fails_over);
-        (merged.topics.iter_mut()).for_each(|it| it.has_markers = self.has_low_ids);
         merged
             .events()
-            .for_each(|it| self.results.recorder.record(it));
+            .for_each(|event| self.results.recorder.record(event));
         Ok(())
+    }
+
+    /// Makes `target` writable, and starts the next generation there.
+    async fn move_clients(
+        &self,
+        (source, target): (&Site, &Site),
+        kind: Move,
+        clients: &Generation,
+        recorder: Recorder,
+        past: &Past,
+    ) -> Outcome<(Cutover, Generation)> {
+        // A failover must lose only writes of the current clients.
+        if kind != Move::Promotion {
+            target.wait_for_copy(&logs::read_ends(source)).await?;
+        }
+        if kind == Move::ConsistentFailover {
+            target.wait_for_cut().await?;
+        }
+        let step = async {
+            let cutover = match kind {
+                Move::Promotion => self.promote(target, source, clients).await?,
+                _ => self.fail_over(kind == Move::ConsistentFailover).await?,
+            };
+            let histories = || {
+                past.with_valid_commits
+                    .iter()
+                    .cloned()
+                    .chain([clients.history()])
+                    .collect()
+            };
+            offsets::check_not_ahead(target, histories, past.failover.as_ref()).await?;
+            let offsets = target
+                .inspector
+                .fetch_offsets()
+                .await
+                .map_err(unavailable)?;
+            Ok((
+                cutover,
+                offsets,
+                Generation::start(target, recorder, self.results).await?,
+            ))
+        };
+        let (mut cutover, offsets, next) = self.stage(&format!("{kind:?}"), step).await?;
+        cutover.check_copy(source, target)?;
+        if kind == Move::ConsistentFailover {
+            offsets::check_whole_transactions(&clients.history(), &cutover, &offsets)?;
+        }
+        Ok((cutover, next))
     }
 
     /// Runs `step` during faults in and between the clusters, and then lets both recover.
@@ -222,12 +313,12 @@ impl Run<'_> {
     }
 
     /// Makes B writable while the clients continue on A, which is usually cut off.
-    async fn fail_over(&self) -> Outcome<Cutover> {
+    async fn fail_over(&self, is_consistent: bool) -> Outcome<Cutover> {
         let (a, b) = (&self.a, &self.b);
         let brokers = b.cluster.brokers.len();
         let _blocked = (!random::one_in(4)).then(|| b.faults.cut_off(brokers, &a.cluster));
         sleep(random::seconds(0, 8)).await;
-        Cutover::new(b.fail_over().await?)
+        Cutover::new(b.fail_over(is_consistent).await?)
     }
 
     /// Stops `clients` on `source`, and promotes `standby`, of which one broker often lags.
@@ -283,6 +374,7 @@ impl Run<'_> {
         let ends = logs::read_ends(a);
         b.wait_for_copy(&ends).await?;
         logs::compare(a, b, &ends)?;
+        b.verify().await?;
         clients.read_mirror(b).await
     }
 }

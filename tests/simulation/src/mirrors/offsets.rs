@@ -1,5 +1,6 @@
 //! Compares the group offsets that a mirror has copied with the groups' commits.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use trimaran_tests::history::{
@@ -11,7 +12,7 @@ use super::generation::unavailable;
 use super::{Cutover, Outcome, Site};
 use crate::checks::wait_for;
 use crate::runtime::{Violation, elapsed};
-use crate::workloads::INPUT_TOPIC;
+use crate::workloads::{COMPACTED_TOPIC, INPUT_TOPIC};
 
 const CHECK: &str = "P-MIRROR group-offsets";
 /// The time after which a client has recorded a commit, even if no response has arrived.
@@ -99,6 +100,52 @@ pub(super) async fn check_not_behind(promoted: &Site, source: &Site, history: &H
                  {offset} after the promotion"
             );
             return Err(Violation::new(CHECK, detail));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that a consistent failover has kept either all records and `offsets` of each committed transaction, or none.
+pub(super) fn check_whole_transactions(
+    history: &History,
+    cutover: &Cutover,
+    offsets: &BTreeMap<(&str, PartitionIndex), Offset>,
+) -> Outcome {
+    let mut kept: BTreeMap<Option<u64>, Vec<bool>> = BTreeMap::new();
+    for attempt in history
+        .attempts
+        .iter()
+        .filter(|attempt| attempt.acked_offset().is_some() && attempt.topic != COMPACTED_TOPIC)
+    {
+        kept.entry(attempt.transaction)
+            .or_default()
+            .push(!cutover.omits(attempt) && !cutover.aborts(attempt));
+    }
+    for commit in history
+        .offset_commits
+        .iter()
+        .filter(|commit| commit.outcome == CommitOutcome::Acked)
+    {
+        let offset = offsets.get(&(commit.group.as_str(), commit.partition));
+        kept.entry(commit.transaction)
+            .or_default()
+            .extend(offset.map(|offset| *offset >= commit.offset));
+    }
+    for transaction in history
+        .transactions
+        .iter()
+        .filter(|transaction| transaction.outcome == TransactionOutcome::Committed)
+    {
+        if let Some(parts) = kept
+            .get(&Some(transaction.id))
+            .filter(|parts| parts.contains(&true) && parts.contains(&false))
+        {
+            return Err(Violation::new(
+                "P-MIRROR whole-transactions",
+                format!(
+                    "the failover has kept {parts:?} of the records and offsets of {transaction:?}"
+                ),
+            ));
         }
     }
     Ok(())

@@ -11,7 +11,7 @@ use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{
     CreateMirrorRequest, FailOverMirrorRequest, MirrorOptions, MirrorState, MirrorStatus,
-    MirroredTopicStatus, PromoteMirrorRequest, ReverseMirrorRequest, SourceConfig,
+    MirroredTopicStatus, PromoteMirrorRequest, ReverseMirrorRequest, SourceConfig, Verification,
 };
 use trimaran_tests::history::Recorder;
 
@@ -41,6 +41,7 @@ pub(super) struct Site {
     pub(super) plan: Plan,
     /// The operator's Kafka clients, whose requests are in no generation's history.
     pub(super) inspector: Workloads,
+    pub(super) is_standby: bool,
     probe: Rc<Probe>,
 }
 
@@ -81,6 +82,7 @@ impl Site {
             plan,
             inspector,
             probe,
+            is_standby: super::is_standby(seed),
         })
     }
 
@@ -88,6 +90,10 @@ impl Site {
     pub(super) async fn check_idle(&self) -> Outcome {
         self.probe.stop();
         hygiene::check_idle(&self.cluster).await
+    }
+
+    pub(super) fn any_broker(&self) -> Rc<Node> {
+        random::pick(&self.cluster.brokers)
     }
 
     fn bootstrap_servers(&self) -> String {
@@ -101,8 +107,10 @@ impl Site {
                 .inspector
                 .topics()
                 .into_iter()
+                .chain(super::state::TOPICS)
                 .map(str::to_owned)
                 .collect(),
+            standby: self.is_standby,
             ..MirrorOptions::default()
         }
     }
@@ -131,8 +139,11 @@ impl Site {
     }
 
     /// Fails all topics over, and returns their status.
-    pub(super) async fn fail_over(&self) -> Outcome<Vec<MirroredTopicStatus>> {
-        let request = FailOverMirrorRequest::default();
+    pub(super) async fn fail_over(&self, consistent: bool) -> Outcome<Vec<MirroredTopicStatus>> {
+        let request = FailOverMirrorRequest {
+            consistent,
+            ..FailOverMirrorRequest::default()
+        };
         self.make_writable(paths::MIRROR_FAILOVER, &request).await
     }
 
@@ -164,6 +175,63 @@ impl Site {
         self.repeat(paths::MIRROR_REVERSE, &request, is_done)
             .await
             .map(drop)
+    }
+
+    /// Waits until a standby has a cut that began after this call.
+    pub(super) async fn wait_for_cut(&self) -> Outcome {
+        let mut cuts = std::collections::BTreeSet::new();
+        poll_until(STEP_CHECK, STEP_LIMIT, STEP_INTERVAL, async || {
+            let status: MirrorStatus = self
+                .cluster
+                .admin
+                .get(&self.any_broker(), &path(paths::MIRROR))
+                .await?;
+            cuts.extend(
+                status
+                    .failover
+                    .as_ref()
+                    .and_then(|readiness| readiness.consistent_at),
+            );
+            // The second may have been pending already.
+            (cuts.len() > 2)
+                .then_some(())
+                .ok_or_else(|| format!("no cut becomes complete: {status:?}"))
+        })
+        .await
+    }
+
+    /// Waits until the mirror's own verification finds no difference.
+    pub(super) async fn verify(&self) -> Outcome {
+        poll_until(
+            "P-MIRROR equal-state",
+            STEP_LIMIT,
+            STEP_INTERVAL,
+            async || {
+                let broker = random::pick(&self.cluster.brokers);
+                let mut from = None;
+                loop {
+                    let response = self
+                        .cluster
+                        .admin
+                        .post(
+                            &broker,
+                            &path(paths::MIRROR_VERIFY),
+                            &json!({ "from": from }),
+                        )
+                        .await?;
+                    let step: Verification =
+                        serde_json::from_value(response).map_err(|error| error.to_string())?;
+                    if !step.differences.is_empty() || !step.mismatches.is_empty() {
+                        return Err(format!("{step:?}"));
+                    }
+                    from = step.next;
+                    if from.is_none() {
+                        return Ok(());
+                    }
+                }
+            },
+        )
+        .await
     }
 
     pub(super) async fn delete_mirror(&self) -> Outcome {
@@ -223,7 +291,7 @@ impl Site {
                 format!("{} reports {topic:?}", broker.name()),
             );
         }
-        if status.topics.len() < self.inspector.topics().len() {
+        if status.topics.len() < self.options().topics.len() {
             return Err(format!("topics are missing from {status:?}"));
         }
         match status.topics.iter().find(|it| !is_expected(it.state)) {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use trimaran_coordinator::{
     GroupError, GroupId, LogBounds, ShareGroupDescription, ShareHeartbeat, ShareHeartbeatReply,
 };
+use trimaran_metadata::record::GroupPosition;
 use trimaran_types::{Offset, TopicId, TopicIdPartition};
 
 use super::Queues;
@@ -81,6 +82,49 @@ impl Request<Shard> for ResetShareOffsets {
         })?;
         shard.queues.tasks.stop(|group, partition| {
             *group == self.group && self.offsets.iter().any(|(id, _)| *id == partition)
+        });
+        Ok(())
+    }
+}
+
+/// Returns the progress of every share group of the partition, for a standby.
+#[derive(Debug, Clone, Copy)]
+pub struct ExportQueues;
+
+impl Request<Shard> for ExportQueues {
+    type Response = Vec<(GroupId, Vec<(TopicIdPartition, GroupPosition)>)>;
+
+    fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
+        let groups = &shard.queues.groups;
+        Ok(groups
+            .ids()
+            .map(|id| (id.clone(), groups.positions(id)))
+            .collect())
+    }
+}
+
+/// Gives a group the progress that it has in a mirror's source. It fails if the group has workers.
+#[derive(Debug)]
+pub struct ImportQueue {
+    /// The group.
+    pub group: GroupId,
+    /// The new positions. `None` removes one.
+    pub positions: Vec<(TopicIdPartition, Option<GroupPosition>)>,
+}
+
+impl Request<Shard> for ImportQueue {
+    type Response = ();
+
+    fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
+        shard.admit_share_group(&self.group)?;
+        shard.queues.ensure_no_waiters(&self.group)?;
+        shard.with_queues(|queues, context| {
+            queues
+                .groups
+                .set_positions(context, &self.group, &self.positions)
+        })?;
+        shard.queues.tasks.stop(|group, partition| {
+            *group == self.group && self.positions.iter().any(|(id, _)| *id == partition)
         });
         Ok(())
     }

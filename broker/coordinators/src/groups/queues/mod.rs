@@ -21,8 +21,8 @@ use super::shard::Shard;
 use crate::runtime::{CoordinationError, OFFSETS_TOPIC, batch_bytes_max};
 
 pub use admin::{
-    DeleteShareOffsets, QueueSnapshot, ResetShareOffsets, SeekPartitions, SnapshotQueue,
-    SnapshotQueues,
+    DeleteShareOffsets, ExportQueues, ImportQueue, QueueSnapshot, ResetShareOffsets,
+    SeekPartitions, SnapshotQueue, SnapshotQueues,
 };
 pub use leases::{Exchange, LeaseRequest, ReleaseAll, Requeue};
 pub use tasks::{

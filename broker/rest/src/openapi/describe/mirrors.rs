@@ -54,13 +54,10 @@ pub(super) fn operations() -> Vec<Operation> {
         .body::<ResumeMirrorRequest>(json!({ "accept_loss": false }))
         .optional_body()
         .response::<MirrorStatus>(200),
-        post(
-            paths::MIRROR_VERIFY,
-            "Compare a mirror's records with the source's",
-        )
-        .body::<VerifyMirrorRequest>(json!({ "topics": ["orders"] }))
-        .optional_body()
-        .response::<Verification>(200),
+        post(paths::MIRROR_VERIFY, "Compare a mirror with its source")
+            .body::<VerifyMirrorRequest>(json!({ "topics": ["orders"] }))
+            .optional_body()
+            .response::<Verification>(200),
         post(
             paths::MIRROR_PROMOTE,
             "Make topics writable once they have everything of the source",

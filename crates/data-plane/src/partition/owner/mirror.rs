@@ -59,11 +59,11 @@ impl Owner {
     }
 
     /// Ends the current role and truncates the log, committed records included. The leader has saved
-    /// them in another topic. Returns `false` if the replica has failed.
+    /// them in another topic, or the source has them. Returns `false` if the replica has failed.
     pub(super) fn apply_cut(&mut self, cut: MirrorCut) -> bool {
         tracing::info!(
             partition = %self.context.name, to = %cut.offset, log_end = %self.log.log_end(),
-            "truncating the records that the mirror's new source does not have"
+            "truncating a mirrored log for a reversal, a second copy or a failover"
         );
         let high_watermark = self.replication.high_watermark();
         self.end_role(KafkaError::NotLeaderOrFollower);

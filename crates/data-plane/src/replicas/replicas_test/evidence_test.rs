@@ -70,6 +70,7 @@ const fn soft_deletion(id: TopicIdPartition) -> SoftDeleteTopic {
         deleted_at: Timestamp(0),
         offset: MetadataOffset::ZERO,
         expires_at: Timestamp(1),
+        was_mirrored: false,
         has_purged_namesake: false,
     }
 }

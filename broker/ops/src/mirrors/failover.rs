@@ -1,0 +1,274 @@
+//! Makes mirrored topics writable without the source: with all that they have, or at their failover points.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::BoxFuture;
+use serde_json::json;
+use trimaran_api::controller::MirrorChange;
+use trimaran_api::rest::mirrors::{
+    FailOverMirrorRequest, MirrorState, MirrorStatus, MirroredTopicStatus, OffsetConflict,
+    Promotion,
+};
+use trimaran_broker_cluster::wall_clock;
+use trimaran_metadata::MetadataImage;
+use trimaran_metadata::record::{GroupPosition, Mirror, MirrorPhase, MirrorTopic};
+use trimaran_mirror::source::SourceGroup;
+use trimaran_types::TopicId;
+
+use super::background::syncing_broker;
+use super::group_offsets::{CopyMode, GroupMemory, SourceGroups};
+use super::group_operations::Stage;
+use super::promote::{describe_conflicts, ended_earlier};
+use super::{MirrorOps, conflict};
+use crate::{OpResult, RequestContext};
+
+impl MirrorOps {
+    /// Makes topics writable, and aborts their open transactions.
+    ///
+    /// # Errors
+    /// Fails if the mirror does not exist, or a topic is still being reversed. A consistent failover also needs a
+    /// standby with a complete cut, whose groups have no members here.
+    pub fn fail_over_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        name: &'a str,
+        request: FailOverMirrorRequest,
+    ) -> BoxFuture<'a, OpResult<Promotion>> {
+        Box::pin(async move {
+            let details = json!({ "mirror": name, "request": request });
+            self.administer(
+                context,
+                "fail_over_mirror",
+                details,
+                self.fail_over(context, name, &request),
+            )
+            .await
+        })
+    }
+
+    async fn fail_over(
+        &self,
+        context: &RequestContext,
+        name: &str,
+        request: &FailOverMirrorRequest,
+    ) -> OpResult<Promotion> {
+        let mirror = self.mirror(name)?;
+        let facts = self.facts().await;
+        let before = facts.mirror_status(&mirror);
+        let (selected, pending) = self.topics_to_end(name, &request.topics)?;
+        let ids: Vec<TopicId> = pending.iter().map(|link| link.topic_id).collect();
+        let is_final = request.topics.is_empty();
+        let mut warnings = ended_earlier(selected.len() - pending.len());
+        let mut consistent_at = None;
+        let change = if request.consistent {
+            Box::pin(self.check_rewind(&mirror, &ids, request)).await?;
+            consistent_at = facts.consistent_at(&mirror, &ids);
+            MirrorChange::Rewind {
+                topics: ids,
+                is_final,
+            }
+        } else {
+            warnings.extend(
+                Box::pin(self.resolve_conflicts(&mirror, &before.conflicts, &pending, request))
+                    .await,
+            );
+            MirrorChange::End {
+                topics: ids,
+                phase: MirrorPhase::FailingOver,
+                is_final,
+            }
+        };
+        self.change(context, name, change).await?;
+
+        let mut topics = self.sealed_topics(&mirror, &selected).await;
+        let earlier: BTreeMap<_, _> = before
+            .topics
+            .iter()
+            .map(|topic| (topic.topic_id, topic))
+            .collect();
+        for topic in &mut topics {
+            let Some(earlier) = earlier.get(&topic.topic_id) else {
+                continue;
+            };
+            topic.lag_ms = earlier.lag_ms;
+            for (partition, earlier) in topic.partitions.iter_mut().zip(&earlier.partitions) {
+                partition.lag_ms = earlier.lag_ms;
+                if let Some(problem) = earlier
+                    .problem
+                    .as_ref()
+                    .filter(|_| earlier.state == MirrorState::Stopped)
+                {
+                    warnings.push(format!(
+                        "{}-{} had stopped: {}",
+                        topic.name,
+                        partition.partition,
+                        problem.split(';').next().unwrap_or_default()
+                    ));
+                }
+            }
+        }
+        match consistent_at.map(wall_clock::to_rfc3339) {
+            Some(time) => warnings.push(format!(
+                "whatever the source received after {time} is missing, or is saved as diverged"
+            )),
+            None => warnings.extend(losses(&topics)),
+        }
+        warnings.extend(omitted(&before));
+        Ok(Promotion {
+            topics,
+            groups: Vec::new(),
+            offsets_copied_at: consistent_at.or(before.synced_at),
+            consistent_at,
+            warnings,
+        })
+    }
+
+    /// Gives the groups that are further here the source's last known offsets, and returns the warnings.
+    async fn resolve_conflicts(
+        &self,
+        mirror: &Mirror,
+        conflicts: &[OffsetConflict],
+        topics: &[MirrorTopic],
+        request: &FailOverMirrorRequest,
+    ) -> Vec<String> {
+        let names: BTreeSet<_> = topics.iter().map(|link| &link.name).collect();
+        let conflicts: Vec<_> = conflicts
+            .iter()
+            .filter(|conflict| names.contains(&conflict.topic))
+            .collect();
+        let mut source = SourceGroups::default();
+        for group in conflicts.chunk_by(|left, right| left.group == right.group) {
+            let positions = group.iter().map(|conflict| {
+                (
+                    conflict.topic.to_string(),
+                    conflict.partition,
+                    GroupPosition::at(conflict.source_offset),
+                )
+            });
+            source.groups.push(SourceGroup {
+                id: group[0].group.clone(),
+                is_active: false,
+                is_queue: group[0].is_queue,
+                offsets: Ok(positions.collect()),
+            });
+        }
+        let mode = if request.keep_local_offsets {
+            CopyMode::Advance
+        } else {
+            CopyMode::Replace
+        };
+        let copied = self
+            .copy_groups(mirror, &source, mode, &GroupMemory::default())
+            .await;
+        [
+            describe_conflicts(&copied.replaced, &copied.conflicts),
+            copied.errors,
+        ]
+        .concat()
+    }
+
+    async fn check_rewind(
+        &self,
+        mirror: &Mirror,
+        ids: &[TopicId],
+        request: &FailOverMirrorRequest,
+    ) -> OpResult<()> {
+        if !mirror.scope.standby {
+            return Err(conflict(
+                "only a mirror that was created with --standby has consistent cuts; omit --consistent",
+            ));
+        }
+        if request.keep_local_offsets {
+            return Err(super::invalid(
+                "a consistent failover cannot keep local offsets",
+            ));
+        }
+
+        let groups = groups_at_points(&self.metadata.image(), ids);
+        let moved = self
+            .copy_groups(mirror, &groups, CopyMode::Inspect, &GroupMemory::default())
+            .await
+            .moved;
+        moved.first().map_or(Ok(()), |group| {
+            Err(conflict(format!(
+                "group {group} has members here, and cannot return to the cut; stop them first"
+            )))
+        })
+    }
+
+    /// On the mirror's syncing broker, returns the groups to the failover points of the topics that await that. Returns
+    /// whether there were any.
+    pub(super) async fn rewind_to_points(&self, image: &MetadataImage, mirror: &Mirror) -> bool {
+        let waiting = image
+            .mirrored_topics(&mirror.name)
+            .filter(|(topic, _)| topic.link.awaits_groups());
+        let ids: Vec<TopicId> = waiting.map(|(_, topic)| topic.topic_id).collect();
+        if ids.is_empty() || syncing_broker(image, &mirror.name) != Some(self.metadata.broker_id())
+        {
+            return false;
+        }
+        let copied = self
+            .copy_groups(
+                mirror,
+                &groups_at_points(image, &ids),
+                CopyMode::Rewind,
+                &GroupMemory::default(),
+            )
+            .await;
+        // After a failure, the status shows that the topics wait for their groups, and the next round repeats this.
+        if copied.errors.is_empty()
+            && copied.moved.is_empty()
+            && self.rewind_local_groups(Stage::Rewind).await.is_ok()
+        {
+            let _ = self
+                .change_internally(mirror, MirrorChange::GroupsRewound(ids))
+                .await;
+        }
+        true
+    }
+}
+
+fn groups_at_points(image: &MetadataImage, ids: &[TopicId]) -> SourceGroups {
+    let topics = ids.iter().filter_map(|id| {
+        let topic = image.mirrors.topic(*id)?;
+        Some((topic.link.name.as_str(), &topic.point.as_ref()?.groups[..]))
+    });
+    SourceGroups::of_topics(topics, &BTreeMap::new())
+}
+
+/// Describes what the mirror has never copied.
+fn omitted(status: &MirrorStatus) -> impl Iterator<Item = String> {
+    let topics = status
+        .skipped_topics
+        .iter()
+        .map(|topic| format!("topic {} was not copied: {}", topic.name, topic.reason));
+    topics.chain(
+        status
+            .omissions
+            .iter()
+            .map(|item| format!("not copied: {item}")),
+    )
+}
+
+/// Describes what the topics may lack after a failover.
+fn losses(topics: &[MirroredTopicStatus]) -> Vec<String> {
+    let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
+    let missing =
+        partitions().filter_map(|it| Some(it.source_end?.distance_from(it.mirrored_end?).max(0)));
+    let (missing, unseen) = (
+        missing.sum::<i64>(),
+        partitions().filter(|it| it.source_end.is_none()).count(),
+    );
+    let aborted: usize = partitions().map(|it| it.aborted_transactions.len()).sum();
+    let since = partitions()
+        .filter_map(|it| it.source_seen_at)
+        .min()
+        .map(wall_clock::to_rfc3339);
+    let warnings = [
+        (missing > 0).then(|| format!("{missing} offsets that the source is known to have are missing")),
+        since.map(|time| format!("whatever the source received after {time} may be missing")),
+        (unseen > 0).then(|| format!("what is missing in {unseen} partitions is unknown, because their leaders have not seen the source")),
+        (aborted > 0).then(|| format!("{aborted} open transactions were aborted; one may be committed in other partitions")),
+    ];
+    warnings.into_iter().flatten().collect()
+}

@@ -1,0 +1,215 @@
+//! The life of a standby, and the cut-over of groups, queues and ACLs. `tests/migration` has Kafka Streams and passwords.
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+use trimaran_api::rest::mirrors::{FailoverVerdict, MirrorState, MirrorStatus};
+use trimaran_tests::cluster::Cluster;
+
+use super::mirrors::{
+    expect_offset, expect_records, identical, post, promote, run, verify, wait_for_status,
+    with_two_clusters, write,
+};
+
+async fn create(source: &Cluster, destination: &Cluster, option: &str) -> Result<String> {
+    run(
+        destination,
+        &format!(
+            "mirror create m {option} --source {}",
+            source.bootstrap_servers()
+        ),
+    )
+    .await
+}
+
+async fn reverse(former: &Cluster, writable: &Cluster) -> Result<()> {
+    let status = wait_for_status(writable, |status| status.state.is_writable()).await?;
+    let request = json!({ "source": writable.bootstrap_servers(), "options": status.options, "topics": status.topics });
+    post(former, "/v1/mirrors/m/reverse", request)
+        .await?
+        .success::<Value>()?;
+    run(writable, "mirror delete m --yes").await.map(drop)
+}
+
+/// Receives the available jobs, finishes all but `failing`, and returns their offsets.
+async fn work(cluster: &Cluster, failing: Option<i64>) -> Result<Vec<i64>> {
+    let request = json!({ "topic": "orders", "max_records": 100, "wait_ms": 20_000 });
+    let response: Value = post(cluster, "/v1/queues/packers/receive", request)
+        .await?
+        .success()?;
+    let jobs = response["records"].as_array().context("no records")?;
+    let receipts: Vec<_> = jobs
+        .iter()
+        .filter(|job| job["offset"].as_i64() != failing)
+        .map(|job| &job["receipt"])
+        .collect();
+    post(
+        cluster,
+        "/v1/queues/packers/acknowledge",
+        json!({ "receipts": receipts }),
+    )
+    .await?
+    .success::<Value>()?;
+    Ok(jobs
+        .iter()
+        .filter_map(|job| job["offset"].as_i64())
+        .collect())
+}
+
+async fn register(cluster: &Cluster, name: &str) -> Result<Value> {
+    let body = json!({ "schema": json!(name).to_string() });
+    Ok(post(cluster, &format!("/subjects/{name}/versions"), body)
+        .await?
+        .body)
+}
+
+fn verdict(status: &MirrorStatus) -> Option<FailoverVerdict> {
+    status.failover.as_ref().map(|readiness| readiness.verdict)
+}
+
+#[test]
+fn a_standby_fails_over_at_its_cut_after_a_restart_and_the_way_back_loses_nothing() {
+    with_two_clusters((1, 1), async |main, standby| {
+        let permission = "--principal contractor --operation read --topic orders";
+        run(main, "topic create orders -p 1").await?;
+        write(main, "orders", 0..6).await?;
+        run(main, "group seek billing --topic orders --to 4").await?;
+        ensure!(work(main, Some(2)).await? == [0, 1, 2, 3, 4, 5]);
+        ensure!(register(main, "int").await?["id"] == 1);
+        run(standby, &format!("acl add {permission}")).await?;
+        let rejected = create(main, standby, "--standby").await;
+        ensure!(
+            format!("{rejected:?}").contains("contractor") && rejected.is_err(),
+            "{rejected:?}"
+        );
+        run(main, &format!("acl add {permission}")).await?;
+        create(main, standby, "--standby").await?;
+        wait_for_status(standby, |status| {
+            verdict(status) == Some(FailoverVerdict::Ready)
+        })
+        .await?;
+        ensure!(
+            register(standby, "long")
+                .await?
+                .to_string()
+                .contains("is a standby")
+        );
+
+        main.kill_all()?;
+        run(standby, "group seek billing --topic orders --to 6").await?;
+        standby.kill_all()?;
+        standby.restart_all().await?;
+        wait_for_status(standby, |status| {
+            verdict(status) == Some(FailoverVerdict::Lossy)
+        })
+        .await?;
+        run(standby, "mirror failover m --consistent --yes").await?;
+        expect_offset(standby, 4).await?;
+        ensure!(work(standby, None).await? == [2]);
+        let id = register(standby, "long").await?["id"].clone();
+        ensure!(id.as_i64() > Some(100_000), "{id}");
+        run(standby, &format!("acl remove {permission} --yes")).await?;
+        run(standby, "group delete billing").await?;
+        write(standby, "orders", 6..8).await?;
+
+        main.restart_all().await?;
+        run(main, "topic delete-records orders -p 0 --before 5").await?;
+        reverse(main, standby).await?;
+        promote(main).await?;
+        expect_records(main, "orders", identical(0..8)).await?;
+        ensure!(!run(main, "acl list").await?.contains("contractor"));
+        ensure!(!run(main, "group list").await?.contains("billing"));
+        ensure!(register(main, "long").await?["id"] == id);
+        ensure!(work(main, None).await? == [6, 7]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_verification_names_everything_that_a_paused_standby_lacks() {
+    with_two_clusters((1, 1), async |main, standby| {
+        run(main, "topic create orders -p 1").await?;
+        create(main, standby, "--standby").await?;
+        run(standby, "mirror pause m").await?;
+        standby.kill_all()?;
+        write(main, "orders", 0..3).await?;
+        register(main, "int").await?;
+        for line in [
+            "topic create late",
+            "topic alter orders --set retention.ms=-1",
+            "group seek billing --topic orders --to 2",
+            "topic delete-records orders -p 0 --before 2",
+            "acl add --principal ann --operation read --topic orders",
+        ] {
+            run(main, line).await?;
+        }
+        standby.restart_all().await?;
+        expect_records(standby, "orders", identical(0..0)).await?;
+        let mismatches = verify(standby).await?.mismatches;
+        for subject in [
+            "ann",
+            "group billing",
+            "partition orders-0",
+            "retention.ms",
+            "topic late",
+            "subject int",
+        ] {
+            ensure!(
+                mismatches
+                    .iter()
+                    .any(|mismatch| mismatch.subject.contains(subject)),
+                "{subject}: {mismatches:?}"
+            );
+        }
+        ensure!(run(standby, "mirror verify m").await.is_err());
+        run(standby, "mirror resume m").await?;
+        standby
+            .wait_for_output("mirror verify m", &["no differences"])
+            .await?;
+        wait_for_status(standby, |status| status.topics[1].purged_records == 2)
+            .await
+            .map(drop)
+    });
+}
+
+#[test]
+fn a_promotion_undoes_a_rehearsal_and_only_its_own_fence_is_removed() {
+    with_two_clusters((1, 1), async |source, destination| {
+        for line in [
+            "topic create orders -p 1",
+            "topic create closed -p 1",
+            "acl add --principal * --operation write --topic closed --deny",
+        ] {
+            run(source, line).await?;
+        }
+        write(source, "orders", 0..2).await?;
+        work(source, None).await?;
+        write(source, "orders", 2..4).await?;
+        ensure!(
+            create(source, destination, "--acls")
+                .await?
+                .contains("--schema-registry")
+        );
+        destination
+            .wait_for_output("mirror verify m", &["no differences"])
+            .await?;
+        ensure!(work(destination, None).await? == [2, 3]);
+        let conflict = "queue packers in orders-0: offset 4 here, and 2 in the source";
+        destination
+            .wait_for_output("mirror status m", &[conflict])
+            .await?;
+        let output = run(destination, "mirror promote m --fence-source --yes").await?;
+        ensure!(output.contains(conflict), "{output}");
+        ensure!(work(destination, None).await? == [2, 3]);
+        ensure!(run(source, "acl list").await?.contains("orders"));
+        reverse(source, destination).await?;
+        wait_for_status(source, |status| status.state == MirrorState::Mirroring).await?;
+        for cluster in [&source, &destination] {
+            let acls = run(cluster, "acl list").await?;
+            ensure!(
+                acls.contains("closed") && !acls.contains("orders"),
+                "{acls}"
+            );
+        }
+        Ok(())
+    });
+}
