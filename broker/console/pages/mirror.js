@@ -46,7 +46,7 @@ function failoverCard({ failover, options }) {
   const { verdict, causes, missing_records, complete_until, consistent_at } = failover;
   const [answer, loss] = VERDICTS[verdict];
   const items = [
-    ["Missing records", missing_records === null ? "Unknown" : integer(missing_records)],
+    ["Records known to be missing", missing_records === null ? "Unknown" : integer(missing_records)],
     ["Complete until", complete_until === null ? "Unknown" : timeToSecond(complete_until)],
   ];
   if (options.standby)
