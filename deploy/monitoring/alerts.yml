@@ -291,6 +291,16 @@ groups:
           summary: "The mirror {{ $labels.mirror }} cannot copy all topics, settings or group offsets."
           runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-sync-failing'
 
+      # Each broker reports only its own part of the mirror.
+      - alert: TrimaranStandbyNotReady
+        expr: min by (cluster, mirror) (trimaran_broker_mirror_failover_ready{standby="true"}) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A failover of the standby {{ $labels.mirror }} is blocked, or would lose more than the latest seconds."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-standby-not-ready'
+
   - name: trimaran-tiered-storage
     rules:
       - alert: TrimaranBucketUnusable

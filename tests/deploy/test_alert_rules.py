@@ -51,6 +51,8 @@ UNCOPIED = f"trimaran_broker_mirror_uncopied_records{{{MIRROR_LABELS}}}"
 # No broker reports a lag for this topic.
 MIRROR_RETRYING = 'trimaran_broker_mirror_partitions{mirror="old",topic="audit",state="retrying"}'
 SYNC_ERRORS = 'trimaran_broker_mirror_sync_errors{mirror="old"}'
+STANDBY_READY = 'trimaran_broker_mirror_failover_ready{mirror="recovery",standby="true"}'
+MIGRATION_READY = 'trimaran_broker_mirror_failover_ready{mirror="old",standby="false"}'
 STORE_USABLE = "trimaran_broker_remote_store_usable"
 DAMAGED_OBJECTS = 'trimaran_broker_remote_damaged_objects{topic="orders"}'
 UPLOAD_LAG = 'trimaran_broker_remote_upload_lag_seconds{topic="orders"}'
@@ -79,6 +81,9 @@ BROKER_METRICS = {
     **dict.fromkeys([QUEUE_AGE, DEAD_LETTERS_PENDING, DEAD_LETTERED, DISCARDED, EXPIRED, STALLED], (0, 0)),
     **dict.fromkeys([MIRROR_STOPPED, MIRROR_RETRYING, MIRROR_LAG, MIRROR_LAG_TIME, UNCOPIED, SYNC_ERRORS], (0, 0)),
     MIRRORING: (2, 0),
+    STANDBY_READY: (1, 0),
+    # A mirror that is not a standby need not be ready.
+    MIGRATION_READY: (0, 0),
     STORE_USABLE: (1, 0),
     DAMAGED_OBJECTS: (0, 0),
     UPLOAD_LAG: (330, 0),
@@ -249,6 +254,10 @@ FAULTS = [
     Fault(
         "MirrorSyncFailing", "warning", 10, BROKER, SYNC_ERRORS, 1,
         "The mirror old cannot copy all topics, settings or group offsets.", {"mirror": "old"},
+    ),
+    Fault(
+        "StandbyNotReady", "warning", 5, BROKER, STANDBY_READY, 0,
+        "A failover of the standby recovery is blocked, or would lose more than the latest seconds.", {"mirror": "recovery"},
     ),
     Fault("BucketUnusable", "critical", 5, BROKER, STORE_USABLE, 0, "a-broker-1 cannot use its bucket.", TARGET),
     Fault(

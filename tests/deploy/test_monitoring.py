@@ -217,6 +217,12 @@ def test_only_the_coordinator_reports_the_progress_of_a_queue(cluster: Monitored
 
 
 @pytest.mark.short
+def test_every_broker_reports_whether_a_mirror_can_fail_over(cluster: MonitoredCluster) -> None:
+    query = 'trimaran_broker_mirror_failover_ready{mirror="old",standby="false"}'
+    wait_until("every broker's part is ready", lambda: cluster.values(query) == [1] * 3)
+
+
+@pytest.mark.short
 def test_healthy_cluster_has_no_alerts(cluster: MonitoredCluster) -> None:
     def all_rules_are_inactive() -> bool:
         rules = [rule for group in cluster.api("rules")["groups"] for rule in group["rules"]]
