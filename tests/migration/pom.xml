@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Fetches one version of Apache Kafka, and on request its MirrorMaker 2. Nothing of it is built or shipped. -->
+<!-- Fetches one version of Apache Kafka, and on request Kafka Streams or MirrorMaker 2. Nothing of it is built or shipped. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>trimaran</groupId>
@@ -19,6 +19,16 @@
     </dependency>
   </dependencies>
   <profiles>
+    <profile>
+      <id>streams</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.kafka</groupId>
+          <artifactId>kafka-streams</artifactId>
+          <version>${kafka.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
     <profile>
       <id>mirror-maker</id>
       <dependencies>

@@ -12,11 +12,9 @@ from launcher import Process
 
 from migration.guide import PAGE, Guide, Section
 from migration.kafka import KafkaCluster, java
-from migration.trimaran import MIRROR, TrimaranCluster, run_trimaran
+from migration.trimaran import MIRROR, RECOVERY, TrimaranCluster, run_trimaran
 
 ORDERS = "orders"
-# The name of the standby's mirror in the guide.
-RECOVERY = "recovery"
 
 
 @pytest.mark.short
@@ -39,6 +37,7 @@ def test_standby_fails_over_reverses_and_fails_back(tmp_path: Path) -> None:
         guide.run(Section.STANDBY)
         standby.wait_until_copied(ORDERS, 10, name=RECOVERY)
         wait_for("the group's offset", partial(records.committed, standby.endpoints, "billing", ORDERS), 4)
+        standby.wait_for_new_cut()
 
         standby.brokers[0].terminate()
         write(main.endpoints, ORDERS, numbered("diverged", 3), idempotent=True)

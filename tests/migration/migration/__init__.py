@@ -2,5 +2,5 @@
 
 `kafka` and `trimaran` run the clusters. `application` runs the chaos test's clients on either, and checks their history.
 `security` has the users and ACLs, and `guide` runs the commands of the manual.
-`benchmark` compares a mirror with MirrorMaker 2.
+`streams` runs a Kafka Streams application, and `benchmark` compares a mirror with MirrorMaker 2.
 """

@@ -2,6 +2,7 @@
 
 import contextlib
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -10,8 +11,9 @@ from chaos.loopback import LoopbackCluster
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 from launcher import PortBlock
 
-# The name of the mirror in the guide.
+# The names of the mirrors in the guide.
 MIRROR = "move"
+RECOVERY = "recovery"
 
 
 class TrimaranCluster(LoopbackCluster):
@@ -40,6 +42,11 @@ class TrimaranCluster(LoopbackCluster):
             return any(it["partition"] == partition and (it["mirrored_end"] or 0) >= end for it in partitions)
 
         self.wait_for_mirror(f"the copy of {topic}-{partition} to reach offset {end}", is_copied, name)
+
+    def wait_for_new_cut(self) -> Any:
+        """Waits until a consistent failover would keep everything that the source has now, and returns the status."""
+        now = time.time() * 1000
+        return self.wait_for_mirror("a new cut", lambda it: ((it["failover"] or {}).get("consistent_at") or 0) > now, RECOVERY)
 
 
 def build_previous(commit: str, *programs: str) -> Path:
