@@ -324,11 +324,7 @@ fn format_failover(promotion: &Promotion, name: &str) -> String {
         "LAG-TIME",
     ];
     report.table(&header, rows);
-    report.paragraph(format!(
-        "MISSING counts only what the source had at SOURCE-SEEN.\nConsumers repeat what they \
-         processed after group offsets were last copied: {}",
-        or_unknown(promotion.offsets_copied_at.map(|it| timestamp(Some(it))))
-    ));
+    report.paragraph(explain_failover(promotion));
     report.section("Open transactions that were aborted", &aborted);
     if promotion.consistent_at.is_some() {
         report.topic_notes(&promotion.topics);
@@ -342,6 +338,20 @@ fn format_failover(promotion: &Promotion, name: &str) -> String {
     ];
     report.section("The topics are writable. Next", &steps);
     report.finish()
+}
+
+fn explain_failover(promotion: &Promotion) -> String {
+    if promotion.consistent_at.is_some() {
+        return format!(
+            "The topics and groups are at the cut of {}. MISSING includes the diverged records.",
+            timestamp(promotion.consistent_at)
+        );
+    }
+    format!(
+        "MISSING counts only what the source had at SOURCE-SEEN.\nConsumers repeat what they \
+         processed after group offsets were last copied: {}",
+        or_unknown(promotion.offsets_copied_at.map(|it| timestamp(Some(it))))
+    )
 }
 
 /// Returns how many offsets the source had beyond the copy when it was last seen.

@@ -193,6 +193,14 @@ fn a_promotion_undoes_a_rehearsal_and_only_its_own_fence_is_removed() {
             .wait_for_output("mirror verify m", &["no differences"])
             .await?;
         ensure!(work(destination, None).await? == [2, 3]);
+        run(
+            destination,
+            &format!(
+                "mirror create other --acls --topics none --source {}",
+                source.bootstrap_servers()
+            ),
+        )
+        .await?;
         let conflict = "queue packers in orders-0: offset 4 here, and 2 in the source";
         destination
             .wait_for_output("mirror status m", &[conflict])
@@ -201,6 +209,7 @@ fn a_promotion_undoes_a_rehearsal_and_only_its_own_fence_is_removed() {
         ensure!(output.contains(conflict), "{output}");
         ensure!(work(destination, None).await? == [2, 3]);
         ensure!(run(source, "acl list").await?.contains("orders"));
+        run(destination, "mirror promote other --yes").await?;
         reverse(source, destination).await?;
         wait_for_status(source, |status| status.state == MirrorState::Mirroring).await?;
         for cluster in [&source, &destination] {
@@ -210,6 +219,84 @@ fn a_promotion_undoes_a_rehearsal_and_only_its_own_fence_is_removed() {
                 "{acls}"
             );
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_failover_undoes_a_rehearsal_and_reports_what_happened_after_the_last_sync() {
+    with_two_clusters((1, 1), async |main, standby| {
+        run(main, "topic create orders -p 1").await?;
+        run(main, "topic create gone -p 1").await?;
+        run(main, "topic create replaced -p 1").await?;
+        write(main, "orders", 0..2).await?;
+        work(main, None).await?;
+        write(main, "orders", 2..5).await?;
+        create(main, standby, "--standby").await?;
+        wait_for_status(standby, |status| {
+            verdict(status) == Some(FailoverVerdict::Ready)
+        })
+        .await?;
+        run(standby, "mirror pause m").await?;
+        work(main, Some(2)).await?;
+        standby
+            .wait_for_output(
+                "mirror verify m",
+                &["finished 2 offsets here, and 4 in the source"],
+            )
+            .await?;
+        ensure!(work(standby, None).await? == [2, 3, 4]);
+        run(standby, "topic delete gone --yes").await?;
+        let output = run(standby, "mirror failover m --yes").await?;
+        ensure!(output.contains("topic gone was not copied"), "{output}");
+        ensure!(work(standby, None).await? == [2, 3, 4]);
+        let registered = post(
+            standby,
+            "/subjects/:.team:a/versions",
+            json!({ "schema": "\"int\"" }),
+        )
+        .await?;
+        ensure!(
+            registered.body["id"].as_i64() > Some(100_000),
+            "{registered}"
+        );
+
+        // A copy that ends later than it did stands for a log that the main cluster has rewritten.
+        write(main, "orders", 100..102).await?;
+        write(standby, "orders", 5..7).await?;
+        run(main, "topic delete replaced --yes").await?;
+        let mut status = wait_for_status(standby, |status| status.state.is_writable()).await?;
+        status.topics[0].partitions[0].mirrored_end = Some(trimaran_types::Offset(7));
+        let request = json!({ "source": standby.bootstrap_servers(), "topics": status.topics });
+        post(main, "/v1/mirrors/m/reverse", request)
+            .await?
+            .success::<Value>()?;
+        expect_records(main, "orders", identical(0..7)).await?;
+        wait_for_status(main, |status| status.topics[0].diverged_records == 7)
+            .await
+            .map(drop)
+    });
+}
+
+#[test]
+fn a_gap_stops_the_copy_if_its_records_expired_in_a_queue() {
+    with_two_clusters((1, 1), async |source, destination| {
+        run(source, "topic create orders -p 1").await?;
+        write(source, "orders", 0..1).await?;
+        work(source, None).await?;
+        create(source, destination, "--standby").await?;
+        destination.kill_all()?;
+        write(source, "orders", 1..4).await?;
+        run(source, "topic delete-records orders -p 0 --before 3").await?;
+        ensure!(work(source, None).await? == [3]);
+        destination.restart_all().await?;
+        let status =
+            wait_for_status(destination, |status| status.state == MirrorState::Stopped).await?;
+        ensure!(
+            status
+                .failover
+                .is_some_and(|readiness| readiness.missing_records.is_none())
+        );
         Ok(())
     });
 }

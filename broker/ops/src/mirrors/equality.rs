@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorTopic};
+use trimaran_metadata::record::{GroupPosition, Mirror, MirrorPhase, MirrorTopic};
 use trimaran_mirror::rules::catalog::Deviation;
 use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster, SourceOffsets};
@@ -78,6 +78,8 @@ pub(super) struct Comparison<'a> {
     targets: BTreeMap<(String, usize), (Offset, Offset)>,
     /// The offsets on both sides when each was first read.
     first_positions: BTreeMap<PositionKey, (Option<Offset>, Option<Offset>)>,
+    /// The number of offsets that each queue had finished in the source then.
+    first_finished: BTreeMap<PositionKey, i64>,
     catalog: SourceCatalog,
 }
 
@@ -96,6 +98,7 @@ impl<'a> Comparison<'a> {
             cluster: SourceCluster::default(),
             targets: BTreeMap::new(),
             first_positions: BTreeMap::new(),
+            first_finished: BTreeMap::new(),
             catalog: SourceCatalog::default(),
         }
     }
@@ -382,6 +385,7 @@ impl<'a> Comparison<'a> {
         findings: &mut Findings,
     ) -> OpResult<()> {
         let mut local = self.local_positions().await?;
+        let own_queues = self.local_queue_progress().await;
         let groups = SourceGroups::read(source, &self.cluster, self.mirror).await?;
         findings.not_compared.extend(groups.error);
         let mut moving = BTreeSet::new();
@@ -400,8 +404,30 @@ impl<'a> Comparison<'a> {
                 let key = (group.id.clone(), topic, partition);
                 let own = local.remove(&key);
                 let original = Some(position.start());
-                let (first_own, first_original) =
-                    *self.first_positions.entry(key).or_insert((own, original));
+                let (first_own, first_original) = *self
+                    .first_positions
+                    .entry(key.clone())
+                    .or_insert((own, original));
+                let finished = own_queues
+                    .get(&key)
+                    .map(finished_count)
+                    .filter(|_| own == original);
+                let expected = *self
+                    .first_finished
+                    .entry(key)
+                    .or_insert(finished_count(&position));
+                if let Some(finished) =
+                    finished.filter(|count| !(expected..=finished_count(&position)).contains(count))
+                {
+                    findings.add(
+                        subject,
+                        format!(
+                            "it has finished {finished} offsets here, and {} in the source",
+                            finished_count(&position)
+                        ),
+                    );
+                    continue;
+                }
                 if own == original || own == first_original || (original > end && own == end) {
                     continue;
                 }
@@ -428,6 +454,29 @@ impl<'a> Comparison<'a> {
                 .collect::<BTreeSet<_>>(),
         );
         Ok(())
+    }
+
+    /// Returns the whole progress of a standby's queues.
+    async fn local_queue_progress(&self) -> BTreeMap<PositionKey, GroupPosition> {
+        let mut progress = BTreeMap::new();
+        if !self.mirror.is_active_standby() {
+            return progress;
+        }
+        let image = self.ops.metadata.image();
+        let mut cut = Box::pin(self.ops.backup.cut_for_standby(&image, false)).await;
+        for (_, topic) in image.mirrored_topics(&self.mirror.name) {
+            let groups = cut
+                .topics
+                .remove(&topic.topic_id)
+                .unwrap_or_default()
+                .groups;
+            for queue in groups.into_iter().filter(|group| group.is_queue) {
+                progress.extend(queue.positions.into_iter().map(|(index, position)| {
+                    ((queue.id.clone(), topic.name.to_string(), index), position)
+                }));
+            }
+        }
+        progress
     }
 
     /// Returns the first unfinished offset of each selected group in the compared topics.
@@ -478,4 +527,13 @@ impl<'a> Comparison<'a> {
         positions.retain(|(_, topic, _), _| self.names.contains(topic.as_str()));
         Ok(positions)
     }
+}
+
+fn finished_count(position: &GroupPosition) -> i64 {
+    let unfinished: i64 = position
+        .unfinished
+        .iter()
+        .map(|run| run.end.distance_from(run.first))
+        .sum();
+    position.next_offset.0 - unfinished
 }

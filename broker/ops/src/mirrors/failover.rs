@@ -16,7 +16,7 @@ use trimaran_mirror::source::SourceGroup;
 use trimaran_types::TopicId;
 
 use super::background::syncing_broker;
-use super::group_offsets::{CopyMode, GroupMemory, SourceGroups};
+use super::group_offsets::{CopiedGroups, CopyMode, GroupMemory, SourceGroups};
 use super::group_operations::Stage;
 use super::promote::{describe_conflicts, ended_earlier};
 use super::{MirrorOps, conflict};
@@ -81,32 +81,7 @@ impl MirrorOps {
         self.change(context, name, change).await?;
 
         let mut topics = self.sealed_topics(&mirror, &selected).await;
-        let earlier: BTreeMap<_, _> = before
-            .topics
-            .iter()
-            .map(|topic| (topic.topic_id, topic))
-            .collect();
-        for topic in &mut topics {
-            let Some(earlier) = earlier.get(&topic.topic_id) else {
-                continue;
-            };
-            topic.lag_ms = earlier.lag_ms;
-            for (partition, earlier) in topic.partitions.iter_mut().zip(&earlier.partitions) {
-                partition.lag_ms = earlier.lag_ms;
-                if let Some(problem) = earlier
-                    .problem
-                    .as_ref()
-                    .filter(|_| earlier.state == MirrorState::Stopped)
-                {
-                    warnings.push(format!(
-                        "{}-{} had stopped: {}",
-                        topic.name,
-                        partition.partition,
-                        problem.split(';').next().unwrap_or_default()
-                    ));
-                }
-            }
-        }
+        warnings.extend(restore_lags(&mut topics, &before));
         match consistent_at.map(wall_clock::to_rfc3339) {
             Some(time) => warnings.push(format!(
                 "whatever the source received after {time} is missing, or is saved as diverged"
@@ -114,6 +89,9 @@ impl MirrorOps {
             None => warnings.extend(losses(&topics)),
         }
         warnings.extend(omitted(&before));
+        if !request.consistent {
+            warnings.push(after_last_sync(&mirror).to_owned());
+        }
         Ok(Promotion {
             topics,
             groups: Vec::new(),
@@ -131,6 +109,14 @@ impl MirrorOps {
         topics: &[MirrorTopic],
         request: &FailOverMirrorRequest,
     ) -> Vec<String> {
+        if mirror.scope.standby && !request.keep_local_offsets {
+            let ids: Vec<TopicId> = topics.iter().map(|link| link.topic_id).collect();
+            let groups = groups_at_points(&self.metadata.image(), &ids);
+            return group_warnings(
+                self.copy_groups(mirror, &groups, CopyMode::Undo, &GroupMemory::default())
+                    .await,
+            );
+        }
         let names: BTreeSet<_> = topics.iter().map(|link| &link.name).collect();
         let conflicts: Vec<_> = conflicts
             .iter()
@@ -160,11 +146,7 @@ impl MirrorOps {
         let copied = self
             .copy_groups(mirror, &source, mode, &GroupMemory::default())
             .await;
-        [
-            describe_conflicts(&copied.replaced, &copied.conflicts),
-            copied.errors,
-        ]
-        .concat()
+        group_warnings(copied)
     }
 
     async fn check_rewind(
@@ -228,12 +210,65 @@ impl MirrorOps {
     }
 }
 
+/// Gives the partitions their lags from `before` the failover, and describes those that had stopped.
+fn restore_lags(topics: &mut [MirroredTopicStatus], before: &MirrorStatus) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let earlier: BTreeMap<_, _> = before
+        .topics
+        .iter()
+        .map(|topic| (topic.topic_id, topic))
+        .collect();
+    for topic in topics {
+        let Some(earlier) = earlier.get(&topic.topic_id) else {
+            continue;
+        };
+        topic.lag_ms = earlier.lag_ms;
+        for (partition, earlier) in topic.partitions.iter_mut().zip(&earlier.partitions) {
+            partition.lag_ms = earlier.lag_ms;
+            if let Some(problem) = earlier
+                .problem
+                .as_ref()
+                .filter(|_| earlier.state == MirrorState::Stopped)
+            {
+                partition.source_end = None;
+                warnings.push(format!(
+                    "{}-{} had stopped: {}",
+                    topic.name,
+                    partition.partition,
+                    problem.split(';').next().unwrap_or_default()
+                ));
+            }
+        }
+    }
+    warnings
+}
+
+fn group_warnings(copied: CopiedGroups) -> Vec<String> {
+    let moved = copied
+        .moved
+        .iter()
+        .map(|id| format!("group {id} has members here, so it keeps its offsets"));
+    moved
+        .chain(describe_conflicts(&copied.replaced, &copied.conflicts))
+        .chain(copied.errors)
+        .collect()
+}
+
 fn groups_at_points(image: &MetadataImage, ids: &[TopicId]) -> SourceGroups {
     let topics = ids.iter().filter_map(|id| {
         let topic = image.mirrors.topic(*id)?;
         Some((topic.link.name.as_str(), &topic.point.as_ref()?.groups[..]))
     });
     SourceGroups::of_topics(topics, &BTreeMap::new())
+}
+
+const fn after_last_sync(mirror: &Mirror) -> &'static str {
+    match mirror.scope.standby {
+        true => {
+            "a record of the last seconds may have a schema that was not copied; the source keeps that schema"
+        }
+        false => "a group that has consumed here since the last sync keeps its offsets",
+    }
 }
 
 /// Describes what the mirror has never copied.
@@ -267,7 +302,7 @@ fn losses(topics: &[MirroredTopicStatus]) -> Vec<String> {
     let warnings = [
         (missing > 0).then(|| format!("{missing} offsets that the source is known to have are missing")),
         since.map(|time| format!("whatever the source received after {time} may be missing")),
-        (unseen > 0).then(|| format!("what is missing in {unseen} partitions is unknown, because their leaders have not seen the source")),
+        (unseen > 0).then(|| format!("what is missing in {unseen} partitions is unknown, because they had stopped or have not seen the source")),
         (aborted > 0).then(|| format!("{aborted} open transactions were aborted; one may be committed in other partitions")),
     ];
     warnings.into_iter().flatten().collect()

@@ -33,6 +33,8 @@ pub(super) enum CopyMode {
     Advance,
     /// Nothing is copied. The result names the groups that have members.
     Inspect,
+    /// Another failover of a standby. A group that has consumed here returns to its failover point.
+    Undo,
     /// A consistent failover.
     Rewind,
 }
@@ -209,6 +211,7 @@ impl MirrorOps {
                 CopyMode::Follow | CopyMode::Inspect => Stage::Mirroring,
                 CopyMode::Replace | CopyMode::Advance => Stage::Final,
                 CopyMode::Rewind => Stage::Rewind,
+                CopyMode::Undo => Stage::Undo,
             };
             let metadata_index = facts.image.position.index;
             let copies = positions.into_iter().map(|(key, positions)| {
@@ -416,7 +419,7 @@ fn limited_positions(
                 mirror.scope.standby
                     || memory.has_moved(&group.id, &(name, partition), source_offset)
             }
-            CopyMode::Replace | CopyMode::Rewind => true,
+            CopyMode::Replace | CopyMode::Rewind | CopyMode::Undo => true,
             CopyMode::Advance | CopyMode::Inspect => false,
         };
         positions.push(CopiedPosition {

@@ -14,7 +14,7 @@ use trimaran_broker_coordinators::groups::{
 };
 use trimaran_coordinator::{
     CommitOptions, CommittedOffset, Committer, GroupId, OffsetCommit, OffsetToCommit,
-    SharePartitionDescription,
+    SharePartitionDescription, ShareTotals,
 };
 use trimaran_metadata::record::{GroupPosition, MirrorPhase};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
@@ -34,6 +34,8 @@ pub(super) enum Stage {
     Mirroring,
     /// Also those that are being promoted.
     Final,
+    /// Those that are being copied, but only where the group may have consumed here.
+    Undo,
     /// Those that return to their failover points.
     Rewind,
     /// Those that were reversed. Their queues return to the end of the common records.
@@ -94,13 +96,32 @@ impl GroupCopy {
             .mirrors
             .topic(id.topic_id)
             .filter(|topic| match self.stage {
-                Stage::Mirroring => topic.link.phase == MirrorPhase::Mirroring,
+                Stage::Mirroring | Stage::Undo => topic.link.phase == MirrorPhase::Mirroring,
                 Stage::Final => true,
                 Stage::Rewind => topic.link.awaits_groups(),
                 Stage::Reversal => matches!(
                     topic.link.phase,
                     MirrorPhase::Reversing | MirrorPhase::Mirroring
                 ),
+            })
+    }
+
+    /// Returns whether a consumer group loses its `local` offset, for which the source has none.
+    fn removes(
+        &self,
+        topic: &MirroredTopic,
+        partition: &TopicPartition,
+        local: &CommittedOffset,
+        had_members: bool,
+    ) -> bool {
+        let is_copied = !had_members && local.leader_epoch < Some(0);
+        let predates_reversal = topic.partition(partition.partition).reversed_from.is_some()
+            && local.committed_at < topic.link.joined_at;
+        self.removal_in(topic)
+            .is_some_and(|removal| match self.stage {
+                Stage::Undo => removal.is_followed && !is_copied,
+                Stage::Rewind => removal.is_followed || is_copied || predates_reversal,
+                _ => removal.is_followed || predates_reversal,
             })
     }
 
@@ -276,7 +297,7 @@ impl CopyOffsets {
                         && local.committed_at >= topic.link.joined_at
                         && !may_be_removed(local.next_offset, local.leader_epoch, cut))
             });
-            let is_admitted = own.is_none_or(|own| {
+            let is_admitted = own.map_or(copy.stage != Stage::Undo, |own| {
                 outcome.admit(
                     difference(&self.group, topic, position, own.next_offset, has_members),
                     position,
@@ -295,17 +316,7 @@ impl CopyOffsets {
             let topic = image
                 .resolve_partition_id(&partition)
                 .and_then(|id| copy.topic(image, id));
-            let is_removed = topic.is_some_and(|topic| {
-                copy.removal_in(topic).is_some_and(|removal| {
-                    let is_copied =
-                        copy.stage == Stage::Rewind && !had_members && local.leader_epoch < Some(0);
-                    let predates_reversal =
-                        topic.partition(partition.partition).reversed_from.is_some()
-                            && local.committed_at < topic.link.joined_at;
-                    removal.is_followed || is_copied || predates_reversal
-                })
-            });
-            if is_removed {
+            if topic.is_some_and(|topic| copy.removes(topic, &partition, &local, had_members)) {
                 changes.insert(partition, None);
             } else if let Some(offset) = rewound(image, &partition, &local) {
                 changes.insert(partition, Some(offset));
@@ -454,6 +465,12 @@ impl CopyQueue {
     ) -> (Vec<(TopicIdPartition, Option<GroupPosition>)>, GroupOutcome) {
         let mut others: BTreeMap<_, _> =
             local.iter().map(|state| (state.partition, state)).collect();
+        // Copied progress has neither leases nor counters.
+        others.retain(|_, state| {
+            self.copy.stage != Stage::Undo
+                || state.leased > 0
+                || state.totals != ShareTotals::default()
+        });
         let mut changes = Vec::new();
         let mut outcome = GroupOutcome::default();
         for position in &self.copy.positions {
@@ -466,7 +483,7 @@ impl CopyQueue {
             else {
                 continue;
             };
-            let is_admitted = local.is_none_or(|local| {
+            let is_admitted = local.map_or(self.copy.stage != Stage::Undo, |local| {
                 // A worker that has received records here may have finished any of them.
                 let offset = if local.next_offset > copied.next_offset {
                     local.next_offset

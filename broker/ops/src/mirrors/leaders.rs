@@ -23,6 +23,7 @@ use trimaran_mirror::source::SourceGroup;
 use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{Backoff, LeaderEpoch, Offset, TopicIdPartition};
 
+use super::source_queries::SourceQuery;
 use super::{INTERNAL_TIMEOUT, MirrorOps, source_of};
 use crate::fan_out::{join_bounded, join_changes};
 use crate::{OpResult, RequestContext};
@@ -223,9 +224,23 @@ impl MirrorOps {
     async fn all_source_groups(&self, mirror: &str) -> OpResult<Vec<SourceGroup>> {
         let mut source = source_of(&*self.mirror(mirror)?).await?;
         let cluster = source.describe(None).await?;
-        Ok(source
+        let mut groups = source
             .all_groups(&cluster, &Patterns::new(&[])?, None)
-            .await?)
+            .await?;
+        // A deletion itself advances a queue, so its offset alone does not show that it has read the records.
+        let reliable: Vec<String> = SourceQuery::QueuesWithoutLoss
+            .try_send(&mut source)
+            .await?
+            .unwrap_or_default();
+        for queue in groups
+            .iter_mut()
+            .filter(|group| group.is_queue && !reliable.contains(&group.id))
+        {
+            for (.., position) in queue.offsets.iter_mut().flatten() {
+                position.next_offset = Offset::ZERO;
+            }
+        }
+        Ok(groups)
     }
 
     /// Returns the replica and its log end, once nothing else can be appended and every in-sync

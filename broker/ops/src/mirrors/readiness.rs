@@ -20,19 +20,16 @@ pub(super) fn omissions(facts: &StatusFacts, mirror: &Mirror) -> Vec<String> {
     let items = [
         (
             lacks_schemas,
-            "schemas, so records that have a schema id cannot be decoded here; pass --standby or --schema-registry",
+            "schemas, so records that have a schema id cannot be decoded here; pass --schema-registry, or --standby for a Trimaran source",
         ),
         (
             lacks_schemas && facts.image.schemas.schema_count() > 0,
             "schema ids: this cluster has schemas of its own, and decodes a copied record wrongly if the source gave its id to another schema",
         ),
-        (
-            !scope.standby && !scope.copy_acls,
-            "ACLs; pass --standby or --acls",
-        ),
+        (!scope.standby && !scope.copy_acls, "ACLs; pass --acls"),
         (
             !scope.standby && !scope.copy_quotas,
-            "quotas; pass --standby or --quotas",
+            "quotas; pass --quotas",
         ),
         (
             !scope.standby,
@@ -78,14 +75,19 @@ pub(super) fn assess(
                 .unsigned_abs(),
         )
     });
+    // Otherwise the source's ends are outdated, or a cut has left topics out.
+    let is_whole = status.skipped_topics.is_empty()
+        && partitions.iter().all(|partition| {
+            !matches!(partition.state, MirrorState::Stopped | MirrorState::Paused)
+        });
     let lag_ms = largest(partitions.iter().map(|partition| partition.lag_ms));
     FailoverReadiness {
         verdict,
         causes,
-        missing_records: missing.sum(),
+        missing_records: missing.sum::<Option<u64>>().filter(|_| is_whole),
         complete_until: lag_ms
             .map(|lag| Timestamp(now.0.saturating_sub_unsigned(lag)))
-            .max(consistent_at),
+            .max(consistent_at.filter(|_| is_whole)),
         consistent_at,
     }
 }

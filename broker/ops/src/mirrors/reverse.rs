@@ -9,12 +9,15 @@ use trimaran_api::rest::mirrors::{
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::{CopyEnd, Mirror};
 use trimaran_metadata::settings::is_compacted;
+use trimaran_mirror::rules::compare::compare;
 use trimaran_mirror::rules::fence::{FENCE_OPERATIONS, fence_acl};
 use trimaran_mirror::rules::reversal::ReversalFacts;
 use trimaran_mirror::rules::settings::SettingsPlan;
-use trimaran_mirror::source::SourceCluster;
+use trimaran_mirror::source::{Source, SourceCluster, SourceError};
+use trimaran_records::split;
 use trimaran_security::acl::{AclFilter, Operation, PatternFilter};
-use trimaran_types::ProducerId;
+use trimaran_types::replica::{Isolation, ReadQuery};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, ProducerId, TopicId, TopicIdPartition};
 
 use super::group_operations::Stage;
 use super::manage::update_to;
@@ -23,12 +26,15 @@ use super::{MirrorOps, conflict, invalid, source_of};
 use crate::fan_out::join_changes;
 use crate::{OpResult, RequestContext};
 
+/// What is read from each side to compare the last common records.
+const PROBE_BYTES: i32 = 64 * 1024;
+
 impl MirrorOps {
     /// Makes this cluster's topics read-only copies of the topics that were promoted from them. Their
     /// leaders then save and truncate the records that those lack. It may be repeated.
     ///
     /// # Errors
-    /// Fails without a change unless every topic is the original of the one that the source has.
+    /// Fails without a change unless this cluster has originals of the topics, and both clusters serve their partitions.
     pub async fn reverse_mirror(
         &self,
         context: &RequestContext,
@@ -77,18 +83,7 @@ impl MirrorOps {
         let image = self.metadata.image();
         let name = &mirror.name.clone();
         let mut source = source_of(&mirror).await?;
-        let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
-        let settings = source.settings(&names).await?;
-        let mut changes = Vec::new();
-        for topic in topics {
-            let keeps_all = matches!(settings.get(topic.name.as_str()), Some(Ok(settings)) if !SettingsPlan::new(settings, false).has_policy("compact"));
-            changes.push(reversal(
-                &image,
-                cluster,
-                topic,
-                keeps_all && is_compacted(&image, &topic.name),
-            )?);
-        }
+        let changes = Box::pin(self.plan_reversals(&image, &mut source, cluster, topics)).await?;
         let existing = image.mirrors.get(name);
         if mirror.scope.standby || existing.is_some_and(|existing| existing.is_active_standby()) {
             // While the other cluster still copies some topics from here, this one keeps the catalog.
@@ -132,6 +127,112 @@ impl MirrorOps {
         )
         .await?;
         self.rewind_local_groups(Stage::Reversal).await
+    }
+
+    /// Leaves out the topics whose originals have been deleted. The mirror copies those anew, or reports that their names are taken.
+    async fn plan_reversals(
+        &self,
+        image: &MetadataImage,
+        source: &mut Source,
+        cluster: &SourceCluster,
+        topics: &[MirroredTopicStatus],
+    ) -> OpResult<Vec<MirrorChange>> {
+        let has_original = |topic: &MirroredTopicStatus| {
+            topic
+                .source_topic_id
+                .is_some_and(|id| image.topics.get(id).is_some())
+        };
+        let is_former_source = topics.iter().any(has_original);
+        let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        let settings = source.settings(&names).await?;
+        let mut changes = Vec::new();
+        for topic in topics {
+            if is_former_source && !has_original(topic) {
+                continue;
+            }
+            let (topic_id, mut ends) = admit(image, cluster, topic)?;
+            let is_writable = image.mirrors.read_only_phase(topic_id).is_none();
+            for (partition, end) in (0..).map(PartitionIndex).zip(&mut ends) {
+                let id = TopicIdPartition {
+                    topic_id,
+                    partition,
+                };
+                if is_writable
+                    && image.partition(id).is_some()
+                    && Box::pin(self.is_rewritten(source, topic, id, end.offset)).await?
+                {
+                    // The end of the common records is unknown, so the whole log is saved.
+                    *end = CopyEnd {
+                        offset: Offset::ZERO,
+                        open_transactions: Vec::new(),
+                        start: None,
+                    };
+                }
+            }
+            let keeps_all = matches!(settings.get(topic.name.as_str()), Some(Ok(settings)) if !SettingsPlan::new(settings, false).has_policy("compact"));
+            changes.push(MirrorChange::Reverse {
+                topic_id,
+                source_topic_id: topic.topic_id,
+                ends,
+                needs_new_copy: keeps_all && is_compacted(image, &topic.name),
+            });
+        }
+        Ok(changes)
+    }
+
+    /// Returns whether this cluster's log differs from its former copy before that copy's `end`, as after a restore or an unclean election.
+    async fn is_rewritten(
+        &self,
+        source: &mut Source,
+        copy: &MirroredTopicStatus,
+        id: TopicIdPartition,
+        end: Offset,
+    ) -> OpResult<bool> {
+        let offsets = self.router.offsets(id, None).await?;
+        let end = end.min(offsets.high_watermark);
+        // Compaction may have removed the last records on either side, so the search widens until both have one.
+        let mut distance = 1_i64;
+        let mut from = end;
+        while from > offsets.log_start {
+            from = end.plus(-distance).max(offsets.log_start);
+            distance = distance.saturating_mul(8);
+            let theirs = match source
+                .read(
+                    (copy.name.as_str(), Some(copy.topic_id)),
+                    id.partition.0,
+                    from,
+                    PROBE_BYTES,
+                )
+                .await
+            {
+                Err(SourceError::Client(error))
+                    if error.kafka_error() == Some(KafkaError::OffsetOutOfRange) =>
+                {
+                    break;
+                }
+                read => read?.batches,
+            };
+            let query = ReadQuery {
+                offset: from,
+                bytes_max: PROBE_BYTES as usize,
+                bytes_min: 0,
+                wait_ms: 0,
+                isolation: Isolation::ReadUncommitted,
+            };
+            let ours: Vec<_> = split(self.router.read(id, query).await?.bytes)
+                .flatten()
+                .collect();
+            let comparison = self
+                .codecs
+                .run(PROBE_BYTES as usize, move || {
+                    compare(&ours, &theirs, from..end, true)
+                })
+                .await?;
+            if comparison.difference.is_some() || comparison.equal > 0 {
+                return Ok(comparison.difference.is_some());
+            }
+        }
+        Ok(false)
     }
 
     /// Deletes the ACLs with which the promotion fenced this cluster. The topics are read-only now, and
@@ -185,13 +286,12 @@ impl MirrorOps {
     }
 }
 
-/// Returns the change that reverses one topic, given its status in the other cluster.
-fn reversal(
+/// Returns the id of the topic to reverse and the ends of its copy, given its status in the other cluster.
+fn admit(
     image: &MetadataImage,
     source: &SourceCluster,
     promoted: &MirroredTopicStatus,
-    needs_new_copy: bool,
-) -> OpResult<MirrorChange> {
+) -> OpResult<(TopicId, Vec<CopyEnd>)> {
     let name = &promoted.name;
     let ends = (0..).zip(&promoted.partitions).map(|(index, it)| {
         let open = it
@@ -235,10 +335,5 @@ fn reversal(
     let topic_id = facts
         .admit()
         .map_err(|error| conflict(format!("topic {name} cannot be reversed: {error}")))?;
-    Ok(MirrorChange::Reverse {
-        topic_id,
-        source_topic_id: promoted.topic_id,
-        ends,
-        needs_new_copy,
-    })
+    Ok((topic_id, ends))
 }

@@ -28,6 +28,8 @@ pub(super) enum SourceQuery {
     Summary,
     /// Returns the ACLs that the mirror of this name has copied.
     CopiedAcls(String),
+    /// Returns the ids of the queues for which no record has expired.
+    QueuesWithoutLoss,
     /// Returns a [`SourceCut`].
     Cut { holds_commits: bool },
     /// Returns the [`CatalogPage`] that begins with the record `from`. It is empty if the version is `known`.
@@ -127,6 +129,16 @@ impl MirrorOps {
                         .acls_of(&mirror)
                         .collect::<Vec<&Acl>>(),
                 ),
+                SourceQuery::QueuesWithoutLoss => {
+                    let mut queues = Box::pin(self.queues.all_queues()).await?;
+                    queues.retain(|queue| {
+                        queue
+                            .partitions
+                            .iter()
+                            .all(|partition| partition.counts.expired == 0)
+                    });
+                    encode(&queues.iter().map(|queue| &queue.group).collect::<Vec<_>>())
+                }
                 SourceQuery::Cut { holds_commits } => {
                     let image = self.image_for_standby(context).await?;
                     // A standby that disconnects must not leave the commits held.

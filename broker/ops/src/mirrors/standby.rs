@@ -263,7 +263,7 @@ impl MirrorOps {
         mirror: &Mirror,
     ) -> OpResult<BTreeSet<Acl>> {
         self.schemas.catch_up_with_registry().await?;
-        Ok(&fence_acls(before, &mirror.name) | &fence_acls(&self.metadata.image(), &mirror.name))
+        Ok(&fence_acls(before, mirror) | &fence_acls(&self.metadata.image(), mirror))
     }
 
     /// Makes the catalog equal to the source's, and reports what remains different.

@@ -358,6 +358,9 @@ impl StatusFacts {
                 name: name.clone(),
                 reason: reason.to_owned(),
             }));
+        status
+            .skipped_topics
+            .extend(self.deleted_copies(mirror, status.synced_at));
         status.omissions = [
             sync.map(|sync| sync.omissions.clone()).unwrap_or_default(),
             omissions(self, mirror),
@@ -385,6 +388,32 @@ impl StatusFacts {
         }
         status.failover = Some(readiness);
         status
+    }
+
+    /// Returns the topics that were deleted here after the latest sync, which would have created them again.
+    fn deleted_copies(&self, mirror: &Mirror, synced_at: Option<Timestamp>) -> Vec<SkippedTopic> {
+        let links = self
+            .image
+            .mirrors
+            .topics_of(&mirror.name)
+            .map(|topic| &topic.link);
+        let deleted = links.filter(|link| {
+            let deleted_at = self
+                .image
+                .deleted_topics
+                .get(link.topic_id)
+                .map(|deleted| deleted.deletion.deleted_at);
+            !link.phase.is_writable()
+                && deleted_at > synced_at
+                && self.image.topics.by_name(&link.name).is_none()
+        });
+        let reason = "it was deleted here, and has not been copied again; `trimaran topic undelete` restores it";
+        deleted
+            .map(|link| SkippedTopic {
+                name: link.name.to_string(),
+                reason: reason.to_owned(),
+            })
+            .collect()
     }
 
     fn copy_status(&self, mirror: &Mirror) -> MirrorStatus {

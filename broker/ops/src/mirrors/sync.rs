@@ -14,9 +14,10 @@ use trimaran_api::paths;
 use trimaran_api::rest::mirrors::SkippedTopic;
 use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorScope};
+use trimaran_metadata::settings::TopicSetting;
 use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic};
 use trimaran_mirror::rules::selection::Selection;
-use trimaran_mirror::rules::settings::SettingsPlan;
+use trimaran_mirror::rules::settings::{SettingsPlan, SourceSetting};
 use trimaran_mirror::source::{Boundary, Source, SourceCluster, SourceTopic};
 use trimaran_types::schemas::ContextName;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
@@ -113,10 +114,11 @@ pub(super) async fn plan_topics(
     for (name, settings) in Box::pin(source.settings(&wanted)).await? {
         match settings {
             _ if !cluster.topics.contains_key(&name) => {}
-            Ok(settings) => drop(plan.copied.insert(
-                name,
-                SettingsPlan::new(&settings, scope.keep_deleted_records),
-            )),
+            Ok(settings) => {
+                let local = mirror.and_then(|mirror| link_of(image, mirror, &name));
+                plan.copied
+                    .insert(name, plan_settings(&settings, image, local, scope));
+            }
             // With this cluster's default retention, the copy could lose records.
             Err(error) => plan.skipped.push(skip(
                 &name,
@@ -125,6 +127,36 @@ pub(super) async fn plan_topics(
         }
     }
     Ok(plan)
+}
+
+fn plan_settings(
+    source: &[SourceSetting],
+    image: &MetadataImage,
+    local: Option<&MirroredTopic>,
+    scope: &MirrorScope,
+) -> SettingsPlan {
+    let mut plan = SettingsPlan::new(source, scope.keep_deleted_records);
+    let reversed = local.filter(|topic| topic.partition(PartitionIndex(0)).reversed_from.is_some());
+    let is_default = |setting: &TopicSetting, value: &str| {
+        image.brokers.iter().all(|broker| {
+            let configured = setting
+                .cluster_name
+                .and_then(|name| image.broker_config(broker.broker_id, name));
+            configured.or(setting.default) == Some(value)
+        })
+    };
+    let was_inherited = |name: &str| {
+        reversed.is_some_and(|topic| {
+            image
+                .configs
+                .topic(&topic.link.name)
+                .all(|(own, _)| own != name)
+        })
+    };
+    if scope.standby || reversed.is_some() {
+        plan.inherit_defaults(is_default, was_inherited);
+    }
+    plan
 }
 
 /// Returns the mirror's topic of this name, unless it is deleted.

@@ -8,9 +8,12 @@ use std::collections::BTreeSet;
 use trimaran_api::controller::{AddPartitionsRequest, CreateTopicRequest};
 use trimaran_metadata::record::{
     CopyEnd, Mirror, MirrorPartition, MirrorPartitionState, MirrorPhase, MirrorTopic,
+    RetiredSchemaId,
 };
-use trimaran_metadata::{MetadataImage, MetadataRecord, MirroredTopic, TopicImage};
+use trimaran_metadata::{MetadataImage, MetadataRecord, MirroredTopic, NO_FINGERPRINT, TopicImage};
 use trimaran_security::acl::Operation;
+use trimaran_types::limits::IMPORTED_SCHEMA_ID_MAX;
+use trimaran_types::schemas::{ContextName, SchemaId};
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 
 use super::{MirrorInputs, Records, conflict, edit, has_version_1};
@@ -107,6 +110,9 @@ pub(super) fn end(
         // Nothing is left to pause, and the mirror must watch its source.
         mirror.is_paused &= !is_final;
     });
+    if is_final && phase == MirrorPhase::FailingOver && mirror.is_active_standby() {
+        records.extend(skip_schema_ids(view));
+    }
     for (mirrored, topic) in selected(view, mirror, ids).filter(|_| phase.is_ending()) {
         match mirrored.link.phase {
             MirrorPhase::Mirroring => records.push(phase_record(mirrored, phase)),
@@ -120,6 +126,28 @@ pub(super) fn end(
         }
     }
     Ok(records)
+}
+
+/// Keeps the ids of a context that the source has created since the last sync from being assigned again. Every new
+/// context begins after an id that was retired without a schema.
+fn skip_schema_ids(view: &MetadataImage) -> Option<MetadataRecord> {
+    /// Less than the distance that mirrors keep between the ids of two clusters.
+    const SKIPPED_IDS: i32 = 50_000;
+    let context = ContextName::DEFAULT;
+    let id = view
+        .schemas
+        .highest_id(&context)
+        .0
+        .checked_add(SKIPPED_IDS)
+        .filter(|id| *id <= IMPORTED_SCHEMA_ID_MAX)?;
+    Some(
+        RetiredSchemaId {
+            context,
+            id: SchemaId(id),
+            fingerprint: NO_FINGERPRINT,
+        }
+        .into(),
+    )
 }
 
 /// Makes a writable topic read-only, so that its leaders save and remove what lies beyond `ends`.

@@ -208,6 +208,12 @@ impl Planner<'_> {
     /// A schema that the source has never had moves to a subject of its own, because diverged records may use its id.
     fn remove_version(&mut self, subject: &SubjectName, own: VersionEntry) {
         let context = subject.context();
+        let definitions = [&self.image, self.source]
+            .map(|image| Some(&image.schemas.schema(&context, own.id)?.definition));
+        // Adding the source's versions reports that the id is taken.
+        if matches!(definitions, [Some(own), Some(original)] if own != original) {
+            return;
+        }
         let mut records = Vec::new();
         if !knows_id(&self.source.schemas, &context, own.id)
             && let Ok(diverged) =

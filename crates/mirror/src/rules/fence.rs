@@ -1,8 +1,8 @@
-//! The ACLs with which a promotion keeps producers from writing to the source. No mirror copies its own.
+//! The ACLs with which a promotion keeps producers from writing to the source. No mirror of this cluster copies them.
 
 use std::collections::BTreeSet;
 
-use trimaran_metadata::record::MirrorTopic;
+use trimaran_metadata::record::{Mirror, MirrorTopic};
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_security::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 
@@ -36,21 +36,32 @@ pub fn recorded_fence(link: &MirrorTopic) -> Option<&[Operation]> {
 }
 
 /// Returns the ACLs of a mirror's source that belong to a fence.
-pub fn fence_acls(image: &MetadataImage, mirror: &str) -> BTreeSet<Acl> {
+pub fn fence_acls(image: &MetadataImage, mirror: &Mirror) -> BTreeSet<Acl> {
     let mut acls = BTreeSet::new();
-    for link in image.mirrors.topics_of(mirror).map(|topic| &topic.link) {
-        let acl = |operation: &Operation| fence_acl(link.name.as_str(), *operation);
-        acls.extend(link.fence.iter().map(acl));
-        // Earlier releases recorded no fences. An ACL that is here already is the operator's own.
-        if link.phase.is_writable() && recorded_fence(link).is_none() {
-            acls.extend(
-                FENCE_OPERATIONS
-                    .iter()
-                    .map(acl)
-                    .filter(|acl| !image.acls.contains(acl)),
-            );
-        } else if image.metadata_version() < MetadataVersion::V11 {
-            acls.insert(acl(&Operation::Write));
+    let siblings = image
+        .mirrors
+        .iter()
+        .filter(|other| other.source_cluster_id == mirror.source_cluster_id);
+    for link in siblings
+        .flat_map(|other| image.mirrors.topics_of(&other.name))
+        .map(|topic| &topic.link)
+    {
+        let unrecorded =
+            (image.metadata_version() < MetadataVersion::V11).then_some(&Operation::Write);
+        acls.extend(
+            link.fence
+                .iter()
+                .chain(unrecorded)
+                .map(|operation| fence_acl(link.name.as_str(), *operation)),
+        );
+    }
+    // A writable topic may have been fenced by an earlier release, or by a mirror that has been deleted with its records.
+    for topic in image.topics.iter().filter(|_| !mirror.scope.standby) {
+        let link = image.mirrors.topic(topic.topic_id).map(|topic| &topic.link);
+        if link.is_none_or(|link| link.phase.is_writable() && recorded_fence(link).is_none()) {
+            let possible =
+                FENCE_OPERATIONS.map(|operation| fence_acl(topic.name.as_str(), operation));
+            acls.extend(possible.into_iter().filter(|acl| !image.acls.contains(acl)));
         }
     }
     acls

@@ -29,7 +29,7 @@ pub struct ReversalFacts {
 pub enum ReversalError {
     /// The request went to another cluster.
     #[error(
-        "this cluster does not have its original; send the reversal to the mirror's former source"
+        "this cluster does not have its original; send the reversal to the mirror's former source, or create a new mirror there if the topic was deleted"
     )]
     NotTheOriginal,
     /// The request names another source.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use trimaran_metadata::settings::{SettingClass, TOPIC_SETTINGS, topic_setting};
+use trimaran_metadata::settings::{SettingClass, TOPIC_SETTINGS, TopicSetting, topic_setting};
 
 /// The limits that a mirror removes if it keeps deleted records.
 const RETENTION_LIMITS: [&str; 2] = ["retention.ms", "retention.bytes"];
@@ -45,6 +45,8 @@ pub struct SettingsPlan {
     /// Whether the source keeps records in a bucket, beyond those on its brokers' disks.
     pub is_source_tiered: bool,
     keeps_deleted_records: bool,
+    /// The source's value of each setting that must have the same effect here, and whether its topic sets it.
+    effective: BTreeMap<&'static str, (String, bool)>,
 }
 
 impl SettingsPlan {
@@ -64,6 +66,17 @@ impl SettingsPlan {
             origin,
         } in source
         {
+            if let Some(setting) = topic_setting(name)
+                && matches!(
+                    setting.class,
+                    SettingClass::Retention | SettingClass::Observable
+                )
+                && !plan.is_local(name)
+                && let Ok(value) = setting.values.normalise(value)
+            {
+                plan.effective
+                    .insert(setting.name, (value, *origin == SettingOrigin::Topic));
+            }
             let is_selected = match topic_setting(name).map(|setting| setting.class) {
                 Some(SettingClass::Retention) => true,
                 Some(SettingClass::Observable) => *origin != SettingOrigin::Default,
@@ -90,20 +103,39 @@ impl SettingsPlan {
         plan
     }
 
+    /// Sets an inherited value on the topic exactly if this cluster's default differs, so that later changes of the default apply.
+    /// `was_inherited` names the settings that a former source inherits, and that its copy may have had to set.
+    pub fn inherit_defaults(
+        &mut self,
+        is_default: impl Fn(&TopicSetting, &str) -> bool,
+        was_inherited: impl Fn(&str) -> bool,
+    ) {
+        for (name, (value, is_own)) in &self.effective {
+            if (!is_own || was_inherited(name))
+                && topic_setting(name).is_some_and(|setting| is_default(setting, value))
+            {
+                self.copied.remove(*name);
+            } else {
+                self.copied.insert((*name).to_owned(), value.clone());
+            }
+        }
+    }
+
     /// Returns the source's `retention.ms` or `retention.bytes`, if it deletes records by that limit.
     pub fn retention(&self, name: &str) -> Option<u64> {
-        self.copied
+        self.effective
             .get(name)
             .filter(|_| self.has_policy("delete"))?
+            .0
             .parse()
             .ok()
     }
 
     /// Returns whether the source's `cleanup.policy` includes `policy`.
     pub fn has_policy(&self, policy: &str) -> bool {
-        self.copied
+        self.effective
             .get("cleanup.policy")
-            .map_or("delete", String::as_str)
+            .map_or("delete", |(value, _)| value)
             .contains(policy)
     }
 
@@ -184,5 +216,30 @@ mod tests {
                 .iter()
                 .all(|(name, _)| !name.starts_with("retention."))
         );
+    }
+
+    #[test]
+    fn a_default_becomes_a_setting_of_the_topic_only_where_the_defaults_differ() {
+        for (origin, is_default, was_inherited, is_set) in [
+            (Default, false, false, true),
+            (Broker, true, false, false),
+            (Topic, true, false, true),
+            (Topic, true, true, false),
+            (Topic, false, true, true),
+        ] {
+            let source = ["retention.ms", "max.message.bytes"].map(|name| SourceSetting {
+                name: name.to_owned(),
+                value: "5000".to_owned(),
+                origin,
+            });
+            let mut plan = SettingsPlan::new(&source, false);
+            plan.inherit_defaults(|_, _| is_default, |_| was_inherited);
+            assert_eq!(
+                plan.copied.len(),
+                2 * usize::from(is_set),
+                "{origin:?} {is_default} {was_inherited}"
+            );
+            assert_eq!(plan.retention("retention.ms"), Some(5_000));
+        }
     }
 }

@@ -14,7 +14,7 @@ use trimaran_kafka_wire::share::describe_share_group_offsets::{
 use trimaran_metadata::record::GroupPosition;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicId};
 
-use super::{Source, SourceCluster, SourceError};
+use super::{Boundary, Source, SourceCluster, SourceError, SourceOffsets};
 use crate::rules::selection::Patterns;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -104,13 +104,21 @@ impl Source {
                 );
             }
         }
+        // The ends must be older than the lags.
+        let has_queues = listed
+            .values()
+            .any(|(.., protocol_type)| protocol_type == "share");
+        let ends = match has_queues {
+            true => self.offsets(cluster, Boundary::Stable).await,
+            false => SourceOffsets::new(),
+        };
         let mut groups = Vec::new();
         for (id, (target, state, protocol_type)) in
             listed.into_iter().filter(|(id, _)| patterns.selects(id))
         {
             let is_queue = protocol_type == "share";
             let offsets = match is_queue {
-                true => self.start_offsets(&target, &id, cluster).await,
+                true => self.start_offsets(&target, &id, &ends).await,
                 false => self
                     .fetch_offsets(&target, &id, known.is_some())
                     .await
@@ -134,7 +142,7 @@ impl Source {
         &mut self,
         coordinator: &Target,
         group: &str,
-        cluster: &SourceCluster,
+        ends: &SourceOffsets,
     ) -> Result<Positions, ClientError> {
         let groups = vec![describe_share_group_offsets::RequestGroup {
             group_id: group.to_owned(),
@@ -154,7 +162,7 @@ impl Source {
             for topic in group
                 .topics
                 .iter()
-                .filter(|topic| cluster.topics.contains_key(&topic.topic_name))
+                .filter(|topic| ends.contains_key(&topic.topic_name))
             {
                 for partition in &topic.partitions {
                     check(partition.error_code, &partition.error_message)?;
@@ -162,11 +170,15 @@ impl Source {
                         u32::try_from(partition.partition_index),
                         partition.start_offset,
                     ) {
-                        positions.push((
-                            topic.topic_name.clone(),
-                            PartitionIndex(index),
-                            GroupPosition::at(Offset(start)),
-                        ));
+                        // Kafka's stored start offset trails the latest acknowledgement, but its lag does not.
+                        let end = ends[&topic.topic_name]
+                            .get(index as usize)
+                            .copied()
+                            .flatten()
+                            .filter(|_| partition.lag == 0);
+                        let position =
+                            GroupPosition::at(Offset(start).max(end.unwrap_or(Offset::ZERO)));
+                        positions.push((topic.topic_name.clone(), PartitionIndex(index), position));
                     }
                 }
             }
