@@ -176,6 +176,10 @@ impl<'a> Comparison<'a> {
             );
             match log.has_expired {
                 Some(true) => expired.push(log.name),
+                _ if self.mirror.scope.keep_deleted_records => findings.not_compared.push(format!(
+                    "the oldest records of {}, which has its own retention: {cause}",
+                    log.name
+                )),
                 _ => findings.add(format!("partition {}", log.name), cause),
             }
         }

@@ -11,7 +11,7 @@ use trimaran_api::rest::mirrors::{
 };
 use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::MetadataImage;
-use trimaran_metadata::record::{GroupPosition, Mirror, MirrorPhase, MirrorTopic};
+use trimaran_metadata::record::{GroupPosition, Mirror, MirrorPhase};
 use trimaran_mirror::source::SourceGroup;
 use trimaran_types::TopicId;
 
@@ -68,10 +68,8 @@ impl MirrorOps {
                 is_final,
             }
         } else {
-            warnings.extend(
-                Box::pin(self.resolve_conflicts(&mirror, &before.conflicts, &pending, request))
-                    .await,
-            );
+            warnings
+                .extend(Box::pin(self.resolve_conflicts(&mirror, &before, &ids, request)).await);
             MirrorChange::End {
                 topics: ids,
                 phase: MirrorPhase::FailingOver,
@@ -101,52 +99,71 @@ impl MirrorOps {
         })
     }
 
-    /// Gives the groups that are further here the source's last known offsets, and returns the warnings.
+    /// Gives the groups that are further here the source's last known positions, and returns the warnings.
     async fn resolve_conflicts(
         &self,
         mirror: &Mirror,
-        conflicts: &[OffsetConflict],
-        topics: &[MirrorTopic],
+        status: &MirrorStatus,
+        ids: &[TopicId],
         request: &FailOverMirrorRequest,
     ) -> Vec<String> {
-        if mirror.scope.standby && !request.keep_local_offsets {
-            let ids: Vec<TopicId> = topics.iter().map(|link| link.topic_id).collect();
-            let groups = groups_at_points(&self.metadata.image(), &ids);
-            return group_warnings(
-                self.copy_groups(mirror, &groups, CopyMode::Undo, &GroupMemory::default())
-                    .await,
-            );
+        let image = self.metadata.image();
+        let mode = match mirror.scope.standby {
+            _ if request.keep_local_offsets => CopyMode::Advance,
+            true => CopyMode::Undo,
+            false => CopyMode::Replace,
+        };
+        let mut source = groups_at_points(&image, if mode == CopyMode::Undo { ids } else { &[] });
+        let cut_at = status
+            .failover
+            .as_ref()
+            .and_then(|readiness| readiness.consistent_at);
+        if cut_at.is_none() || cut_at < status.synced_at {
+            // A position that the points lack may have been copied since.
+            source.complete_topics.clear();
         }
-        let names: BTreeSet<_> = topics.iter().map(|link| &link.name).collect();
-        let conflicts: Vec<_> = conflicts
+        let names: BTreeSet<_> = ids
+            .iter()
+            .filter_map(|id| Some(&image.topics.get(*id)?.name))
+            .collect();
+        for conflict in status
+            .conflicts
             .iter()
             .filter(|conflict| names.contains(&conflict.topic))
-            .collect();
-        let mut source = SourceGroups::default();
-        for group in conflicts.chunk_by(|left, right| left.group == right.group) {
-            let positions = group.iter().map(|conflict| {
-                (
-                    conflict.topic.to_string(),
-                    conflict.partition,
-                    GroupPosition::at(conflict.source_offset),
-                )
-            });
-            source.groups.push(SourceGroup {
-                id: group[0].group.clone(),
-                is_active: false,
-                is_queue: group[0].is_queue,
-                offsets: Ok(positions.collect()),
-            });
+        {
+            add_conflict(&mut source.groups, conflict);
         }
-        let mode = if request.keep_local_offsets {
-            CopyMode::Advance
-        } else {
-            CopyMode::Replace
-        };
-        let copied = self
-            .copy_groups(mirror, &source, mode, &GroupMemory::default())
-            .await;
-        group_warnings(copied)
+        let mut warnings = group_warnings(
+            self.copy_groups(mirror, &source, mode, &GroupMemory::default())
+                .await,
+        );
+        if self.has_standbys() {
+            warnings.extend(Box::pin(self.limit_positions(mirror, ids)).await);
+        }
+        warnings
+    }
+
+    /// Moves the positions beyond the end of a log back to it, as during a second copy. They would skip new records.
+    async fn limit_positions(&self, mirror: &Mirror, ids: &[TopicId]) -> Vec<String> {
+        let image = self.metadata.image();
+        let mut cut = self.backup.cut_for_standby(&image, false).await;
+        for topic in cut.topics.values_mut() {
+            for group in &mut topic.groups {
+                group.positions.retain(|(index, position)| matches!(topic.partitions.get(index.0 as usize), Some(Some(log)) if position.next_offset > log.end));
+            }
+        }
+        let topics = ids.iter().filter_map(|id| {
+            Some((
+                image.topics.get(*id)?.name.as_str(),
+                &cut.topics.get(id)?.groups[..],
+            ))
+        });
+        let mut beyond = SourceGroups::of_topics(topics, &BTreeMap::new());
+        beyond.complete_topics.clear();
+        group_warnings(
+            self.copy_groups(mirror, &beyond, CopyMode::Replace, &GroupMemory::default())
+                .await,
+        )
     }
 
     async fn check_rewind(
@@ -243,6 +260,33 @@ fn restore_lags(topics: &mut [MirroredTopicStatus], before: &MirrorStatus) -> Ve
     warnings
 }
 
+/// Sets the source's position of a conflict, which is at least as new as any failover point.
+fn add_conflict(groups: &mut Vec<SourceGroup>, conflict: &OffsetConflict) {
+    let index = groups
+        .iter()
+        .position(|group| group.id == conflict.group)
+        .unwrap_or_else(|| {
+            groups.push(SourceGroup {
+                id: conflict.group.clone(),
+                is_active: false,
+                is_queue: conflict.is_queue,
+                offsets: Ok(Vec::new()),
+            });
+            groups.len() - 1
+        });
+    let Ok(positions) = &mut groups[index].offsets else {
+        return;
+    };
+    let latest = GroupPosition::at(conflict.source_offset);
+    match positions.iter_mut().find(|(topic, partition, _)| {
+        topic == conflict.topic.as_str() && *partition == conflict.partition
+    }) {
+        Some((.., position)) if position.start() == conflict.source_offset => {}
+        Some((.., position)) => *position = latest,
+        None => positions.push((conflict.topic.to_string(), conflict.partition, latest)),
+    }
+}
+
 fn group_warnings(copied: CopiedGroups) -> Vec<String> {
     let moved = copied
         .moved
@@ -306,4 +350,36 @@ fn losses(topics: &[MirroredTopicStatus]) -> Vec<String> {
         (aborted > 0).then(|| format!("{aborted} open transactions were aborted; one may be committed in other partitions")),
     ];
     warnings.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_types::{Offset, PartitionIndex, TopicName};
+
+    use super::*;
+
+    #[test]
+    fn a_conflict_replaces_an_older_position_and_adds_a_missing_one() {
+        let mut groups = Vec::new();
+        for (group, partition, offset) in [("a", 0, 10), ("a", 1, 30), ("b", 0, 70), ("a", 0, 2)] {
+            let conflict = OffsetConflict {
+                group: group.to_owned(),
+                is_queue: false,
+                topic: TopicName::new("t").unwrap(),
+                partition: PartitionIndex(partition),
+                local_offset: Offset(100),
+                source_offset: Offset(offset),
+                has_members: false,
+            };
+            add_conflict(&mut groups, &conflict);
+        }
+        let positions = groups
+            .iter()
+            .flat_map(|group| group.offsets.iter().flatten());
+        assert!(
+            positions
+                .map(|(.., position)| position.start().0)
+                .eq([2, 30, 70])
+        );
+    }
 }

@@ -394,7 +394,16 @@ fn limited_positions(
             topic_id: topic.link.topic_id,
             partition,
         };
+        // Until the source has confirmed the copy, its offsets may refer to other records.
+        let is_confirmed = match &topic.partition(partition).stop {
+            Some(stop) => stop.is_skippable,
+            None => facts
+                .partitions
+                .get(&id)
+                .is_some_and(|report| report.error.is_none() && report.source_end.is_some()),
+        };
         let end = match mode {
+            CopyMode::Follow if !is_confirmed => None,
             CopyMode::Inspect => None,
             CopyMode::Rewind => topic
                 .point

@@ -34,9 +34,7 @@ pub(super) async fn find_short_logs(
     settings: &BTreeMap<String, SettingsPlan>,
 ) -> Vec<ShortLog> {
     let mut short = Vec::new();
-    if mirror.scope.keep_deleted_records {
-        return short;
-    }
+
     for (name, starts) in source.offsets(cluster, Boundary::Start).await {
         let Some((topic, settings)) = link_of(&facts.image, mirror, &name).zip(settings.get(&name))
         else {
@@ -105,6 +103,9 @@ impl MirrorOps {
         cluster: &SourceCluster,
         settings: &BTreeMap<String, SettingsPlan>,
     ) -> OpResult<()> {
+        if mirror.scope.keep_deleted_records {
+            return Ok(());
+        }
         let facts = self.facts().await;
         if facts
             .partitions

@@ -45,7 +45,7 @@ impl Coordinator {
         }
         if expired.offset_expiry {
             let mut changes = Changes::new(&mut self.groups);
-            let more = offsets::expire(&mut changes, &self.settings, context.wall_time);
+            let more = offsets::expire(&mut changes, &self.settings, context);
             decision.extend(changes.into_decision(()));
             let delay_ms = if more {
                 0

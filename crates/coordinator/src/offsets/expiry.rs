@@ -6,7 +6,7 @@ use super::delete::delete_group_metadata;
 use crate::groups::{Changes, Group};
 use crate::pending_offsets::OffsetKey;
 use crate::records::Payload;
-use crate::{CommittedOffset, CoordinatorSettings, GroupId};
+use crate::{CommittedOffset, Context, CoordinatorSettings, GroupId};
 
 /// Maximum number of offsets deleted at once, so that the tombstones fit in one batch.
 const EXPIRED_MAX: usize = 10_000;
@@ -15,8 +15,17 @@ const EXPIRED_MAX: usize = 10_000;
 pub(crate) fn expire(
     changes: &mut Changes<'_>,
     settings: &CoordinatorSettings,
-    wall_time: Timestamp,
+    Context {
+        image, wall_time, ..
+    }: Context<'_>,
 ) -> bool {
+    // A copied offset is in use in the source, and its group needs time to move after a failover.
+    let is_mirrored = |partition: &TopicPartition| {
+        image
+            .topics
+            .by_name(&partition.topic)
+            .is_some_and(|topic| image.mirrors.topic(topic.topic_id).is_some())
+    };
     let mut expired: Vec<OffsetKey> = Vec::new();
     for (id, group) in changes.groups() {
         let of_group = group
@@ -24,6 +33,7 @@ pub(crate) fn expire(
             .iter()
             .filter(|(partition, offset)| {
                 has_expired(group, settings, partition, offset, wall_time)
+                    && !is_mirrored(partition)
             })
             .map(|(partition, _)| (id.clone(), partition.clone()))
             // The tombstone would also discard the offset that is pending in a transaction.
