@@ -73,17 +73,17 @@ impl Admin {
         parse(path, &self.send(node, request).await?)
     }
 
-    /// Starts an operation whose response may take up to `limit`, and ignores that response's body.
+    /// Starts an operation whose response may take up to `limit`.
     pub(crate) async fn run_operation(
         &self,
         node: &Node,
         path: &str,
         body: &Value,
         limit: Duration,
-    ) -> Result<(), String> {
+    ) -> Result<Value, String> {
         let request = Request::post(path).header(CONTENT_TYPE, "application/json");
         let request = request.body(Body::from(body.to_string()));
-        self.send_within(node, request, limit).await.map(drop)
+        parse(path, &self.send_within(node, request, limit).await?)
     }
 
     pub(crate) async fn delete(&self, node: &Node, path: &str) -> Result<(), String> {

@@ -213,14 +213,16 @@ impl Site {
                     let response = self
                         .cluster
                         .admin
-                        .post(
+                        .run_operation(
                             &broker,
                             &path(paths::MIRROR_VERIFY),
                             &json!({ "from": from }),
+                            REQUEST_LIMIT,
                         )
                         .await?;
                     let step: Verification =
                         serde_json::from_value(response).map_err(|error| error.to_string())?;
+                    tracing::info!(target: "simulation", ?step, "verified");
                     if !step.differences.is_empty() || !step.mismatches.is_empty() {
                         return Err(format!("{step:?}"));
                     }
@@ -265,7 +267,8 @@ impl Site {
                 let admin = &self.cluster.admin;
                 sent = admin
                     .run_operation(&broker, &path, &body, REQUEST_LIMIT)
-                    .await;
+                    .await
+                    .map(drop);
                 tracing::info!(target: "simulation", result = ?sent, "POST {path}");
             }
             let topics = self.check_states(&broker, is_done).await;
