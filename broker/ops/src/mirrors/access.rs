@@ -16,7 +16,7 @@ use crate::{OpResult, RequestContext};
 const ADOPTED_ACLS_MAX: usize = 2_000;
 
 impl MirrorOps {
-    /// Copies the ACLs and the quotas, if the mirror asks for them, and returns what failed.
+    /// Copies the ACLs and the quotas, if the options select them, and returns what failed.
     pub(super) async fn sync_access(&self, mirror: &Mirror, source: &mut Source) -> Vec<String> {
         let mut errors = Vec::new();
         if mirror.scope.copy_acls

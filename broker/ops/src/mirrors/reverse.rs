@@ -129,7 +129,7 @@ impl MirrorOps {
         self.rewind_local_groups(Stage::Reversal).await
     }
 
-    /// Leaves out the topics whose originals have been deleted. The mirror copies those anew, or reports that their names are taken.
+    /// Leaves out the topics whose originals have been deleted. The mirror re-creates those, or reports that their names are taken.
     async fn plan_reversals(
         &self,
         image: &MetadataImage,
