@@ -7,7 +7,11 @@ test.beforeEach(async () => {
   source = await Cluster.start("--controllers=1", "--brokers=1");
   standby = await Cluster.start("--controllers=1", "--brokers=1");
 });
-test.afterEach(() => Promise.all([source?.stop(), standby?.stop()]));
+test.afterEach(async ({ page }) => {
+  // An open page keeps polling, and would log an error for each request that it sends to a stopped node.
+  await page.close();
+  await Promise.all([source?.stop(), standby?.stop()]);
+});
 
 const TIME = /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d$/;
 const card = (page, name) => page.locator(`section[aria-label="${name}"]`);
