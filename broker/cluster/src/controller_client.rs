@@ -176,7 +176,11 @@ impl ControllerClient {
             }
             Err(error) => {
                 let error = self.classify_error(error, &address);
-                if error.is_retriable() || matches!(error, CallError::Unreadable { .. }) {
+                // Kafka's code for an unknown topic is retriable, but the controller that returns it is healthy.
+                let is_not_found = matches!(&error, CallError::Refused(rejection) if rejection.status == http::StatusCode::NOT_FOUND);
+                if (error.is_retriable() && !is_not_found)
+                    || matches!(error, CallError::Unreadable { .. })
+                {
                     self.mark_failed(&address);
                 }
                 Err(error)
@@ -519,6 +523,15 @@ mod tests {
         );
         let client = client_of(&[&breaking, &active]);
         assert_eq!(client.query(request(), TIMEOUT).await, Ok(7));
+    }
+
+    #[tokio::test]
+    async fn controller_that_reports_an_unknown_topic_stays_selected() {
+        let unknown = ApiError::kafka(KafkaError::UnknownTopicOrPartition, "no");
+        let healthy = responding(404, &serde_json::to_string(&unknown.body).unwrap()).await;
+        let client = client_of(&[&healthy, "not an address"]);
+        client.call::<u8>(Request::get("/")).await.unwrap_err();
+        assert_eq!(client.address(), healthy);
     }
 
     #[test]

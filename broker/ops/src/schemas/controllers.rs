@@ -10,9 +10,9 @@ use tokio::time::{Instant, sleep_until};
 use trimaran_api::controller::{
     RegisterSchema, SchemaChange, SchemaChanged, SchemaOutcome, SchemaRejection,
 };
-use trimaran_api::paths;
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_api::rpc::{CallError, Request};
+use trimaran_api::{headers, paths};
 use trimaran_metadata::{MetadataVersion, SchemasImage};
 use trimaran_types::KafkaError;
 use trimaran_types::schemas::SubjectName;
@@ -24,6 +24,8 @@ use crate::{OpError, OpResult, Reason, RequestContext};
 const QUERY_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a query for the read index is retried.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long one controller may wait for a leader. A removed or isolated one must leave time for the others.
+const LEADER_WAIT_MS: u64 = 800;
 
 /// Lets concurrent callers share one query for the read index, so that the load on the controllers
 /// does not depend on the number of requests.
@@ -88,7 +90,9 @@ impl SchemaOps {
     }
 
     async fn query_read_index(&self) -> OpResult<u64> {
-        let request = Request::post(paths::SCHEMAS).json(&SchemaChange::ReadIndex);
+        let request = Request::post(paths::SCHEMAS)
+            .json(&SchemaChange::ReadIndex)
+            .header(headers::TIMEOUT_MS, LEADER_WAIT_MS);
         let timeout = QUERY_TIMEOUT.min(self.request_timeout);
         let response = self
             .controllers
