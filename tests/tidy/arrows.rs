@@ -175,11 +175,13 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "rest-body",
-        internal: &["types", "records", "api"],
+        internal: &["types", "records", "security", "api"],
         external: ExternalCrates::Only(&[
             "base64",
             "bytes",
+            "crc32c",
             "encoding_rs",
+            "flate2",
             "http",
             "serde",
             "serde_json",

@@ -47,7 +47,7 @@ pub fn budgeted_body(bytes: Bytes, share: ByteShare) -> Body {
 }
 
 /// Returns the same bytes, which hold `share` until they are dropped.
-pub(crate) fn budgeted_bytes(bytes: Bytes, share: ByteShare) -> Bytes {
+pub fn budgeted_bytes(bytes: Bytes, share: ByteShare) -> Bytes {
     Bytes::from_owner(BudgetedBytes {
         bytes,
         _share: share,

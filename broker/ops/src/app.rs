@@ -4,14 +4,16 @@ use std::sync::{Arc, OnceLock};
 
 use trimaran_broker_cluster::peer::server::{LocalBroker, PeerServer};
 use trimaran_metadata::MetadataVersion;
+use trimaran_security::tokens::TokenId;
+use trimaran_types::KafkaError;
 
 use crate::memory::MemoryBudgets;
 use crate::readiness::Readiness;
-use crate::security::authentication::LoginContext;
+use crate::security::authentication::{LoginContext, LoginError};
 use crate::security::{AuthorizerMode, Security};
 use crate::status::{StatusOps, StatusSources};
 use crate::subjects::{Ops, OpsParts};
-use crate::{OpError, OpResult, RequestsConfig};
+use crate::{OpError, OpResult, RequestsConfig, TokenScope};
 
 /// State shared by all request handlers.
 #[derive(Debug)]
@@ -107,6 +109,38 @@ impl App {
     pub fn ready_ops(&self) -> OpResult<&Arc<Ops>> {
         let ops = self.ops().filter(|_| self.readiness.accepts_requests());
         ops.ok_or_else(|| not_ready_error(&self.readiness, self.security.mode()))
+    }
+
+    /// Verifies a scoped token, which another broker may have issued a moment ago.
+    ///
+    /// # Errors
+    /// Fails if the token is not valid, or if this broker cannot find that out.
+    pub async fn verify_scoped_token(&self, id: &TokenId) -> Result<Arc<TokenScope>, LoginError> {
+        let not_ready = |_| LoginError::NotReady(self.readiness.not_ready_error_without_details());
+        let ops = self.ready_ops().map_err(not_ready)?;
+        if ops
+            .metadata
+            .with_image(|image| image.tokens.get(id).is_none())
+        {
+            let message = "this broker does not know the token, and cannot confirm that its metadata is current; try again";
+            let uncertain = |_| {
+                LoginError::NotReady(
+                    OpError::new(KafkaError::BrokerNotAvailable, message).with_retriable(true),
+                )
+            };
+            ops.schemas
+                .catch_up_with_registry()
+                .await
+                .map_err(uncertain)?;
+        }
+        let grant = ops
+            .authorizer
+            .valid_grant(id)
+            .map_err(|error| LoginError::Invalid(error.message))?;
+        Ok(Arc::new(TokenScope {
+            id: id.clone(),
+            grant,
+        }))
     }
 
     /// Returns the operations for another node's request.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use trimaran_security::Principal;
+use trimaran_security::tokens::{TokenGrant, TokenId};
 use trimaran_transport::Peer;
 
 /// The listener through which a client's request entered the cluster.
@@ -39,6 +40,15 @@ pub struct RequestContext {
     /// Whether the caller understands a rejection by `controller_mutation_rate`. Older Kafka clients are
     /// served, and wait afterwards.
     pub is_quota_strict: bool,
+    /// The scoped token that limits the caller. The front end admits its holder only to the operations that check it.
+    pub token: Option<Arc<TokenScope>>,
+}
+
+/// A token that a caller has presented.
+#[derive(Debug)]
+pub struct TokenScope {
+    pub id: TokenId,
+    pub grant: Arc<TokenGrant>,
 }
 
 impl RequestContext {
@@ -53,6 +63,7 @@ impl RequestContext {
             deadline: Instant::now() + timeout,
             connection,
             is_quota_strict: true,
+            token: None,
         }
     }
 
@@ -67,6 +78,11 @@ impl RequestContext {
     /// Returns the name of the client's listener, which is empty if there is none.
     pub fn listener_name(&self) -> &str {
         self.listener_name.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the only key that the caller's token allows, if it has one.
+    pub(crate) fn fixed_key(&self) -> Option<&str> {
+        self.token.as_ref()?.grant.key.as_deref()
     }
 
     /// Returns the time until the deadline.
@@ -117,6 +133,7 @@ impl ForwardedContext {
             deadline: Instant::now() + Duration::from_millis(self.remaining_ms.into()),
             connection,
             is_quota_strict: true,
+            token: None,
         }
     }
 }

@@ -48,6 +48,10 @@ pub enum Reason {
     CorruptLog,
     /// An idempotency key was used before with other records.
     IdempotencyKeyReused,
+    /// The log does not end at the offset that a conditional append expects.
+    UnexpectedEnd,
+    /// Records at a reader's cursor no longer exist.
+    CursorGap,
     /// The request may or may not have taken effect.
     OutcomeUnknown,
     /// No controller is active, or none can be reached.
@@ -199,6 +203,8 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
         Reason::CorruptLog => (50002, true),
         Reason::IdempotencyKeyReused => (422, false),
         Reason::OutcomeUnknown => (50003, true),
+        Reason::UnexpectedEnd => (412, false),
+        Reason::CursorGap => (410, false),
         Reason::NoController => (50302, true),
         Reason::ConsumerExists => (40902, true),
         Reason::ConsumerConflict => (40903, true),

@@ -5,7 +5,7 @@
 //! protocol versions. Every rule that must hold for all clients is applied here, once.
 //!
 //! Each subject has a folder: `security`, `topics`, `schemas`, `settings`, `groups`, `transactions`,
-//! `records`, `consumers` (the consumer instances of the REST API), `queues`, `mirrors`, `backup`, `cluster`, `status`,
+//! `records`, `consumers` (the consumer instances of the REST API), `queues`, `http_transactions`, `mirrors`, `backup`, `cluster`, `status`,
 //! `summary` and `diagnosis`. It may call only those before it in this list.
 //!
 //! - `subjects` connects them, and defines [`Ops`], through which the front ends reach them.
@@ -32,6 +32,7 @@ mod error;
 pub mod fan_out;
 pub mod forwarding;
 pub mod groups;
+pub mod http_transactions;
 pub mod leaders;
 mod memory;
 mod metadata;
@@ -52,7 +53,7 @@ pub mod undelete;
 
 pub use app::App;
 pub use config::{ReplicaSelector, RequestsConfig, TopicDefaults};
-pub use context::{ClientListener, ForwardedContext, RequestContext};
+pub use context::{ClientListener, ForwardedContext, RequestContext, TokenScope};
 pub use error::{OpError, OpResult, Reason};
 pub use memory::MemoryBudgets;
 pub use subjects::{Ops, OpsParts};

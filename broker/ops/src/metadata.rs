@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use trimaran_metadata::MetadataImage;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_types::{BrokerId, ClusterId, KafkaError, TopicIdPartition, TopicPartition};
 
 use crate::{OpError, OpResult, Reason, RequestContext};
@@ -32,6 +32,18 @@ impl BrokerMetadata {
 let message = format!("this cluster is a standby, whose {items} follow its source; change them there. For a change that lasts until the mirror resumes, first run `trimaran mirror pause {}`", mirror.name);
 Err(OpError::new(KafkaError::PolicyViolation, message))
 })
+    }
+
+    /// Rejects a request for `feature` while some nodes may run a release without it.
+    pub(crate) fn require_version(&self, required: MetadataVersion, feature: &str) -> OpResult<()> {
+        let actual = self.with_image(MetadataImage::metadata_version);
+        if actual >= required {
+            return Ok(());
+        }
+        let message = format!(
+            "{feature} needs metadata.version {required}, but the cluster is at {actual}; upgrade all nodes, then run: trimaran features upgrade"
+        );
+        Err(OpError::new(KafkaError::UnsupportedVersion, message))
     }
 
     pub(crate) const fn new(

@@ -24,6 +24,7 @@ use crate::controllers::Controllers;
 use crate::diagnosis::DiagnosisOps;
 use crate::forwarding::Forwarder;
 use crate::groups::GroupOps;
+use crate::http_transactions::HttpTransactionOps;
 use crate::leaders::Leaders;
 use crate::memory::MemoryBudgets;
 use crate::metadata::BrokerMetadata;
@@ -101,6 +102,7 @@ pub struct Ops {
     pub records: Arc<RecordOps>,
     pub consumers: Arc<ConsumerOps>,
     pub queues: Arc<QueueOps>,
+    pub http_transactions: Arc<HttpTransactionOps>,
     pub mirrors: Arc<MirrorOps>,
     pub backup: Arc<BackupOps>,
     pub cluster: Arc<ClusterOps>,
@@ -244,6 +246,7 @@ impl Ops {
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             sticky: Arc::default(),
             slow_reads: Arc::default(),
+            followers: Arc::default(),
         });
         let consumers = Arc::new(ConsumerOps {
             metadata: Arc::clone(&metadata),
@@ -276,6 +279,14 @@ impl Ops {
             long_polls: Arc::default(),
             unrelated_counts: Arc::default(),
             share_sessions: Arc::new(ShareSessions::new(requests.share_sessions_max).into()),
+        });
+        let http_transactions = Arc::new(HttpTransactionOps {
+            metadata: Arc::clone(&metadata),
+            authorizer: Arc::clone(&authorizer),
+            forwarder: Arc::clone(&forwarder),
+            transactions: Arc::clone(&transactions),
+            records: Arc::clone(&records),
+            consumers: Arc::clone(&consumers),
         });
         let backup = Arc::new(BackupOps {
             metadata: Arc::clone(&metadata),
@@ -349,6 +360,7 @@ impl Ops {
             records,
             consumers,
             queues,
+            http_transactions,
             mirrors,
             backup,
             cluster,

@@ -21,11 +21,11 @@ use ring::digest;
 use tokio::time::Instant;
 use tower::util::MapRequestLayer;
 use trimaran_api::{ApiError, paths};
-use trimaran_broker_ops::App;
 use trimaran_broker_ops::security::ListenerSecurity;
 use trimaran_broker_ops::security::authentication::{
     CERTIFICATE_MECHANISM, HttpScheme, Login, LoginClient, LoginError, NO_MECHANISM, UserConnection,
 };
+use trimaran_broker_ops::{App, TokenScope};
 use trimaran_security::{Principal, Secret, secrets_equal};
 use trimaran_transport::Peer;
 
@@ -56,6 +56,7 @@ pub(super) struct Identity {
     /// When the client's token expires, which ends a streamed response.
     expires_at: Option<Instant>,
     lacks_login: bool,
+    token: Option<Arc<TokenScope>>,
 }
 
 impl Identity {
@@ -68,6 +69,10 @@ impl Identity {
         let unknown = || ApiError::new(UNAUTHORIZED, "the request has not been authenticated");
         let identity = identity.ok_or_else(unknown)?;
         Ok((identity.principal.clone(), identity.listener_name.clone()))
+    }
+
+    pub(super) fn token(&self) -> Option<Arc<TokenScope>> {
+        self.token.clone()
     }
 
     pub(super) const fn is_on_client_listener(&self) -> bool {
@@ -98,6 +103,7 @@ pub(crate) fn anonymous_routes<S: Clone + Send + Sync + 'static>(routes: Router<
             listener_name: None,
             expires_at: None,
             lacks_login: false,
+            token: None,
         });
         request
     }))
@@ -279,6 +285,16 @@ impl Authenticator<'_> {
             listener_name: Some(Arc::clone(&self.listener.name)),
             expires_at: lifetime.map(|lifetime| Instant::now() + lifetime),
             lacks_login: false,
+            token: None,
+        }
+    }
+
+    /// Returns the identity of the holder of a scoped token. The operations enforce its expiry.
+    pub(super) fn token_identity(self, token: Arc<TokenScope>) -> Identity {
+        Identity {
+            principal: token.grant.issuer.clone(),
+            token: Some(token),
+            ..self.identity(None)
         }
     }
 
@@ -309,7 +325,7 @@ impl Authenticator<'_> {
         self.respond(&ApiError::new(UNAUTHORIZED, message), false)
     }
 
-    fn rejection(self, error: LoginError) -> Box<Response> {
+    pub(super) fn rejection(self, error: LoginError) -> Box<Response> {
         let message = format!("authentication failed: {}", error.client_message());
         let is_bad_token = matches!(error, LoginError::Token(_));
         let error = match error {

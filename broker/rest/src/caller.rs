@@ -71,6 +71,7 @@ pub(super) fn request_context(
     Ok(RequestContext {
         principal,
         listener_name,
+        token: request.extensions.get().and_then(Identity::token),
         ..RequestContext::new(ClientListener::Http, connection, timeout)
     })
 }

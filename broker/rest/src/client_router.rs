@@ -75,6 +75,7 @@ fn routes(
         .merge(crate::maintenance::routes())
         .merge(crate::mirrors::routes())
         .merge(crate::backup::routes())
+        .merge(crate::native::routes())
         .merge(search::routes())
         .merge(queues::routes())
         .merge(security::routes())

@@ -3,7 +3,7 @@
 //! Every request is authenticated first, whichever path it then takes.
 //!
 //! The router passes each request through several middleware layers, each of which allocates. For a
-//! small record that costs more than the write itself, so `POST /topics/{topic}` bypasses the
+//! small record that costs more than the write itself, so a `POST` to a topic bypasses the
 //! router. It calls the same handler, which identifies the caller and invokes the operation, so it
 //! skips no check. A produce request that needs any special handling still goes through the router.
 
@@ -21,15 +21,16 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use tower::Service as TowerService;
-use trimaran_api::headers;
+use trimaran_api::{headers, paths};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::security::ListenerSecurity;
 use trimaran_security::quota::QuotaKind;
+use trimaran_security::tokens::TokenId;
 
 use super::authentication::{Authenticator, Identity, abort_stream_at, is_open};
 use super::content_type::set_v2_error_content_type;
 use super::memory::{self, ResponseKind};
-use super::{RestCompat, console, request_body, usage, v2};
+use super::{RestCompat, console, native, request_body, scoped_tokens, usage, v2};
 use crate::content_type::accepted_format;
 use crate::metrics::RequestTimer;
 
@@ -82,10 +83,14 @@ impl ClientRoutes {
     }
 
     /// Verifies the request's credentials, and serves it if they are valid.
-    async fn log_in_and_serve(mut self, request: Request<Body>) -> Result<Response, Infallible> {
+    async fn log_in_and_serve(
+        mut self,
+        request: Request<Body>,
+        token: Option<TokenId>,
+    ) -> Result<Response, Infallible> {
         let (head, body) = request.into_parts();
         let timer = RequestTimer::start(&head);
-        match self.admit_and_log_in(&head).await {
+        match self.admit_and_log_in(&head, token).await {
             Ok(identity) => self.serve(Request::from_parts(head, body), identity).await,
             Err((route, response)) => {
                 request_body::discard(body);
@@ -100,12 +105,16 @@ impl ClientRoutes {
     async fn admit_and_log_in(
         &self,
         request: &Parts,
+        token: Option<TokenId>,
     ) -> Result<Identity, (&'static str, Box<Response>)> {
         if let Some(ops) = self.listener.app.ops().filter(|_| !is_open(request)) {
             let admitted = usage::admit_connection(ops, request).await;
             admitted.map_err(|response| (THROTTLED, response))?;
         }
-        let identity = self.authenticator().log_in(request).await;
+        let identity = match token.filter(|_| !is_open(request)) {
+            Some(token) => self.authenticator().log_in_with_token(request, token).await,
+            None => self.authenticator().log_in(request).await,
+        };
         identity.map_err(|mut response| {
             console::suppress_login_dialog(&request.headers, response.headers_mut());
             (UNAUTHENTICATED, response)
@@ -159,6 +168,14 @@ impl ClientRoutes {
                 Ok(memory::serve(&listener.app, principal, ResponseKind::Outcome, response).await)
             });
         }
+        if request.method() == Method::POST
+            && native::records_topic(request.uri().path()).is_some_and(is_plain_topic)
+        {
+            return Box::pin(async move {
+                let response = pin!(post(&listener.app, request));
+                Ok(memory::serve(&listener.app, principal, ResponseKind::Outcome, response).await)
+            });
+        }
         let kind = match usage::byte_quota(request.method(), request.uri().path()) {
             Some(QuotaKind::ConsumerByteRate) => ResponseKind::Records,
             _ if request.method().is_safe() => ResponseKind::Repeatable,
@@ -197,11 +214,27 @@ async fn produce(listener: &ListenerState, request: Request<Body>) -> Response {
     response
 }
 
+/// Serves a write of the native API without the router.
+async fn post(app: &App, request: Request<Body>) -> Response {
+    let (head, body) = request.into_parts();
+    let timer = RequestTimer::start(&head);
+    let topic = native::records_topic(head.uri.path()).unwrap_or_default();
+    let response = native::post_records(app, topic, &head, body)
+        .await
+        .into_response();
+    timer.finish(app, paths::RECORDS, &response);
+    response
+}
+
 /// Returns the topic name of a `/topics/{topic}` path, if it contains no escapes.
 fn plain_topic(path: &str) -> Option<&str> {
-    let topic = path.strip_prefix("/topics/")?;
+    path.strip_prefix("/topics/")
+        .filter(|topic| is_plain_topic(topic))
+}
+
+fn is_plain_topic(topic: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
-    (!topic.is_empty() && topic.bytes().all(is_plain)).then_some(topic)
+    !topic.is_empty() && topic.bytes().all(is_plain)
 }
 
 impl TowerService<Request<Body>> for ClientRoutes {
@@ -213,10 +246,22 @@ impl TowerService<Request<Body>> for ClientRoutes {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        match self.authenticator().known_identity(&request) {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let token = scoped_tokens::take_token(&mut request);
+        let is_event_source = native::is_event_source(&request);
+        let response = match self
+            .authenticator()
+            .known_identity(&request)
+            .filter(|_| token.is_none())
+        {
             Some(identity) => self.serve(request, identity),
-            None => Box::pin(self.clone().log_in_and_serve(request)),
+            None => Box::pin(self.clone().log_in_and_serve(request, token)),
+        };
+        match is_event_source {
+            true => response
+                .map(|result| result.map(native::error_as_event))
+                .boxed(),
+            false => response,
         }
     }
 }

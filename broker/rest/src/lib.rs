@@ -5,6 +5,7 @@
 //!
 //! The handlers:
 //!
+//! - `native` posts and follows records, and commits transactions.
 //! - `v2` and `v3` implement those versions of the Kafka REST API.
 //! - `schemas` implements Confluent's Schema Registry API.
 //! - `queues` and `group_settings` serve the routes under `/v1/queues`.
@@ -17,7 +18,7 @@
 //!
 //! What the handlers share:
 //!
-//! - `authentication` identifies the client before any handler runs.
+//! - `authentication` identifies the client before any handler runs, and `scoped_tokens` the holder of a token.
 //! - `caller` extracts the request's context, and gives access to the operations.
 //! - `params` and `request_body` read the request, and `content_type` negotiates its media types.
 //! - `record_stream` frames streamed records, and `error` converts errors into responses.
@@ -42,12 +43,14 @@ mod maintenance;
 mod memory;
 mod metrics;
 mod mirrors;
+mod native;
 mod openapi;
 mod params;
 mod queues;
 mod record_stream;
 mod request_body;
 mod schemas;
+mod scoped_tokens;
 mod search;
 mod security;
 mod summary;

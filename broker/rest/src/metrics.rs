@@ -12,6 +12,7 @@ use trimaran_broker_ops::notable::SLOW;
 use trimaran_broker_ops::{App, RequestContext};
 use trimaran_security::Principal;
 use trimaran_security::quota::QuotaKind;
+use trimaran_security::tokens::hide_tokens;
 use trimaran_transport::Peer;
 
 use crate::authentication::Identity;
@@ -70,7 +71,7 @@ impl RequestTimer {
         let (notable, method, path) = (
             &metrics.traffic.notable,
             self.method.as_str(),
-            self.uri.path(),
+            &*hide_tokens(self.uri.path()),
         );
         if is_error {
             let body = response.extensions().get::<Box<ErrorBody>>();
@@ -83,9 +84,11 @@ impl RequestTimer {
                 method,
                 path,
                 Some(error),
-                body.map(|it| it.message.as_str())
-                    .or(status.canonical_reason())
-                    .unwrap_or_default(),
+                &hide_tokens(
+                    body.map(|it| it.message.as_str())
+                        .or(status.canonical_reason())
+                        .unwrap_or_default(),
+                ),
             );
         } else if route != paths::METADATA_LOG
             && byte_quota(&self.method, path) != Some(QuotaKind::ConsumerByteRate)

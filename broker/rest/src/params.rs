@@ -80,7 +80,7 @@ pub(super) struct PathParams {
     pub(super) user: String,
     pub(super) subject: String,
     pub(super) version: String,
-    /// The id of a schema.
+    /// The id of a schema or a token.
     pub(super) id: String,
     pub(super) guid: String,
     /// The name of a setting or a mirror.
@@ -110,7 +110,7 @@ impl<S: Send + Sync> FromRequestParts<S> for PathParams {
                 "user" => &mut path.user,
                 "subject" | "context" => &mut path.subject,
                 "version" => &mut path.version,
-                "id" => &mut path.id,
+                "id" | "token_id" => &mut path.id,
                 "guid" => &mut path.guid,
                 "name" | "mirror" => &mut path.name,
                 "path" => &mut path.remainder,

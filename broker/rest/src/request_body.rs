@@ -1,4 +1,4 @@
-//! Reads request bodies, which are text.
+//! Reads request bodies, which are text except in the native API.
 //!
 //! [`TextBody`] converts a body to UTF-8 as it arrives. [`read`] also buffers it, subject to a size
 //! limit, the memory budget and a timeout.
@@ -12,6 +12,7 @@ use axum::body::{Body, HttpBody};
 use axum::http::{HeaderMap, HeaderValue, header};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
+use http_body_util::combinators::MapErr;
 use hyper::body::Frame;
 use trimaran_api::ApiError;
 use trimaran_broker_ops::{App, ByteBudget, ByteShare};
@@ -35,6 +36,14 @@ pub(super) struct BufferedBody {
 }
 
 impl BufferedBody {
+    /// Replaces the bytes with their decoded form, and charges the growth to the budget.
+    pub(super) fn replace(&mut self, decoded: Bytes, bytes_max: usize) -> Result<(), ApiError> {
+        let growth = decoded.len().saturating_sub(self.bytes.len());
+        charge_budget(&mut self.share, self.bytes.len(), growth, bytes_max)?;
+        self.bytes = decoded;
+        Ok(())
+    }
+
     /// Splits the body into its bytes and its budget share, so that the share can cover data
     /// derived from the bytes.
     pub(super) fn into_parts(self) -> (Bytes, ByteShare) {
@@ -61,23 +70,63 @@ pub(super) async fn read_up_to(
     headers: &HeaderMap,
     body: Body,
 ) -> Result<BufferedBody, ApiError> {
-    // A retry could never succeed for a body that exceeds the whole budget.
-    let bytes_max = bytes_max.min(budget.bytes_max().max(REQUEST_BODY_BYTES_MAX));
     if let Err(error) = check_content_encoding(headers) {
         discard(body);
         return Err(error);
     }
+    buffer(bytes_max, budget, headers, TextBody::new(headers, body)?).await
+}
+
+/// Reads a body like [`read_up_to`], but leaves its bytes unchanged.
+pub(super) fn read_unchanged(
+    bytes_max: usize,
+    budget: &Arc<ByteBudget>,
+    headers: &HeaderMap,
+    body: Body,
+) -> impl Future<Output = Result<BufferedBody, ApiError>> {
+    buffer(bytes_max, budget, headers, body.map_err(into_api_error))
+}
+
+/// Returns the size limit of a body. A retry could never succeed for one that exceeds the whole budget.
+pub(super) fn limit_within(budget: &ByteBudget, bytes_max: usize) -> usize {
+    bytes_max.min(budget.bytes_max().max(REQUEST_BODY_BYTES_MAX))
+}
+
+/// A body whose chunks are being buffered.
+trait Chunks: HttpBody<Data = Bytes, Error = ApiError> + Unpin {
+    /// Returns the unread remainder of the original body.
+    fn into_unread(self) -> Body;
+}
+
+impl Chunks for TextBody {
+    fn into_unread(self) -> Body {
+        self.body
+    }
+}
+
+impl<F: FnMut(axum::Error) -> ApiError> Chunks for MapErr<Body, F> {
+    fn into_unread(self) -> Body {
+        self.into_inner()
+    }
+}
+
+async fn buffer(
+    bytes_max: usize,
+    budget: &Arc<ByteBudget>,
+    headers: &HeaderMap,
+    mut text: impl Chunks,
+) -> Result<BufferedBody, ApiError> {
+    let bytes_max = limit_within(budget, bytes_max);
     if declared_bytes(headers).is_some_and(|bytes| bytes > bytes_max as u64) {
-        discard(body);
+        discard(text.into_unread());
         return Err(too_large(bytes_max));
     }
     let mut share = budget.share();
-    let mut text = TextBody::new(headers, body)?;
     let reading = collect(&mut share, &mut text, bytes_max);
     match tokio::time::timeout(READ_TIMEOUT, reading).await {
         Ok(Ok(bytes)) => Ok(BufferedBody { bytes, share }),
         Ok(Err(error)) => {
-            discard(text.into_inner());
+            discard(text.into_unread());
             Err(error)
         }
         Err(_) => {
@@ -90,7 +139,7 @@ pub(super) async fn read_up_to(
 
 async fn collect(
     share: &mut ByteShare,
-    text: &mut TextBody,
+    text: &mut impl Chunks,
     bytes_max: usize,
 ) -> Result<Bytes, ApiError> {
     // Charge the budget as bytes arrive, not up front, because the declared length cannot be
@@ -112,7 +161,7 @@ async fn collect(
     Ok(buffer.freeze())
 }
 
-async fn next_chunk(text: &mut TextBody) -> Result<Option<Bytes>, ApiError> {
+async fn next_chunk(text: &mut impl Chunks) -> Result<Option<Bytes>, ApiError> {
     let frame = text.frame().await.transpose()?;
     Ok(frame.and_then(|frame| frame.into_data().ok()))
 }
@@ -221,11 +270,6 @@ impl TextBody {
                 Err(api_error)
             }
         }
-    }
-
-    /// Returns the unread remainder of the original body.
-    pub(super) fn into_inner(self) -> Body {
-        self.body
     }
 }
 

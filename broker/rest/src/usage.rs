@@ -27,7 +27,7 @@ use super::authentication::Identity;
 use super::caller::request_context;
 use super::params::idempotency_key;
 use super::record_stream::StreamFormat;
-use super::request_body;
+use super::{native, request_body};
 
 /// How often a paused stream checks whether its quota has changed.
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -67,7 +67,9 @@ pub(super) fn list_client(ops: &Ops, request: &Parts) {
 /// Returns whether the request may open a stream of records that has no predetermined end.
 pub(super) fn is_unbounded_stream(request: &Parts) -> bool {
     let path = request.uri.path();
-    if request.method == Method::POST {
+    if native::records_topic(path).is_some() {
+        request.method != Method::POST && StreamFormat::from_accept(&request.headers).is_some()
+    } else if request.method == Method::POST {
         is_records_path(path) && !request.headers.contains_key(header::CONTENT_LENGTH)
     } else {
         path.starts_with("/consumers/") && StreamFormat::from_accept(&request.headers).is_some()
@@ -75,7 +77,7 @@ pub(super) fn is_unbounded_stream(request: &Parts) -> bool {
 }
 
 fn is_records_path(path: &str) -> bool {
-    path.trim_end_matches('/').ends_with("/records")
+    path.trim_end_matches('/').ends_with("/records") && native::records_topic(path).is_none()
 }
 
 /// Passes the request to `serve` unless its client is over a quota, and counts what it uses.
@@ -166,6 +168,9 @@ pub(super) fn byte_quota(method: &Method, path: &str) -> Option<QuotaKind> {
     let segments: Vec<&str> = path.trim_end_matches('/').split('/').skip(1).collect();
     let is_post = method == Method::POST;
     match segments[..] {
+        ["v1", "topics", _, "records"] | ["v1", "transactions"] if is_post => {
+            Some(QuotaKind::ProducerByteRate)
+        }
         ["topics", _]
         | ["topics", _, "partitions", _]
         | [
@@ -177,7 +182,7 @@ pub(super) fn byte_quota(method: &Method, path: &str) -> Option<QuotaKind> {
             "records" | "records:batch",
         ] => is_post.then_some(QuotaKind::ProducerByteRate),
         ["topics", _, "partitions", _, "records" | "messages"]
-        | ["v1", "topics", _, "search"]
+        | ["v1", "topics", _, "search" | "records"]
         | ["v1", "queues", _, "receive"]
         | ["consumers", _, "instances", _, "records"]
         | ["consumers", _, "instances", _, "topics", _] => Some(QuotaKind::ConsumerByteRate),

@@ -55,6 +55,7 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
             Some(value) => format!("quota of {}: {}={}", quota.entity, quota.kind, value.get()),
             None => format!("quota of {}: {} removed", quota.entity, quota.kind),
         },
+        MetadataRecord::ScopedToken(token) => scoped_token(token),
         MetadataRecord::Schema(created) => schema(created),
         MetadataRecord::SubjectVersion(added) => subject_version(added),
         MetadataRecord::DeleteSubjectVersions(deleted) => deleted_versions(deleted),
@@ -359,6 +360,13 @@ fn setting(config: &Config) -> String {
 
 fn leader(leader: Option<BrokerId>) -> String {
     leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string())
+}
+
+fn scoped_token(token: &trimaran_metadata::record::ScopedToken) -> String {
+    match &token.grant {
+        Some(grant) => format!("token {} issued by {:?}", token.id, grant.issuer),
+        None => format!("token {} removed", token.id),
+    }
 }
 
 #[cfg(test)]

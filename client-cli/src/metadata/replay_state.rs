@@ -102,6 +102,7 @@ impl ReplayState {
             | MetadataRecord::UserScramCredential(_)
             | MetadataRecord::RemoveUserScramCredential(_)
             | MetadataRecord::ClientQuota(_)
+            | MetadataRecord::ScopedToken(_)
             | MetadataRecord::DeleteSubjectVersions(_)
             | MetadataRecord::RetiredSchemaId(_)
             | MetadataRecord::Schema(_)

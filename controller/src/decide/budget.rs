@@ -122,6 +122,7 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
             (0, 0, record.name.len() + 2 * (credential.salt.len() + keys))
         }
         MetadataRecord::RemoveUserScramCredential(record) => (0, 0, record.name.len()),
+        MetadataRecord::ScopedToken(record) => (0, 0, token_text_bytes(record)),
         MetadataRecord::ClientQuota(record) => (0, 0, entity_name_bytes(&record.entity)),
         MetadataRecord::Schema(record) => (
             0,
@@ -266,4 +267,11 @@ fn change_bytes_max(change: &PartitionChange) -> usize {
     .sum();
     let directories = change.directories.as_ref().map_or(0, Vec::len);
     FIXED_BYTES_MAX + brokers * BROKER_BYTES_MAX + directories * ID_BYTES_MAX
+}
+
+fn token_text_bytes(record: &trimaran_metadata::record::ScopedToken) -> usize {
+    let grant_bytes = record.grant.as_ref().map_or(0, |grant| {
+        grant.issuer.as_str().len() + grant.topic.len() + grant.key.as_ref().map_or(0, String::len)
+    });
+    record.id.0.len() + grant_bytes
 }

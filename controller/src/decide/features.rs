@@ -203,6 +203,7 @@ fn downgrade_records(
             topic.name
         )));
     }
+    check_no_tokens(view, to)?;
     if to < MetadataVersion::V9 && view.schemas.uses_contexts_or_options() {
         return Err(update_failed(format!(
             "metadata.version {to} cannot store the schema registry's contexts, or configuration other \
@@ -269,6 +270,16 @@ fn check_no_protection(view: &MetadataImage, to: MetadataVersion) -> Result<(), 
             "metadata.version {to} does not support {setting}; unset it before the downgrade"
         )))
     })
+}
+
+/// Rejects a downgrade that would drop scoped tokens.
+fn check_no_tokens(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
+    if to >= MetadataVersion::V11 || view.tokens.is_empty() {
+        return Ok(());
+    }
+    Err(update_failed(format!(
+        "metadata.version {to} cannot store scoped tokens (trimaran token list); revoke them before the downgrade"
+    )))
 }
 
 /// Rejects the downgrade while a group has settings.

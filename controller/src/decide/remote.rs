@@ -115,7 +115,9 @@ fn restore_topic(
 /// cluster of another size keeps its defaults. Skips what an interrupted restore has added.
 fn restore_records(view: &MetadataImage, records: &[MetadataRecord]) -> Records {
     let conflict = |message: String| DecisionError::new(KafkaError::InvalidRequest, message);
-    let existing = trimaran_metadata::portable_records(view);
+    let mut existing = trimaran_metadata::portable_records(view);
+    // There can be many tokens, and adding one again changes nothing.
+    existing.retain(|record| !matches!(record, MetadataRecord::ScopedToken(_)));
     let mut added = Vec::new();
     for record in records {
         if !is_portable(record) {

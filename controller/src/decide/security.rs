@@ -1,18 +1,20 @@
-//! [`change_security`]: creates and deletes ACLs, SCRAM credentials and client quotas.
+//! [`change_security`]: creates and deletes ACLs, SCRAM credentials, client quotas and scoped tokens.
 //!
 //! A request is applied completely or not at all. A part that the image already reflects yields no
 //! record, so a caller may repeat a request whose outcome is unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use trimaran_api::controller::{QuotaChange, SecurityChanges, UserChange};
+use trimaran_api::controller::{QuotaChange, SecurityChanges, TokenChange, UserChange};
 use trimaran_metadata::record::{
     AccessControlEntry, ClientQuota, RemoveAccessControlEntry, RemoveUserScramCredential,
-    UserScramCredential,
+    ScopedToken, UserScramCredential,
 };
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_security::acl::{Acl, AclFilter, PatternFilter, ResourceType};
 use trimaran_security::quota::QuotaKind;
+use trimaran_security::tokens::{TokenGrant, TokenId};
 use trimaran_security::users::{ITERATIONS, ScramCredential, ScramMechanism};
 use trimaran_types::KafkaError;
 
@@ -26,6 +28,11 @@ const USER_NAME_BYTES_MAX: usize = 4_096;
 const SALT_BYTES_MAX: usize = 1_024;
 /// The maximum number of ACLs and filters, users, or quota entities in one request.
 const REQUEST_ITEMS_MAX: usize = 20_000;
+/// The maximum numbers of scoped tokens in the cluster, and of one issuer.
+const TOKENS_MAX: usize = 200_000;
+const ISSUER_TOKENS_MAX: usize = 50_000;
+/// The maximum number of expired tokens that a new one removes.
+const EXPIRED_TOKENS_MAX: usize = 10_000;
 
 /// The limits on the size of the image, and on the work for one request.
 #[derive(Debug, Clone, Copy)]
@@ -79,6 +86,9 @@ fn change_security_within(
     draft.change_acls(&deleted, &changes.create_acls)?;
     draft.change_users(&changes.users)?;
     draft.change_quotas(&changes.quotas)?;
+    if let Some(change) = &changes.token {
+        draft.change_token(change)?;
+    }
     check_growth(view, &draft.image, limits)?;
     Ok(Decision {
         records: draft.records,
@@ -132,12 +142,6 @@ impl Draft {
             if change.only_if_absent && self.image.users.get(name).is_some() {
                 continue;
             }
-            for &mechanism in &change.deletions {
-                if self.image.users.remove(name, mechanism) {
-                    let name = name.clone();
-                    self.push(RemoveUserScramCredential { name, mechanism })?;
-                }
-            }
             for (mechanism, credential) in &change.upserts {
                 if self.image.users.credential(name, *mechanism) != Some(credential) {
                     self.image
@@ -150,8 +154,58 @@ impl Draft {
                     })?;
                 }
             }
+            // The deletions come last, because the removal of the last credential revokes the user's tokens.
+            for &mechanism in &change.deletions {
+                if self.image.users.remove(name, mechanism) {
+                    let name = name.clone();
+                    self.push(RemoveUserScramCredential { name, mechanism })?;
+                }
+            }
         }
         Ok(())
+    }
+
+    fn change_token(&mut self, change: &TokenChange) -> Result<(), DecisionError> {
+        require_level(&self.image, MetadataVersion::V11, "scoped tokens")?;
+        let (id, grant, is_issuer_a_user) = match change {
+            TokenChange::Revoke(id) => return self.set_token(id, None),
+            TokenChange::Issue {
+                id,
+                grant,
+                is_issuer_a_user,
+            } => (id, grant, *is_issuer_a_user),
+        };
+        if is_issuer_a_user && self.image.users.get(grant.issuer.name()).is_none() {
+            return Err(invalid_request("the token's issuer has been deleted"));
+        }
+        let before = self.image.tokens.clone();
+        for expired in before.expired(grant.issued_at).take(EXPIRED_TOKENS_MAX) {
+            self.set_token(expired, None)?;
+        }
+        self.set_token(id, Some(Arc::new(grant.clone())))?;
+        let tokens = &self.image.tokens;
+        if tokens.len() > TOKENS_MAX || tokens.issued_by(&grant.issuer).len() > ISSUER_TOKENS_MAX {
+            let message = format!(
+                "an issuer may have {ISSUER_TOKENS_MAX} tokens, and the cluster {TOKENS_MAX}; revoke unused tokens, or issue them for a shorter time"
+            );
+            return Err(DecisionError::new(KafkaError::PolicyViolation, message));
+        }
+        Ok(())
+    }
+
+    fn set_token(
+        &mut self,
+        id: &TokenId,
+        grant: Option<Arc<TokenGrant>>,
+    ) -> Result<(), DecisionError> {
+        if self.image.tokens.get(id) == grant.as_ref() {
+            return Ok(());
+        }
+        self.image.tokens.set(id, grant.clone());
+        self.push(ScopedToken {
+            id: id.clone(),
+            grant,
+        })
     }
 
     fn change_quotas(&mut self, changes: &[QuotaChange]) -> Result<(), DecisionError> {

@@ -203,6 +203,14 @@ pub const END_HANGING_TRANSACTION: &str = "/v1/hanging-transactions/end";
 /// `POST` scans a topic for the records that match filters.
 pub const SEARCH: &str = "/v1/topics/{topic}/search";
 
+/// `POST` stores records, and `GET` reads them from a cursor.
+pub const RECORDS: &str = "/v1/topics/{topic}/records";
+/// `POST` writes records and commits a consumer's progress atomically.
+pub const TRANSACTIONS: &str = "/v1/transactions";
+/// `GET` lists the scoped tokens, and `POST` issues one.
+pub const TOKENS: &str = "/v1/tokens";
+/// `DELETE` revokes a scoped token.
+pub const TOKEN: &str = "/v1/tokens/{token_id}";
 /// `GET` lists the queues.
 pub const QUEUES: &str = "/v1/queues";
 /// `GET` describes a queue, and `DELETE` deletes it.

@@ -73,7 +73,8 @@ pub use description::{GroupDescription, GroupKind, GroupState, MemberDescription
 pub use error::GroupError;
 pub use http_consumer::{
     Checkpoint, CheckpointDue, CheckpointScope, ConsumerProgress, DeliveryId, DeliveryRanges,
-    DeliveryVerdict, OffsetsByPartition, ReadAttempt, ReadError, ReadKind, UnknownDeliveries,
+    DeliveryVerdict, OffsetsByPartition, PollConflict, ReadAttempt, ReadError, ReadKind,
+    UnknownDeliveries,
 };
 pub use ids::{GroupId, InstanceId, InvalidId, MemberId, TransactionalId};
 pub use member_epoch::MemberEpoch;
@@ -89,6 +90,7 @@ pub use share::{
 pub use skipped_record::SkippedRecord;
 pub use subscription::{Subscription, TopicPattern, VisibleTopics};
 pub use transactions::{
-    EndTransaction, Initialize, PendingMarkers, ProducerIdentity, Transaction, TransactionDecision,
-    TransactionError, TransactionSettings, TransactionState, TransactionVersion, Transactions,
+    EndTransaction, Initialize, OutcomeKey, Outcomes, PendingMarkers, ProducerIdentity,
+    StoredOutcome, Transaction, TransactionDecision, TransactionError, TransactionSettings,
+    TransactionState, TransactionVersion, Transactions,
 };

@@ -21,6 +21,11 @@ pub(crate) struct OpenTransaction {
 }
 
 impl OpenTransaction {
+    /// Returns the offsets that a commit would store.
+    pub(crate) fn offsets(&self) -> impl Iterator<Item = (&OffsetKey, &CommittedOffset)> {
+        self.offsets.iter().map(|(key, (_, offset))| (key, offset))
+    }
+
     /// Returns the topic of each offset.
     pub(crate) fn topic_ids(&self) -> impl Iterator<Item = TopicId> {
         self.offsets

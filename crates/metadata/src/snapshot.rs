@@ -13,7 +13,7 @@ use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRe
 use crate::record::{
     AccessControlEntry, ClientQuota, Config, ConfigResourceType, DecodedRecord, FeatureLevel,
     LogDirectories, MetadataRecord, Partition, ProducerIds, PurgeBackup, RegisterBroker,
-    RemotePartition, Topic, UserScramCredential,
+    RemotePartition, ScopedToken, Topic, UserScramCredential,
 };
 use crate::replay::InvalidRecord;
 use crate::snapshot_replay::SnapshotReplay;
@@ -194,6 +194,7 @@ pub fn has_same_catalog(left: &MetadataImage, right: &MetadataImage) -> bool {
     left.acls == right.acls
         && left.users == right.users
         && left.quotas == right.quotas
+        && left.tokens == right.tokens
         && left.schemas == right.schemas
         && left.configs.groups_map() == right.configs.groups_map()
 }
@@ -233,6 +234,7 @@ pub fn record_class(record: &MetadataRecord) -> RecordClass {
         R::AccessControlEntry(_)
         | R::UserScramCredential(_)
         | R::ClientQuota(_)
+        | R::ScopedToken(_)
         | R::Schema(_)
         | R::RetiredSchemaId(_)
         | R::SchemaOptions(_)
@@ -397,6 +399,12 @@ fn append_security_records(image: &MetadataImage, records: &mut Vec<MetadataReco
             })
         }));
     }
+    records.extend(image.tokens.iter().map(|(id, grant)| {
+        MetadataRecord::from(ScopedToken {
+            id: id.clone(),
+            grant: Some(grant.clone()),
+        })
+    }));
     for (entity, values) in image.quotas.iter() {
         records.extend(values.iter().map(|(kind, value)| {
             MetadataRecord::from(ClientQuota {

@@ -7,6 +7,7 @@
 //!   the owner of a certificate.
 //! - [`scram_login`] is the client's side of SCRAM, and [`NodeTrust`] says which users are nodes.
 //! - [`acl`] decides what a principal may do, with Kafka's semantics.
+//! - [`tokens`] holds the scoped tokens, with which a principal delegates a part of that.
 //! - [`quota`] finds the limits of a client, and measures its rates against them.
 //! - [`LiteralJson`] deserialises untrusted JSON of any shape.
 
@@ -23,6 +24,7 @@ pub mod sasl;
 pub mod scram;
 pub mod scram_login;
 mod secret;
+pub mod tokens;
 pub mod users;
 
 pub use literal_json::LiteralJson;

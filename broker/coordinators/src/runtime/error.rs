@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use trimaran_coordinator::{GroupError, TransactionError, UnknownDeliveries};
+use trimaran_coordinator::{GroupError, PollConflict, TransactionError, UnknownDeliveries};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::{KafkaError, TopicPartition};
 
@@ -120,6 +120,20 @@ pub enum CoordinationError {
          committed offsets; seek in every partition, or open the stream without an event id"
     )]
     CannotResume,
+    /// A transaction cannot commit the consumer's poll.
+    #[error("{0}; nothing was written: discard the outputs, and poll with ?token=start")]
+    PollConflict(#[from] PollConflict),
+    /// A transaction names a consumer that also commits without one.
+    #[error("a transaction needs a consumer that was created with auto.commit.enable=false")]
+    CommitsAutomatically,
+    /// A transaction must wait for the outcome of another, which has offsets of the same partitions.
+    #[error("an earlier transaction with offsets of this group has not ended yet; try again")]
+    PendingOffsets,
+    /// The coordinator has reached its limit of running or remembered HTTP transactions.
+    #[error(
+        "the cluster has too many running or recent transactions; try again in a moment, and send larger ones"
+    )]
+    TooManyTransactions,
     /// The partition is not assigned to the consumer.
     #[error(
         "No current assignment for partition {partition}: another member of the group has it, or it \
@@ -151,7 +165,10 @@ impl CoordinationError {
     /// Returns the corresponding Kafka error.
     pub fn kafka_error(&self) -> KafkaError {
         match self {
-            Self::UnknownDeliveries(_) => KafkaError::IllegalGeneration,
+            Self::UnknownDeliveries(_) | Self::PollConflict(_) => KafkaError::IllegalGeneration,
+            Self::CommitsAutomatically => KafkaError::InvalidRequest,
+            Self::PendingOffsets => KafkaError::CoordinatorLoadInProgress,
+            Self::TooManyTransactions => KafkaError::ThrottlingQuotaExceeded,
             Self::Group(error) => error.kafka_error(),
             Self::Transaction(error) => error.kafka_error(),
             Self::NotCoordinator => KafkaError::NotCoordinator,

@@ -6,10 +6,11 @@
 //! markers are written to every partition of a transaction.
 //!
 //! Reading order: `shard` (the transactional ids of one partition), `requests`, `markers`,
-//! `verification`, `connection_order`, `commit_hold`.
+//! `verification`, `connection_order`, `commit_hold`, `http`.
 
 mod commit_hold;
 mod connection_order;
+mod http;
 mod markers;
 mod metrics;
 mod requests;
@@ -19,6 +20,10 @@ mod verification;
 use crate::runtime;
 
 pub use connection_order::ConnectionId;
+pub use http::{
+    BeginHttpTransaction, CheckHttpMarkers, EndHttpTransaction, HTTP_ID_PREFIX, HttpAttempt,
+    HttpTransaction,
+};
 pub use markers::MarkerSender;
 pub use metrics::TransactionMetrics;
 pub use requests::{

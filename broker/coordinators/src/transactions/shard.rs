@@ -5,13 +5,15 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 use trimaran_coordinator::{
-    PendingMarkers, TransactionDecision, TransactionSettings, TransactionState, Transactions,
+    OutcomeKey, PendingMarkers, TransactionDecision, TransactionSettings, TransactionState,
+    Transactions,
 };
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{LeaderEpoch, MonotonicTime, Timestamp};
 
 use super::commit_hold::CommitHold;
 use super::connection_order::{ConnectionId, ConnectionOrder};
+use super::http::{HTTP_ID_PREFIX, HttpTransactions};
 use super::markers::MarkerSender;
 use super::metrics::{OutcomeCounts, TransactionCounts};
 use crate::runtime::{
@@ -66,12 +68,13 @@ pub struct TransactionShard {
     pub(super) transactions: Transactions,
     pub(super) connections: ConnectionOrder,
     pub(super) commit_hold: CommitHold,
+    pub(super) http: HttpTransactions,
     /// An id greater than that of every connection that was open before this state began to load.
     /// It also distinguishes this state from earlier loads of the partition.
     pub(super) load_start: ConnectionId,
     now: MonotonicTime,
     pub(super) wall_time: Timestamp,
-    pending_writes: Vec<PendingWrite>,
+    pub(super) pending_writes: Vec<PendingWrite>,
     /// The markers to write once the current round is committed.
     pending_markers: Vec<PendingMarkers>,
     /// The outcomes of the current round. Transactions prepared by an earlier coordinator are
@@ -104,10 +107,15 @@ impl CoordinatedState for TransactionShard {
             markers,
             counts,
         } = context.shared;
+        let topic = context.image.topics.get(context.partition.topic_id);
         Self {
             transactions: Transactions::new(config.transactions.clone()),
             connections: ConnectionOrder::default(),
             commit_hold: CommitHold::default(),
+            http: HttpTransactions::new(
+                context.partition.partition,
+                topic.map_or(0, |topic| topic.partition_count()),
+            ),
             load_start: ConnectionId(Instant::now()),
             now: MonotonicTime(0),
             wall_time: Timestamp(0),
@@ -127,7 +135,9 @@ impl CoordinatedState for TransactionShard {
     fn replay(&mut self, record: &LogRecord<'_>) {
         self.recovery_epoch
             .take_if(|epoch| record.leader_epoch >= Some(*epoch));
-        if let Err(skipped) = self.transactions.replay(record.key, record.value) {
+        if let Some(key) = OutcomeKey::parse(record.key) {
+            self.http.outcomes.replay(key, record.value);
+        } else if let Err(skipped) = self.transactions.replay(record.key, record.value) {
             tracing::warn!(
                 %skipped,
                 "skipped an unreadable record of __transaction_state"
@@ -137,11 +147,18 @@ impl CoordinatedState for TransactionShard {
 
     fn start(&mut self) {
         self.pending_markers = self.transactions.pending_markers().collect();
-        if self.recovery_epoch.is_some() {
-            for decision in self.transactions.abort_ongoing(self.wall_time) {
-                // No caller waits for a reply.
-                let _ = self.apply_decision(decision);
-            }
+        // An HTTP transaction does not outlast the coordinator that runs it.
+        let aborted_prefix = if self.recovery_epoch.is_some() {
+            ""
+        } else {
+            HTTP_ID_PREFIX
+        };
+        for decision in self
+            .transactions
+            .abort_ongoing(self.wall_time, aborted_prefix)
+        {
+            // No caller waits for a reply.
+            let _ = self.apply_decision(decision);
         }
         // The log does not record connections, so any that is already open may hold a delayed request.
         for (id, transaction) in self.transactions.iter() {
@@ -159,6 +176,10 @@ impl CoordinatedState for TransactionShard {
     fn apply_image(&mut self, _: &Arc<MetadataImage>) {}
 
     fn tick(&mut self) {
+        let tombstones = self.http.outcomes.expire(self.wall_time);
+        if !tombstones.is_empty() {
+            self.pending_writes.push(PendingWrite::Records(tombstones));
+        }
         for decision in self.transactions.tick(self.wall_time) {
             if decision.markers.is_some() {
                 self.outcomes.add_timeout();
@@ -169,7 +190,11 @@ impl CoordinatedState for TransactionShard {
     }
 
     fn next_deadline(&self) -> Option<MonotonicTime> {
-        let deadline = self.transactions.next_deadline()?;
+        let deadlines = [
+            self.transactions.next_deadline(),
+            self.http.outcomes.next_deadline(),
+        ];
+        let deadline = deadlines.into_iter().flatten().min()?;
         let remaining_ms = u64::try_from(deadline.0.saturating_sub(self.wall_time.0)).unwrap_or(0);
         Some(self.now.plus_ms(remaining_ms))
     }

@@ -37,7 +37,7 @@ impl LocalConsumer<'_> {
 
     /// Checks that the consumer belongs to the caller, and returns the topics whose permissions the
     /// operation may have to check. A denied request does not keep the consumer alive.
-    pub(super) async fn require_owner(self) -> OpResult<BTreeSet<TopicName>> {
+    pub(crate) async fn require_owner(self) -> OpResult<BTreeSet<TopicName>> {
         let Some(ConsumerScope { owner, topics }) = self.scope().await? else {
             return Ok(BTreeSet::new());
         };

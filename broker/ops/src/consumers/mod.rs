@@ -70,7 +70,7 @@ pub struct ConsumerOps {
 
 /// A consumer whose group this broker coordinates, and the caller who uses it.
 #[derive(Debug, Clone, Copy)]
-struct LocalConsumer<'a> {
+pub(crate) struct LocalConsumer<'a> {
     ops: &'a ConsumerOps,
     context: &'a RequestContext,
     coordinator: &'a CoordinatorHandle,
@@ -78,7 +78,7 @@ struct LocalConsumer<'a> {
 }
 
 impl<'a> LocalConsumer<'a> {
-    const fn new(
+    pub(crate) const fn new(
         ops: &'a ConsumerOps,
         context: &'a RequestContext,
         coordinator: &'a CoordinatorHandle,
@@ -92,7 +92,10 @@ impl<'a> LocalConsumer<'a> {
         }
     }
 
-    async fn send<A: ConsumerAction>(self, action: A) -> Result<A::Response, CoordinationError> {
+    pub(crate) async fn send<A: ConsumerAction>(
+        self,
+        action: A,
+    ) -> Result<A::Response, CoordinationError> {
         let (name, caller) = (self.name.clone(), caller_identity(self.context));
         self.coordinator
             .send(ConsumerRequest {

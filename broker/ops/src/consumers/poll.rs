@@ -137,6 +137,8 @@ impl ConsumerPoll<'_> {
                 topic: position.topic,
                 id: position.id,
                 end: position.end,
+                leader_epoch: None,
+                record_epoch: None,
             })
         });
         let interrupt = async {

@@ -233,6 +233,7 @@ impl From<CoordinationError> for OpError {
             | E::UnknownDeliveries(_)
             | E::OutdatedPoll { .. }
             | E::CannotResume
+            | E::PollConflict(_)
             | E::NotAssigned { .. }
             | E::OffsetRejected {
                 error: KafkaError::IllegalGeneration,

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use trimaran_api::rpc::CallError;
-use trimaran_broker_coordinators::groups::{CoordinatorHandle, GroupCoordinatorLocation};
+use trimaran_broker_coordinators::groups::CoordinatorHandle;
+use trimaran_broker_coordinators::runtime::{
+    CoordinatedState, CoordinatorLocation, Coordinators, Handle,
+};
 use trimaran_types::{Backoff, KafkaError};
 
 use super::{Forwarder, RemoteCoordinator};
@@ -20,11 +23,32 @@ impl Forwarder {
     /// an attempt ends for another reason than an unavailable coordinator or the retry period is over.
     ///
     /// With an `unknown_outcome`, the request is not idempotent, and a lost response ends the attempts.
-    pub(crate) async fn retry_at_coordinator<T, L, F>(
+    pub(crate) fn retry_at_coordinator<T, L, F>(
         &self,
         group: &str,
         unknown_outcome: Option<&str>,
         run_locally: impl Fn(CoordinatorHandle) -> L,
+        forward: impl Fn(RemoteCoordinator) -> F,
+    ) -> impl Future<Output = OpResult<T>>
+    where
+        L: Future<Output = OpResult<T>>,
+        F: Future<Output = Result<OpResult<T>, CallError>>,
+    {
+        Self::retry_at(
+            &self.group_coordinators,
+            group,
+            unknown_outcome,
+            run_locally,
+            forward,
+        )
+    }
+
+    /// Like [`Self::retry_at_coordinator`], for the coordinator of any kind of key.
+    pub(crate) async fn retry_at<S: CoordinatedState, T, L, F>(
+        coordinators: &Coordinators<S>,
+        key: &str,
+        unknown_outcome: Option<&str>,
+        run_locally: impl Fn(Handle<S>) -> L,
         forward: impl Fn(RemoteCoordinator) -> F,
     ) -> OpResult<T>
     where
@@ -35,20 +59,15 @@ impl Forwarder {
         let mut backoff = RETRY_BACKOFF;
         loop {
             let attempt_start = Instant::now();
-            let result = match self
-                .group_coordinators
-                .find(group)
-                .await
-                .map_err(OpError::relayed)?
-            {
-                GroupCoordinatorLocation::Local(handle) => run_locally(handle).await,
-                GroupCoordinatorLocation::Remote { broker_id, address } => {
+            let result = match coordinators.find(key).await.map_err(OpError::relayed)? {
+                CoordinatorLocation::Local(handle) => run_locally(handle).await,
+                CoordinatorLocation::Remote { broker_id, address } => {
                     let coordinator = RemoteCoordinator {
                         broker_id,
                         address: address.clone(),
-                        leader_epoch: self.group_coordinators.leader_epoch(group),
+                        leader_epoch: coordinators.leader_epoch(key),
                     };
-                    let moved = self.group_coordinators.wait_until_moved(group, broker_id);
+                    let moved = coordinators.wait_until_moved(key, broker_id);
                     let result = tokio::select! {
                         result = forward(coordinator) => result,
                         () = moved => Err(CallError::TimedOut { address }),
@@ -89,7 +108,7 @@ fn forwarding_error(error: CallError, unknown_outcome: Option<&str>) -> OpError 
             OpError::new(KafkaError::NetworkException, message).with_reason(Reason::OutcomeUnknown)
         }
         (error, _) => {
-            let message = format!("the group's coordinator did not respond: {error}");
+            let message = format!("the coordinator did not respond: {error}");
             OpError::new(KafkaError::CoordinatorNotAvailable, message)
         }
     }

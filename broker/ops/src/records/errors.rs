@@ -81,6 +81,9 @@ fn replica_error(error: &PartitionError, base: OpError, outcome: WriteOutcome) -
             high_watermark,
             ..
         } => base.with_details(json!({ "log_start": log_start, "high_watermark": high_watermark })),
+        PartitionError::UnexpectedEnd { end, .. } => base
+            .with_reason(Reason::UnexpectedEnd)
+            .with_details(json!({ "end_offset": end })),
         PartitionError::InvalidRecord { record, .. } => {
             base.with_details(json!({ "record": record }))
         }

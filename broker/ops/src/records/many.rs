@@ -17,21 +17,22 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use trimaran_api::replica::Isolation;
 use trimaran_broker_cluster::peer::routing::BoundsWatch;
+use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::limits::READ_BYTES_MAX;
-use trimaran_types::{Offset, TopicIdPartition, TopicName};
+use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition, TopicName};
 
-use super::json::JsonEncoder;
+use super::json::{JsonEncoder, PageEncoder};
 use super::slow_reads::ReadKey;
 use super::{PartitionRead, RecordOps, RecordPage};
 use crate::security::is_denial;
 use crate::{OpError, OpResult, RequestContext};
 
 /// The number of concurrent reads, unless some stall.
-const READ_CONCURRENCY: usize = 8;
+pub(super) const READ_CONCURRENCY: usize = 8;
 /// Minimum size of a read from one partition, in bytes.
 const PARTITION_BYTES_MIN: usize = 256 * 1024;
 /// The delay before a read that made no progress is repeated, unless the partition changes.
-const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// How long a leader that does not respond, for example on a hung disk, may delay the records of the others.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long after its deadline a request that has no records yet still waits for such a leader.
@@ -46,12 +47,16 @@ pub(crate) struct PartitionCursor {
     pub(crate) offset: Offset,
     /// The offset before which to stop, even if the partition has more records.
     pub(crate) end: Option<Offset>,
+    /// The only leader whose records may follow, for a reader that detects truncation. Such readers share reads.
+    pub(crate) leader_epoch: Option<LeaderEpoch>,
+    /// The leader epoch of the record before `offset`, if the encoder tracks it.
+    pub(crate) record_epoch: Option<LeaderEpoch>,
 }
 
 /// The form and the limits of a read of many partitions.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ReadOptions {
-    pub(crate) encoder: JsonEncoder,
+pub(crate) struct ReadOptions<E = JsonEncoder> {
+    pub(crate) encoder: E,
     pub(crate) isolation: Isolation,
     /// Soft limit on the size of the encoded records, in bytes.
     pub(crate) bytes_max: usize,
@@ -82,9 +87,9 @@ pub(crate) struct CollectedRecords {
     pub(crate) storage_errors: BTreeMap<TopicIdPartition, OpError>,
     /// The total size of `pages`.
     pub(crate) bytes: usize,
-    count: usize,
+    pub(super) count: usize,
     /// Whether the response has reached a limit, or the next page has not fitted.
-    is_full: bool,
+    pub(super) is_full: bool,
 }
 
 impl RecordOps {
@@ -93,15 +98,43 @@ impl RecordOps {
     pub(crate) async fn read_many(
         &self,
         context: &RequestContext,
-        cursors: Vec<PartitionCursor>,
+        mut cursors: Vec<PartitionCursor>,
         options: ReadOptions,
         interrupt: impl Future<Output = ()>,
     ) -> CollectedRecords {
-        let (watch, refreshed) = self.router.watch(cursors.iter().map(|cursor| cursor.id));
-        let reader = PartitionsReader {
+        let (mut watch, refreshed) = self.router.watch(cursors.iter().map(|cursor| cursor.id));
+        self.reader(context, &mut cursors, &mut watch, options)
+            .run(refreshed, interrupt)
+            .await
+    }
+
+    /// Reads once from each partition that has records according to `watch`, beginning at the index `first`,
+    /// and advances the cursors. It is for a caller that keeps its watch, and waits by itself.
+    pub(super) async fn read_watched<E: PageEncoder>(
+        &self,
+        context: &RequestContext,
+        cursors: &mut [PartitionCursor],
+        first: usize,
+        watch: &mut BoundsWatch,
+        options: ReadOptions<E>,
+    ) -> CollectedRecords {
+        let turns = (first..cursors.len()).chain(0..first);
+        let mut reader = self.reader(context, cursors, watch, options);
+        reader.schedule(turns);
+        reader.collect_due().await;
+        reader.collected
+    }
+
+    fn reader<'a, E>(
+        &'a self,
+        context: &'a RequestContext,
+        cursors: &'a mut [PartitionCursor],
+        watch: &'a mut BoundsWatch,
+        options: ReadOptions<E>,
+    ) -> PartitionsReader<'a, E> {
+        PartitionsReader {
             ops: self,
             context,
-            options,
             is_reading: vec![false; cursors.len()],
             cursors,
             watch,
@@ -113,19 +146,19 @@ impl RecordOps {
             concurrency: READ_CONCURRENCY,
             retries: Vec::new(),
             retry_at: options.deadline,
+            options,
             collected: CollectedRecords::default(),
-        };
-        reader.run(refreshed, interrupt).await
+        }
     }
 }
 
 /// The state of [`RecordOps::read_many`]. It identifies a partition by the index of its cursor.
-struct PartitionsReader<'a> {
+struct PartitionsReader<'a, E> {
     ops: &'a RecordOps,
     context: &'a RequestContext,
-    options: ReadOptions,
-    cursors: Vec<PartitionCursor>,
-    watch: BoundsWatch,
+    options: ReadOptions<E>,
+    cursors: &'a mut [PartitionCursor],
+    watch: &'a mut BoundsWatch,
     /// Whether each partition is due, or has a read whose result is not collected yet.
     is_reading: Vec<bool>,
     /// The partitions to read next.
@@ -145,7 +178,7 @@ struct PartitionsReader<'a> {
     collected: CollectedRecords,
 }
 
-impl<'a> PartitionsReader<'a> {
+impl<'a, E: PageEncoder> PartitionsReader<'a, E> {
     async fn run(
         mut self,
         mut refreshed: BoxFuture<'static, ()>,
@@ -269,7 +302,7 @@ impl<'a> PartitionsReader<'a> {
         index: usize,
         read: PartitionRead,
     ) -> BoxFuture<'a, (usize, OpResult<RecordPage>)> {
-        let (ops, context, encoder) = (self.ops, self.context, self.options.encoder);
+        let (ops, context, encoder) = (self.ops, self.context, self.options.encoder.clone());
         let encoding = Arc::clone(&self.encoding);
         let router = Arc::clone(&ops.router);
         let (id, query) = (read.id, read.query());
@@ -277,9 +310,20 @@ impl<'a> PartitionsReader<'a> {
             ReadKey::new(id, query.offset, query.isolation),
             query.bytes_max,
         );
+        let leader_epoch = self.cursors[index].leader_epoch;
+        let shared_at = leader_epoch.and(self.watch.bounds(index));
         let page = async move {
-            let from_leader = async move { router.read(id, query).await };
+            let from_leader = match shared_at {
+                Some(bounds) => ops.followers.read(router, id, query, bounds),
+                None => async move { router.read(id, query).await }.boxed(),
+            };
             let batches = ops.slow_reads.run(key, bytes_max, from_leader);
+            let batches = batches.map(|result| match result {
+                Ok(records) if leader_epoch.is_some_and(|epoch| epoch != records.leader_epoch) => {
+                    Err(PartitionError::Deposed { partition: id }.into())
+                }
+                result => result,
+            });
             let batches = batches.inspect(|_| {
                 encoding.lock().insert(index);
             });
@@ -333,11 +377,11 @@ impl<'a> PartitionsReader<'a> {
 impl CollectedRecords {
     /// Adds the result of a read at `cursor` and advances that, unless the response is full. A caller that
     /// continues after the last partition served gives the first turn to a page that did not fit.
-    fn add(
+    fn add<E>(
         &mut self,
         cursor: &mut PartitionCursor,
         result: OpResult<RecordPage>,
-        options: &ReadOptions,
+        options: &ReadOptions<E>,
     ) {
         if self.is_full {
             return;
@@ -348,6 +392,9 @@ impl CollectedRecords {
         };
         self.storage_errors.remove(&cursor.id);
         if page.count == 0 {
+            if page.next > cursor.offset {
+                cursor.record_epoch = page.record_epoch;
+            }
             return self.skip_to(cursor, page.end);
         }
         let bytes = self.bytes + page.encoded.len();
@@ -362,6 +409,7 @@ impl CollectedRecords {
         let first = skipped.map_or(cursor.offset, |skipped| skipped.start);
         self.ranges.entry(cursor.id).or_insert(first..page.next).end = page.next;
         cursor.offset = page.next;
+        cursor.record_epoch = page.record_epoch;
         self.pages.push((cursor.id, page.encoded));
         if page.is_complete {
             self.skip_to(cursor, page.end.min(Some(page.high_watermark)));

@@ -1,4 +1,4 @@
-//! Operations on records: produce, fetch, search, offset queries and deletion.
+//! Operations on records: produce, fetch, follow, search, offset queries and deletion.
 //!
 //! Clients are of two kinds. One kind finds each partition's leader itself and exchanges finished
 //! batches, so this broker serves it from its own replicas or redirects it. The other kind sends
@@ -7,6 +7,7 @@
 mod delete;
 pub mod errors;
 pub mod fetch;
+pub mod follow;
 pub mod json;
 mod many;
 mod offsets;
@@ -70,5 +71,6 @@ pub struct RecordOps {
     pub(crate) streams: Arc<Semaphore>,
     /// Tracks the current partition for records without a key.
     pub(crate) sticky: Arc<Sticky>,
+    pub(crate) followers: Arc<follow::Followers>,
     pub(crate) slow_reads: Arc<SlowReads<Result<PartitionRecords, RoutingError>>>,
 }

@@ -12,10 +12,12 @@ use trimaran_data_plane::partition::PartitionRecords;
 use trimaran_records::{BatchHeader, decompression_effort};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX, REQUEST_RECORDS_MAX};
-use trimaran_types::{Backoff, KafkaError, Offset, PartitionIndex, TopicIdPartition, TopicName};
+use trimaran_types::{
+    Backoff, KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicIdPartition, TopicName,
+};
 
 use super::RecordOps;
-use super::json::{JsonEncoder, append_json_array};
+use super::json::{JsonEncoder, PageEncoder, append_json_array};
 use crate::schemas::{RecordSchemas, SchemaScope};
 use crate::{OpError, OpResult, RequestContext};
 
@@ -95,6 +97,8 @@ pub struct RecordPage {
     pub count: usize,
     /// The offset after the last returned record.
     pub next: Offset,
+    /// The leader epoch of the record before `next`, if the encoder tracks it.
+    pub record_epoch: Option<LeaderEpoch>,
     /// The offset after the last batch that was read.
     pub end: Option<Offset>,
     /// Whether no visible record lies between `next` and `end`.
@@ -210,12 +214,12 @@ impl RecordOps {
     }
 
     /// Like [`Self::read_page`], with the caller's way of getting the batches.
-    pub(super) async fn encode_page(
+    pub(super) async fn encode_page<E: PageEncoder>(
         &self,
         context: &RequestContext,
         read: PartitionRead,
         batches: impl Future<Output = Result<PartitionRecords, RoutingError>>,
-        encoder: JsonEncoder,
+        encoder: E,
     ) -> OpResult<RecordPage> {
         self.authorizer
             .require_on_topic(context, Operation::Read, read.topic.as_str())?;
@@ -239,13 +243,14 @@ impl RecordOps {
             end = end.map(|end| end.min(limit));
         }
         let id = read.id;
+        let uses_schemas = encoder.uses_schemas();
         let encode = move |schemas: Option<&mut RecordSchemas>| {
             let mut encoded = Vec::with_capacity(capacity);
             let written = encoder.encode(&mut encoded, &read, &records, schemas);
             written.map(|written| (encoded, written))
         };
         let effort = codec_effort.saturating_add(CodecWork::json_effort(fetched_bytes));
-        let (encoded, written) = if encoder.uses_schemas() {
+        let (encoded, written) = if uses_schemas {
             let scope = SchemaScope::new(&self.schemas, context);
             let encode = move |schemas: &mut RecordSchemas| encode(Some(schemas));
             Box::pin(scope.run(encode)).await??
@@ -259,7 +264,12 @@ impl RecordOps {
             count: written.count,
             next: written.next,
             is_complete: written.is_complete,
-            end,
+            record_epoch: written.record_epoch,
+            end: if E::PASSES_SKIPPED {
+                Some(written.next)
+            } else {
+                end
+            },
             high_watermark,
         })
     }

@@ -242,8 +242,14 @@ impl SecurityOps {
                 .iter()
                 .all(|user| policy.is_super_user(&trimaran_security::Principal::user(&user.name)));
         if !is_own {
-            self.metadata
-                .reject_on_standby(context, "users, ACLs and quotas")?;
+            self.metadata.reject_on_standby(
+                context,
+                if changes.token.is_some() {
+                    "tokens"
+                } else {
+                    "users, ACLs and quotas"
+                },
+            )?;
         }
         let changed: SecurityChanged = self
             .controllers

@@ -121,15 +121,19 @@ impl Authorizer {
     }
 }
 
-fn request_fields(context: &RequestContext, resource: Resource<'_>) -> Value {
-    json!({
+pub(super) fn request_fields(context: &RequestContext, resource: Resource<'_>) -> Value {
+    let mut fields = json!({
         "principal": context.principal,
         "address": context.peer_address,
         "listener": context.listener_name(),
         "client_id": context.client_id,
         "resource_type": resource.resource_type,
         "resource_name": resource.name,
-    })
+    });
+    if let Some(token) = &context.token {
+        fields["token_id"] = json!(token.id);
+    }
+    fields
 }
 
 /// Returns whether the caller lacks a permission on a group or a topic.

@@ -4,7 +4,7 @@
 //! - `access` is the ACL check with which every operation begins, and `granted` caches its results.
 //! - `throttle` enforces the quotas, and `clients` lists who is connected.
 //! - `audit` records logins, denials and administrative changes.
-//! - `acls`, `users` and `quotas` list and change what their names say, and `bootstrap` creates the
+//! - `acls`, `users`, `tokens` and `quotas` list and change what their names say, and `bootstrap` creates the
 //!   first administrator.
 
 mod access;
@@ -16,6 +16,7 @@ mod clients;
 mod granted;
 pub mod quotas;
 mod throttle;
+mod tokens;
 pub mod users;
 
 use std::sync::Arc;

@@ -275,7 +275,7 @@ impl SecurityOps {
 
     /// Waits until this broker has the controllers' current metadata, by committing no change.
     /// Otherwise a user who was just created through another broker would survive their deletion.
-    async fn catch_up(&self, context: &RequestContext) -> OpResult<()> {
+    pub(super) async fn catch_up(&self, context: &RequestContext) -> OpResult<()> {
         let nothing = SecurityChanges::default();
         let committed = self.commit_security_changes(context, &nothing).await;
         committed.map(drop)

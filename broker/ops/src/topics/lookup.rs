@@ -33,7 +33,7 @@ pub(crate) struct ResolvedTopic {
 }
 
 impl ResolvedTopic {
-    fn from_image(image: Arc<MetadataImage>, name: &TopicName) -> Option<Self> {
+    pub(crate) fn from_image(image: Arc<MetadataImage>, name: &TopicName) -> Option<Self> {
         let topic_id = image.topics.by_name(name)?.topic_id;
         Some(Self { image, topic_id })
     }
@@ -47,6 +47,13 @@ impl ResolvedTopic {
             .topics
             .get(self.topic_id)
             .expect("the image is immutable and contains the topic")
+    }
+
+    pub(crate) fn is_compacted(&self) -> bool {
+        let policy = self
+            .image
+            .effective_config(&self.topic().name, "cleanup.policy");
+        policy.is_some_and(|policy| policy.contains("compact"))
     }
 
     /// Returns the partition's id, or an error if the topic has no such partition.

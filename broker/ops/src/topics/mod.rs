@@ -23,7 +23,7 @@ use crate::security::Throttles;
 
 pub use delete::TopicIdentifier;
 pub use describe::{MetadataQuery, PageCursor, PageRequest, Replica, TopicPage, is_internal_topic};
-pub(super) use lookup::check_writable;
+pub(super) use lookup::{ResolvedTopic, check_writable};
 pub use topic_ref::TopicRef;
 pub(crate) use users::{TopicUse, TopicUser, TopicUsers};
 

@@ -22,7 +22,9 @@ use trimaran_broker_cluster::peer::routing::PartitionRouter;
 use trimaran_broker_cluster::producer_ids::ProducerIdAllocator;
 use trimaran_broker_coordinators::groups::GroupCoordinators;
 use trimaran_broker_coordinators::runtime::{CoordinationError, Handle};
-use trimaran_broker_coordinators::transactions::{TransactionCoordinators, TransactionShard};
+use trimaran_broker_coordinators::transactions::{
+    HTTP_ID_PREFIX, TransactionCoordinators, TransactionShard,
+};
 use trimaran_data_plane::replicas::Replicas;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, PartitionIndex, TopicName, TopicPartition};
@@ -72,11 +74,21 @@ pub struct ProducerTransaction {
 impl ProducerTransaction {
     /// Checks Write on the transactional id, which every request of a producer needs.
     fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
-        access.require(
-            Operation::Write,
-            Resource::transactional_id(&self.transactional_id),
-        )
+        require_transactional_id(access, &self.transactional_id)
     }
+}
+
+/// Checks Write on a transactional id. No client may join or end the transaction of an HTTP request.
+pub(crate) fn require_transactional_id(access: &Access<'_>, id: &str) -> OpResult<()> {
+    if id.starts_with(HTTP_ID_PREFIX) {
+        let message =
+            format!("the transactional ids that start with {HTTP_ID_PREFIX} are reserved");
+        return Err(OpError::new(
+            KafkaError::TransactionalIdAuthorizationFailed,
+            message,
+        ));
+    }
+    access.require(Operation::Write, Resource::transactional_id(id))
 }
 
 /// Partitions of one topic, as a client names them. They need not exist.

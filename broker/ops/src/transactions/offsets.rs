@@ -118,7 +118,7 @@ impl TransactionOps {
 
     /// Verifies with the transaction coordinator that the group's offsets partition is part of the
     /// transaction.
-    async fn verify_group_in_transaction(
+    pub(crate) async fn verify_group_in_transaction(
         &self,
         request: &TransactionalOffsetCommit,
     ) -> OpResult<()> {
@@ -147,7 +147,7 @@ impl TransactionOps {
     }
 
     /// Returns the partition of the offsets topic that stores the group's offsets.
-    fn group_offsets_partition(&self, group: &str) -> OpResult<TopicPartition> {
+    pub(crate) fn group_offsets_partition(&self, group: &str) -> OpResult<TopicPartition> {
         let id = self
             .group_coordinators
             .partition_of(&self.metadata.image(), group);

@@ -45,7 +45,7 @@ pub struct InitProducerRequest {
 impl InitProducerRequest {
     fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
         if let Some(id) = &self.transactional_id {
-            return access.require(Operation::Write, Resource::transactional_id(id));
+            return super::require_transactional_id(access, id);
         }
         if access.is_granted(Operation::IdempotentWrite, Resource::CLUSTER) {
             return Ok(());
@@ -284,7 +284,7 @@ impl TransactionOps {
 
     /// Sends a request to the coordinator. If that needs a new producer id, allocates one and sends
     /// the request again.
-    async fn send_with_producer_id<R: Request<TransactionShard>>(
+    pub(crate) async fn send_with_producer_id<R: Request<TransactionShard>>(
         &self,
         coordinator: &Handle<TransactionShard>,
         build_request: impl Fn(Option<ProducerId>) -> R,

@@ -24,6 +24,7 @@ use trimaran_broker_ops::forwarding::{Forwarded, GroupOperation};
 use trimaran_broker_ops::groups::{
     ClearOffsets, DeleteGroup, DescribeGroup, ListOffsets, MeasureLag, SetOffsets,
 };
+use trimaran_broker_ops::http_transactions::{CommitTransaction, StageProgress};
 use trimaran_broker_ops::mirrors::{CopyOffsets, CopyQueue};
 use trimaran_broker_ops::queues::{
     CorrectLeases, DescribeQueue, Exchange, ReleaseAll, Requeue, SeekQueue,
@@ -66,7 +67,12 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(route::<Requeue>(|ops| &ops.queues))
         .merge(route::<DescribeQueue>(|ops| &ops.queues))
         .merge(route::<SeekQueue>(|ops| &ops.queues))
+        .merge(route::<StageProgress>(|ops| &ops.http_transactions))
         .route(&group_operation_path(Consume::NAME), post(consume))
+        .route(
+            &group_operation_path(CommitTransaction::NAME),
+            post(commit_transaction),
+        )
 }
 
 /// Selects the subject that runs the operation `O`.
@@ -90,6 +96,15 @@ async fn run<O: GroupOperation>(subject: SubjectOf<O>, request: ForwardedRequest
                 &request.operation,
                 request.leader_epoch,
             )
+            .await,
+    )
+}
+
+async fn commit_transaction(request: ForwardedRequest<CommitTransaction>) -> NodeResult {
+    let transactions = &request.ops.http_transactions;
+    msgpack_response(
+        &transactions
+            .commit_transaction_locally(&request.context, request.operation)
             .await,
     )
 }

@@ -73,7 +73,7 @@ fn security_schemes() -> Value {
             "type": "http",
             "scheme": "bearer",
             "bearerFormat": "JWT",
-            "description": "An access token of the cluster's identity provider.",
+            "description": "An access token of the cluster's identity provider, or a scoped token.",
         },
     })
 }
@@ -285,6 +285,8 @@ fn status_description(status: u16) -> &'static str {
         406 => "None of the media types in `Accept` is supported.",
         408 => "The body did not arrive in time.",
         409 => "The request conflicts with another change, or the resource already exists.",
+        410 => "Records at the cursor no longer exist. `details.cursor` continues after them.",
+        412 => "The partition ends at `details.end_offset`, not at the expected offset.",
         413 => "The body, or a record in it, is too large.",
         415 => "The body's media type or content encoding is not supported.",
         422 => "The request is well-formed but contains a value that is not allowed.",

@@ -44,6 +44,7 @@ fn fill_path(path: &str) -> String {
         ("subject", "t-value"),
         ("version", "1"),
         ("id", "1"),
+        ("token_id", "1"),
         ("context", ".staging"),
         ("guid", "00000000-0000-0000-0000-000000000001"),
     ] {
@@ -106,6 +107,16 @@ async fn broker_with_mirror(operations: &mut [Operation]) -> TestBroker {
     broker
         .images
         .send_replace(Arc::new(image.replay_pending(&records).unwrap()));
+    broker
+}
+
+async fn broker_with_latest_version() -> TestBroker {
+    let broker = TestBroker::serving().await.with_queue_topic("orders").await;
+    let image = broker
+        .images
+        .borrow()
+        .replay_pending(&[MetadataVersion::LATEST.record().into()]);
+    broker.images.send_replace(Arc::new(image.unwrap()));
     broker
 }
 
@@ -184,7 +195,8 @@ fn example_query(operation: &Operation) -> String {
 fn example_requests(operation: &Operation, path: &str) -> Vec<Request<Body>> {
     let request_builder = || {
         // A read must specify its start offset.
-        let query = if path.ends_with("/records") || path.ends_with("/messages") {
+        let is_read = path.ends_with("/records") || path.ends_with("/messages");
+        let query = if is_read && operation.group.name != "records" {
             "?offset=0&timeout=0".to_owned()
         } else {
             example_query(operation)
@@ -261,6 +273,7 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
     })
     .await;
     let with_queues = &TestBroker::serving().await.with_queue_topic("jobs").await;
+    let with_latest_version = &broker_with_latest_version().await;
     let mut operations = operations();
     let with_mirror = &broker_with_mirror(&mut operations).await;
     // The example of a move must name a replica and a directory of this broker.
@@ -288,6 +301,7 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
             route if route.contains("/acls") => reporting,
             route if route.contains("/queues") => with_queues,
             route if route.contains("/mirror") => with_mirror,
+            _ if operation.group.name == "records" => with_latest_version,
             _ => broker,
         };
         let examples = example_requests(operation, &fill_path(&operation.path())).into_iter();

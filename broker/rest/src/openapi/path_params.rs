@@ -95,6 +95,12 @@ const PARAMS: &[PathParamSpec] = &[
         schema: || json!({ "type": "integer", "minimum": 0 }),
     },
     PathParamSpec {
+        name: "token_id",
+        description: "The id of a scoped token.",
+        error_statuses: &[404],
+        schema: || json!({ "type": "string" }),
+    },
+    PathParamSpec {
         name: "context",
         description: "A context of the schema registry, such as `.staging`.",
         error_statuses: &[422],

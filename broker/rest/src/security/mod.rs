@@ -1,15 +1,16 @@
-//! Trimaran's routes for permission checks, users, quotas and clients. The ACLs themselves are in `v3`.
+//! Trimaran's routes for permission checks, users, tokens, quotas and clients. The ACLs themselves are in `v3`.
 
 mod acl_query;
 mod clients;
 mod permissions;
 mod quotas;
+mod tokens;
 mod users;
 
 #[cfg(test)]
 mod security_test;
 
-use axum::routing::get;
+use axum::routing::{delete, get};
 use trimaran_api::paths;
 
 pub(super) use acl_query::parse_acl_query;
@@ -29,5 +30,7 @@ pub(super) fn routes() -> DocumentedRoutes {
                 .put(users::set_password)
                 .delete(users::delete),
         )
+        .route(paths::TOKENS, get(tokens::list).post(tokens::issue))
+        .route(paths::TOKEN, delete(tokens::revoke))
         .route(paths::QUOTAS, get(quotas::list).post(quotas::alter))
 }

@@ -11,11 +11,11 @@ use axum::response::IntoResponse;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::EmbeddedFormat;
 use trimaran_api::{ApiError, headers};
-use trimaran_broker_ops::App;
 use trimaran_broker_ops::records::produce::{
     Draft, ProduceRecords, ProduceRecordsError, RecordDecoder, RecordResult, RequestKey,
     are_all_duplicates,
 };
+use trimaran_broker_ops::{App, OpResult};
 use trimaran_rest_body::DataKind;
 use trimaran_rest_body::v2::{ParsedBody, parse_records, parse_schema_records};
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
@@ -119,16 +119,13 @@ pub(crate) async fn produce(
 }
 
 impl Caller {
-    /// Buffers the body of a produce request, whose size limit follows the topic's settings. The body
-    /// is discarded if the caller may not write to the topic.
-    pub(crate) async fn read_produce_body(
+    /// Returns the size limit of a produce body, whose size may be known.
+    pub(crate) async fn produce_body_limit(
         &self,
-        app: &App,
         topic: &TopicName,
-        headers: &HeaderMap,
-        body: Body,
-    ) -> Result<BufferedBody, ApiError> {
-        let bytes_max = match request_body::declared_bytes(headers) {
+        bytes: Option<u64>,
+    ) -> OpResult<usize> {
+        match bytes {
             Some(bytes) if bytes <= REQUEST_BODY_BYTES_MAX as u64 => {
                 self.ops.records.produce_body_limit(&self.context, topic)
             }
@@ -138,8 +135,22 @@ impl Caller {
                     .latest_produce_body_limit(&self.context, topic)
                     .await
             }
-        };
-        match bytes_max {
+        }
+    }
+
+    /// Buffers the body of a produce request, whose size limit follows the topic's settings. The body
+    /// is discarded if the caller may not write to the topic.
+    pub(crate) async fn read_produce_body(
+        &self,
+        app: &App,
+        topic: &TopicName,
+        headers: &HeaderMap,
+        body: Body,
+    ) -> Result<BufferedBody, ApiError> {
+        match self
+            .produce_body_limit(topic, request_body::declared_bytes(headers))
+            .await
+        {
             Ok(bytes_max) => {
                 request_body::read_up_to(
                     bytes_max,

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use trimaran_security::acl::{Acl, AclFilter};
 use trimaran_security::quota::{QuotaEntity, QuotaKind, QuotaValue};
+use trimaran_security::tokens::{TokenGrant, TokenId};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
 
 /// Body of `POST /v1/security`. All changes are committed in one entry, or none is.
@@ -17,6 +18,26 @@ pub struct SecurityChanges {
     pub users: Vec<UserChange>,
     /// The changes to quotas, with at most one item per entity.
     pub quotas: Vec<QuotaChange>,
+    /// A change to a scoped token. Earlier releases reject the field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<TokenChange>,
+}
+
+/// A change to one scoped token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TokenChange {
+    /// Adds a token, and removes some that have expired.
+    Issue {
+        /// The hash of the token.
+        id: TokenId,
+        /// What it allows.
+        grant: TokenGrant,
+        /// Whether the issuer has a password, and so must still be a user.
+        is_issuer_a_user: bool,
+    },
+    /// Removes a token. An absent one is not an error.
+    Revoke(TokenId),
 }
 
 /// A change to the SCRAM credentials of one user. It may name each mechanism once.

@@ -12,6 +12,9 @@ pub struct AppendQuery {
     pub acks: RequiredAcks,
     /// The caller's timeout in milliseconds.
     pub timeout_ms: u64,
+    /// The offset that the first record must get. Leaders check it from `metadata.version` 11 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_offset: Option<Offset>,
 }
 
 /// Query of `GET /v1/partitions/{topic_id}/{partition}/offsets`.

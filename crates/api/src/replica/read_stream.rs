@@ -8,7 +8,7 @@
 
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
-use trimaran_types::TopicIdPartition;
+use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
 
 use super::{AbortedRange, OffsetsQuery, PartitionOffsets, ReadBounds, ReadQuery};
 use crate::{ApiError, ErrorBody};
@@ -43,6 +43,17 @@ pub enum PartitionQuery {
     Records(ReadQuery),
     /// The log's offsets.
     Offsets(OffsetsQuery),
+    /// The log's offsets and leader epochs, from `metadata.version` 11 on.
+    Epochs,
+}
+
+/// What a confirmed leader knows about its log, from which a reader detects that records were replaced.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogHistory {
+    /// The log's offsets.
+    pub offsets: PartitionOffsets,
+    /// Each leader epoch with its first offset, oldest first.
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
 }
 
 /// The response to a query. Responses can arrive in any order.
@@ -66,6 +77,8 @@ pub enum QueryResult {
     },
     /// The log's offsets.
     Offsets(PartitionOffsets),
+    /// The log's offsets and leader epochs.
+    Epochs(LogHistory),
     /// The leader rejected the query.
     Error {
         /// The HTTP status that corresponds to the error.

@@ -10,8 +10,8 @@ use crate::groups::Changes;
 use crate::offsets::CommitKind;
 use crate::records::Record;
 use crate::{
-    Context, Decision, GroupError, GroupId, OffsetCommit, ProducerIdentity, RejectedOffset,
-    SkippedRecord, offsets,
+    CommittedOffset, Context, Decision, GroupError, GroupId, OffsetCommit, ProducerIdentity,
+    RejectedOffset, SkippedRecord, offsets,
 };
 
 impl Coordinator {
@@ -38,6 +38,15 @@ impl Coordinator {
         let open = self.groups.pending_offsets.open_transaction(producer)?;
         let epoch = open.epoch;
         Some(ProducerIdentity { producer, epoch })
+    }
+
+    /// Returns the offsets that the producer's open transaction would commit.
+    pub fn offsets_in_transaction(
+        &self,
+        producer: ProducerId,
+    ) -> impl Iterator<Item = (&(GroupId, TopicPartition), &CommittedOffset)> {
+        let open = self.groups.pending_offsets.open_transaction(producer);
+        open.into_iter().flat_map(|open| open.offsets())
     }
 
     /// Applies the end of a transaction. Its marker must be the next batch in the log.

@@ -55,6 +55,9 @@ pub struct Checkpoint {
     /// Each delivery's id, whether it needs a verdict, and its ranges.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unconfirmed: Vec<(DeliveryId, bool, Stored<OffsetRange>)>,
+    /// The unconfirmed deliveries that have lost a partition.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    trimmed: Vec<DeliveryId>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     revoked: Stored<Offset>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -134,6 +137,11 @@ impl ConsumerProgress {
             }),
             delivered: is_complete.then(|| offsets(Position::uncommitted_end)),
             token: is_complete.then_some(self.token),
+            trimmed: deliveries
+                .clone()
+                .filter(|delivery| delivery.is_trimmed)
+                .map(|delivery| delivery.id)
+                .collect(),
             unconfirmed: deliveries
                 .map(|it| (it.id, it.needs_verdict, encode(it.ranges.clone())))
                 .collect(),
@@ -155,6 +163,7 @@ impl ConsumerProgress {
                 ranges: decode(ranges).collect(),
                 needs_verdict: *needs_verdict,
                 is_overdue: false,
+                is_trimmed: checkpoint.trimmed.contains(id),
             });
         Self {
             commits_manually: commits_manually || checkpoint.delivered.is_some(),

@@ -24,6 +24,7 @@ mod numbers;
 mod progress;
 #[cfg(test)]
 mod progress_test;
+mod transactions;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,6 +35,7 @@ use trimaran_types::{Offset, TopicIdPartition};
 
 pub use checkpoint::{Checkpoint, CheckpointDue, CheckpointScope};
 pub use progress::ConsumerProgress;
+pub use transactions::PollConflict;
 
 use crate::OffsetRange;
 

@@ -77,6 +77,8 @@ pub(super) struct Delivery {
     pub(super) ranges: DeliveryRanges,
     pub(super) needs_verdict: bool,
     pub(super) is_overdue: bool,
+    /// Whether a seek or a change of the assignment has removed a partition from `ranges`.
+    pub(super) is_trimmed: bool,
 }
 
 /// The positions and deliveries of one HTTP consumer.
@@ -87,6 +89,8 @@ pub struct ConsumerProgress {
     pub(super) deliveries: Vec<Delivery>,
     /// The last confirmed delivery.
     pub(super) token: DeliveryId,
+    /// The ranges of that delivery, until another response has its token. They are not stored.
+    pub(super) token_ranges: DeliveryRanges,
     /// The deliveries that were alternatives to a confirmed one. If a poll names one of them, two processes
     /// have used the consumer, and the confirmation came from the other one.
     pub(super) discarded: Vec<DeliveryId>,
@@ -300,6 +304,9 @@ impl ConsumerProgress {
         {
             return Ok(None);
         }
+        if is_repeating || ranges.is_empty() {
+            self.token_ranges.clear();
+        }
         if is_repeating {
             // The client has this response or the earlier one, so only what is in both counts.
             for (id, position) in &mut self.positions {
@@ -326,6 +333,7 @@ impl ConsumerProgress {
             ranges,
             needs_verdict: attempt.kind.needs_verdict(),
             is_overdue: false,
+            is_trimmed: false,
         });
         self.deliveries_changed(CheckpointDue::Now);
         Ok(Some(id))
@@ -399,6 +407,10 @@ impl ConsumerProgress {
             alternatives.retain(|delivery| self.commits_manually && !delivery.needs_verdict);
             if !alternatives.is_empty() {
                 self.discarded = alternatives.iter().map(|delivery| delivery.id).collect();
+            }
+            self.token_ranges.clear();
+            if self.commits_manually && !confirmed.is_trimmed {
+                self.token_ranges.clone_from(&confirmed.ranges);
             }
             for (id, range) in confirmed.ranges {
                 match self
@@ -491,12 +503,11 @@ impl ConsumerProgress {
             (position.received, position.processed) = (Some(offset), Some(offset));
             position.restart_at = Some(offset);
             position.is_uncertain = false;
-            for range in self
-                .deliveries
-                .iter_mut()
-                .filter_map(|it| it.ranges.remove(&id))
-            {
-                position.has_uncommitted_records |= range.first < offset;
+            for delivery in &mut self.deliveries {
+                if let Some(range) = delivery.ranges.remove(&id) {
+                    delivery.is_trimmed = true;
+                    position.has_uncommitted_records |= range.first < offset;
+                }
             }
             self.due = CheckpointDue::Now;
         }
@@ -549,6 +560,7 @@ impl ConsumerProgress {
         self.uncovered.retain(|id, _| is_kept(id));
         self.history.invalidate(|id| !is_kept(id));
         for delivery in &mut self.deliveries {
+            delivery.is_trimmed |= !delivery.ranges.keys().all(&is_kept);
             delivery.ranges.retain(|id, _| is_kept(id));
         }
         (self.restored, self.due) = (None, CheckpointDue::Now);

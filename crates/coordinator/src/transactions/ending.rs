@@ -205,11 +205,12 @@ impl Transactions {
         self.write(id, transaction, reply)
     }
 
-    /// Aborts every ongoing transaction, as its timeout would. The owner calls this if another
-    /// coordinator may have aborted some of them without a trace in this log.
-    pub fn abort_ongoing(&mut self, now: Timestamp) -> Vec<TransactionDecision<()>> {
+    /// Aborts the ongoing transactions whose ids start with `prefix`, as their timeouts would.
+    pub fn abort_ongoing(&mut self, now: Timestamp, prefix: &str) -> Vec<TransactionDecision<()>> {
         let all = self.by_id.iter();
-        let ongoing = all.filter(|(_, stored)| stored.state == TransactionState::Ongoing);
+        let ongoing = all.filter(|(id, stored)| {
+            stored.state == TransactionState::Ongoing && id.as_str().starts_with(prefix)
+        });
         let ongoing: Vec<_> = ongoing
             .map(|(id, stored)| (id.clone(), stored.epoch))
             .collect();

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_metadata::record::MirrorPhase;
 use trimaran_records::{DecompressLimits, RecordBatch, decompression_effort, scan_records};
-use trimaran_types::{LeaderEpoch, ProducerEpoch, Timestamp};
+use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, Timestamp};
 
 use super::error::PartitionError;
 use crate::codec_work::CodecWork;
@@ -21,6 +21,11 @@ pub enum AppendOrigin {
     /// A client that opens a transaction in this partition. Its coordinator verified that the
     /// partition belongs to the transaction after this guard was taken.
     VerifiedClient(VerificationGuard),
+    /// A client whose transaction its coordinator runs. The coordinator has added the partition before, and
+    /// ends the transaction with a higher epoch, which fences a delayed append.
+    CoordinatedClient,
+    /// A client whose first record must get this offset.
+    ConditionalClient(Offset),
     /// A group or transaction coordinator. Its records have no sequence numbers, and it may write
     /// markers. A coordinator that stores its state in this partition passes its leader epoch,
     /// because that state is valid only in that epoch.
@@ -40,7 +45,13 @@ impl AppendOrigin {
     /// Returns whether the append comes from a client.
     #[must_use]
     pub const fn is_client(self) -> bool {
-        matches!(self, Self::Client | Self::VerifiedClient(_))
+        matches!(
+            self,
+            Self::Client
+                | Self::VerifiedClient(_)
+                | Self::CoordinatedClient
+                | Self::ConditionalClient(_)
+        )
     }
 }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use trimaran_replication::leader::Outcome;
-use trimaran_types::{KafkaError, Offset, TopicIdPartition};
+use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::VerificationGuard;
 use crate::blocking::BlockingTaskError;
@@ -91,6 +91,20 @@ pub enum PartitionError {
         partition: Arc<str>,
         /// The guard to pass with the retry after verification.
         guard: VerificationGuard,
+    },
+    /// The log does not end where a conditional append expects.
+    #[error(
+        "{partition} ends at offset {end}, not at the expected offset {expected}; nothing was written"
+    )]
+    UnexpectedEnd {
+        /// The partition.
+        partition: Arc<str>,
+        /// The offset in the condition.
+        expected: Offset,
+        /// The log end offset.
+        end: Offset,
+        /// The epoch of the leader that has checked the condition.
+        leader_epoch: LeaderEpoch,
     },
     /// An append without batches.
     #[error("{partition}: no record batch to append")]
@@ -248,7 +262,7 @@ impl PartitionError {
             | Self::TooManySearches { .. } => KafkaError::ThrottlingQuotaExceeded,
             Self::ReplicasBeingCreated { .. } => KafkaError::NotEnoughReplicas,
             Self::UnverifiedTransaction { .. } => KafkaError::InvalidTxnState,
-            Self::NoBatches { .. } => KafkaError::InvalidRequest,
+            Self::NoBatches { .. } | Self::UnexpectedEnd { .. } => KafkaError::InvalidRequest,
             Self::InvalidRecord { .. } => KafkaError::InvalidRecord,
             Self::OffsetOutOfRange { .. } => KafkaError::OffsetOutOfRange,
             Self::CommittedEndUnknown { .. } | Self::Unconfirmed => KafkaError::OffsetNotAvailable,

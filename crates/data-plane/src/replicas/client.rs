@@ -29,7 +29,7 @@ use crate::partition::{
 
 impl Replicas {
     /// Appends to a partition that this broker leads. A transaction marker is written as a
-    /// coordinator append.
+    /// coordinator append. Transactional records must come from their coordinator too.
     ///
     /// # Errors
     /// Fails like [`PartitionHandle::append`], and with `NOT_LEADER_OR_FOLLOWER` if this broker has
@@ -44,7 +44,15 @@ impl Replicas {
         Box::pin(async move {
             match marker_in(&batches) {
                 None => {
-                    self.append_from(AppendOrigin::Client, partition, batches, acks, timeout)
+                    let is_transactional = batches
+                        .iter()
+                        .any(|batch| batch.header().attributes.is_transactional());
+                    let origin = if is_transactional {
+                        AppendOrigin::CoordinatedClient
+                    } else {
+                        AppendOrigin::Client
+                    };
+                    self.append_from(origin, partition, batches, acks, timeout)
                         .await
                 }
                 Some((writer, marker)) => {
@@ -58,6 +66,51 @@ impl Replicas {
                         .await
                 }
             }
+        })
+    }
+
+    /// Appends a client's batches if the first record gets the offset `expected`.
+    ///
+    /// # Errors
+    /// Fails like [`Replicas::append`]. It reports another end only once that is committed and the leadership is
+    /// confirmed. Otherwise a writer could lose against records that the next leader does not have.
+    pub fn append_at(
+        &self,
+        expected: Offset,
+        partition: TopicIdPartition,
+        batches: Vec<RecordBatch>,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
+        Box::pin(async move {
+            let deadline = tokio::time::Instant::now() + timeout;
+            let origin = AppendOrigin::ConditionalClient(expected);
+            let result = self
+                .append_from(origin, partition, batches, RequiredAcks::All, timeout)
+                .await;
+            let Err(PartitionError::UnexpectedEnd {
+                partition: name,
+                end,
+                leader_epoch,
+                ..
+            }) = &result
+            else {
+                return result;
+            };
+            let handle = self.local_replica(partition)?;
+            let mut statuses = handle.watch();
+            let settled = statuses.wait_for(|status| {
+                status.high_watermark >= *end
+                    || status.role != PartitionRole::Leader
+                    || status.leader_epoch != Some(*leader_epoch)
+            });
+            if tokio::time::timeout_at(deadline, settled).await.is_err() {
+                return Err(not_serving(name, KafkaError::NotEnoughReplicas));
+            }
+            let confirmed = self.offsets_of(&handle).await?;
+            if confirmed.leader_epoch != *leader_epoch || confirmed.high_watermark < *end {
+                return Err(not_serving(name, KafkaError::NotLeaderOrFollower));
+            }
+            result
         })
     }
 

@@ -23,6 +23,7 @@ use imbl::OrdMap;
 use serde::Serialize;
 use trimaran_security::acl::AclSet;
 use trimaran_security::quota::QuotaSet;
+use trimaran_security::tokens::TokenSet;
 use trimaran_security::users::UserSet;
 use trimaran_types::heartbeat::LogDirectory;
 use trimaran_types::{
@@ -71,6 +72,9 @@ pub struct MetadataImage {
     pub users: UserSet,
     /// The client quotas.
     pub quotas: QuotaSet,
+    /// The scoped tokens.
+    #[serde(skip_serializing_if = "TokenSet::is_empty")]
+    pub tokens: TokenSet,
     /// The schema registry. The tree omits it while it is empty.
     #[serde(skip_serializing_if = "SchemasImage::is_empty")]
     pub schemas: SchemasImage,

@@ -18,7 +18,8 @@ use super::{
     PartitionChange, ProducerIds, PurgeBackup, RegisterBroker, RemotePartition,
     RemoveAccessControlEntry, RemoveMirror, RemoveTopic, RemoveUserScramCredential,
     ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode,
-    SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic, UnregisterBroker, UserScramCredential,
+    SchemaOptions, ScopedToken, SoftDeleteTopic, SubjectVersion, Topic, UnregisterBroker,
+    UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 use crate::settings::is_consumer_setting;
@@ -167,6 +168,8 @@ metadata_records! {
     PurgeBackup = 0;
     /// The failover point of a standby's topic has moved.
     FailoverPoint = 0;
+    /// A scoped token was issued or removed.
+    ScopedToken = 0;
 }
 
 impl MetadataRecord {
@@ -275,7 +278,9 @@ impl MetadataRecord {
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)
             | (RecordType::Mirror | RecordType::MirrorTopic | RecordType::MirrorPartition, 1)
-            | (RecordType::PurgeBackup | RecordType::FailoverPoint, _) => MetadataVersion::V11,
+            | (RecordType::PurgeBackup | RecordType::FailoverPoint | RecordType::ScopedToken, _) => {
+                MetadataVersion::V11
+            }
             (
                 RecordType::SoftDeleteTopic
                 | RecordType::RestoreTopic

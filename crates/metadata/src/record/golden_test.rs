@@ -567,6 +567,24 @@ fn remote_samples() -> Vec<(&'static str, MetadataRecord)> {
     ]
 }
 
+fn scoped_token() -> MetadataRecord {
+    use trimaran_security::tokens::{TokenGrant, TokenId};
+    let grant = TokenGrant {
+        issuer: trimaran_security::Principal::user("alice"),
+        operation: trimaran_security::acl::Operation::Read,
+        topic: "t".to_owned(),
+        is_prefix: true,
+        key: Some("k".to_owned()),
+        issued_at: Timestamp(1),
+        expires_at: Timestamp(2),
+    };
+    crate::record::ScopedToken {
+        id: TokenId("ab".into()),
+        grant: Some(grant.into()),
+    }
+    .into()
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
     let groups = vec![("config-group", group_config())];
     [
@@ -582,6 +600,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         vec![
             ("partition-history", partition_with_history()),
             ("purged-namesake", deletion_with_purged_namesake()),
+            ("scoped-token", scoped_token()),
             (
                 "purge-backup",
                 crate::record::PurgeBackup {

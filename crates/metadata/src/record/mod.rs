@@ -26,6 +26,7 @@ mod remote_partition;
 mod remove_topic;
 mod replica_history;
 mod schemas;
+mod scoped_token;
 mod soft_deletion;
 mod topic;
 mod unregister_broker;
@@ -60,6 +61,7 @@ pub use schemas::{
     DeleteSubjectVersions, ReservedSchemaIds, RetiredSchemaId, Schema, SchemaCompatibility,
     SchemaMode, SchemaOptions, SubjectVersion,
 };
+pub use scoped_token::ScopedToken;
 pub use soft_deletion::{DeferredMarker, PurgeBackup, RestoreTopic, SoftDeleteTopic};
 pub use topic::Topic;
 pub use unregister_broker::UnregisterBroker;

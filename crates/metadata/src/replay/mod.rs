@@ -231,6 +231,10 @@ impl MetadataImage {
             MetadataRecord::RemoveUserScramCredential(record) => {
                 security::remove_credential(self, record)
             }
+            MetadataRecord::ScopedToken(record) => {
+                self.tokens.set(&record.id, record.grant.clone());
+                Ok(())
+            }
             MetadataRecord::ClientQuota(record) => {
                 self.quotas.set(&record.entity, record.kind, record.value);
                 Ok(())

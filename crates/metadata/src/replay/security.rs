@@ -1,5 +1,7 @@
 //! Replays the records that change ACLs and credentials.
 
+use trimaran_security::Principal;
+
 use super::InvalidRecord;
 use crate::image::MetadataImage;
 use crate::record::{AccessControlEntry, RemoveAccessControlEntry, RemoveUserScramCredential};
@@ -31,6 +33,12 @@ pub(super) fn remove_credential(
     record: &RemoveUserScramCredential,
 ) -> Result<(), InvalidRecord> {
     if image.users.remove(&record.name, record.mechanism) {
+        // A later user of the same name must not inherit the tokens.
+        if image.users.get(&record.name).is_none() {
+            for id in &image.tokens.issued_by(&Principal::user(&record.name)) {
+                image.tokens.set(id, None);
+            }
+        }
         return Ok(());
     }
     Err(InvalidRecord::UnknownCredential {

@@ -325,6 +325,10 @@ fn setting_of(record: &MetadataRecord) -> Option<(String, MetadataRecord)> {
             config.value = None;
             format!("{} of group {}", config.name, config.resource_name)
         }
+        MetadataRecord::ScopedToken(token) => {
+            token.grant = None;
+            format!("token {}", token.id)
+        }
         MetadataRecord::ClientQuota(quota) => {
             quota.value = None;
             format!("{} of {}", quota.kind, quota.entity)

@@ -136,6 +136,20 @@ impl RecordBatch {
         self.has_verified_keys = true;
     }
 
+    /// Returns a copy that belongs to the transaction of `producer`.
+    #[must_use]
+    pub fn to_transactional(&self, producer: super::header::BatchProducer) -> Self {
+        let mut header = BatchHeader {
+            attributes: self.header.attributes.transactional(),
+            producer: Some(producer),
+            ..self.header
+        };
+        let mut bytes = self.bytes.to_vec();
+        header.write(bytes.first_chunk_mut().expect("a batch has a header"));
+        header.crc = write_checksum(&mut bytes);
+        Self::from_parts(bytes.into(), header)
+    }
+
     /// Returns the decoded header.
     pub const fn header(&self) -> &BatchHeader {
         &self.header

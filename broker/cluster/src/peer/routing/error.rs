@@ -6,7 +6,7 @@ use trimaran_api::write_outcome;
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_metadata::ChangeReason;
 use trimaran_replication::leader::Outcome;
-use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicId, TopicName};
+use trimaran_types::{BrokerId, KafkaError, Offset, PartitionIndex, TopicId, TopicName};
 
 /// The error of a routed request.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -88,6 +88,21 @@ impl RoutingError {
             }
             Self::KeyReused => KafkaError::OutOfOrderSequenceNumber,
             Self::CompressionFailed { error, .. } => *error,
+        }
+    }
+
+    /// Returns the committed end of the log, if a conditional append expected another.
+    pub fn actual_end(&self) -> Option<Offset> {
+        match self {
+            Self::Local(PartitionError::UnexpectedEnd { end, .. }) => Some(*end),
+            Self::Remote(CallError::Refused(error))
+                if error.status == http::StatusCode::PRECONDITION_FAILED =>
+            {
+                error.body.details.as_ref()?["end_offset"]
+                    .as_i64()
+                    .map(Offset)
+            }
+            _ => None,
         }
     }
 

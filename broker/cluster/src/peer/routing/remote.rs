@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use http::header::CONTENT_TYPE;
 use trimaran_api::replica::append_stream::STREAMED_BYTES_MAX;
-use trimaran_api::replica::read_stream::{PartitionQuery, QueryResult};
+use trimaran_api::replica::read_stream::{LogHistory, PartitionQuery, QueryResult};
 use trimaran_api::replica::{
     ABORTED, AbortedRange, AppendQuery, AppendResponse, DeleteRecordsQuery, DeleteRecordsResponse,
     HIGH_WATERMARK, LAST_STABLE, LEADER_EPOCH, LOG_START, OffsetsQuery, PartitionOffsets,
@@ -75,15 +75,17 @@ impl Remote {
         callee: &'a Callee,
         batches: &'a [RecordBatch],
         acks: RequiredAcks,
+        expected_offset: Option<Offset>,
         timeout: Duration,
     ) -> BoxFuture<'a, Result<AppendResponse, CallError>> {
         Box::pin(async move {
             let batches = concatenate(batches);
-            if batches.len() <= STREAMED_BYTES_MAX {
+            if batches.len() <= STREAMED_BYTES_MAX && expected_offset.is_none() {
                 return self.appends.append(callee, batches, acks, timeout).await;
             }
             let query = AppendQuery {
                 acks,
+                expected_offset,
                 timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             };
             let request = Request::post(callee.path(paths::PARTITION_APPEND))
@@ -177,6 +179,21 @@ impl Remote {
         self.peers
             .call(callee.broker_id, &callee.address, request)
             .await
+    }
+
+    pub(super) async fn history(
+        &self,
+        callee: &Callee,
+        timeout: Duration,
+    ) -> Result<LogHistory, CallError> {
+        match self
+            .reads
+            .query(callee, PartitionQuery::Epochs, timeout)
+            .await?
+        {
+            Some((QueryResult::Epochs(history), _)) => Ok(history),
+            _ => Err(callee.mismatched_response()),
+        }
     }
 
     pub(super) async fn offsets(

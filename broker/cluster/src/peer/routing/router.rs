@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use trimaran_api::replica::read_stream::LogHistory;
 use trimaran_api::replica::{
     AppendResponse, OffsetsQuery, PartitionOffsets, ReadQuery, RequiredAcks, TimestampQuery,
 };
@@ -22,6 +23,7 @@ use super::remote::{Callee, Remote};
 use super::watches::Watches;
 use super::{BoundsWatch, Location, PartitionRecords, RoutingError};
 use crate::peer::PeerClient;
+use crate::peer::server::log_history;
 
 /// How long a read waits for a leader before it fails.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -98,8 +100,23 @@ impl PartitionRouter {
     /// # Errors
     /// Returns the leader's error, or an error if no leader was reachable. Its outcome indicates
     /// whether records may have been written.
-    pub async fn append(
+    pub fn append(
         &self,
+        partition: TopicIdPartition,
+        batches: Vec<RecordBatch>,
+        acks: RequiredAcks,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<AppendResponse, RoutingError>> {
+        self.append_if(None, partition, batches, acks, deadline)
+    }
+
+    /// Appends like [`Self::append`], on the condition that the first record gets `expected_offset`, if there is one.
+    ///
+    /// # Errors
+    /// Also fails like [`Replicas::append_at`].
+    pub async fn append_if(
+        &self,
+        expected_offset: Option<Offset>,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
@@ -128,11 +145,19 @@ impl PartitionRouter {
                 let timeout = deadline.saturating_duration_since(Instant::now());
                 let response = match self.callee(location, partition) {
                     None => {
-                        let appended = self.local.append(partition, batches.clone(), acks, timeout);
+                        let appended = match expected_offset {
+                            Some(expected) => {
+                                self.local
+                                    .append_at(expected, partition, batches.clone(), timeout)
+                            }
+                            None => self.local.append(partition, batches.clone(), acks, timeout),
+                        };
                         appended.await.map_err(RoutingError::from)
                     }
                     Some(callee) => {
-                        let response = self.remote.append(&callee, batches, acks, timeout);
+                        let response =
+                            self.remote
+                                .append(&callee, batches, acks, expected_offset, timeout);
                         let policy = AbandonPolicy::OnNewLeader;
                         let response = self.unless_replaced(&callee, policy, response).await;
                         response.map_err(RoutingError::from)
@@ -144,6 +169,8 @@ impl PartitionRouter {
         .await;
         // Even if the last attempt wrote nothing, an earlier one may have.
         appended.map_err(|last| match unknown_outcome.into_inner() {
+            // The expected offset has other records, so no attempt can have succeeded.
+            _ if last.actual_end() > expected_offset => last,
             Some(error) if last.outcome() == WriteOutcome::NothingWritten => error,
             _ => last,
         })
@@ -207,6 +234,34 @@ impl PartitionRouter {
             log_start_only: true,
         };
         Ok(self.query_offsets(partition, query).await?.log_start)
+    }
+
+    /// Requests the log's offsets and leader epochs from a confirmed leader. It needs `metadata.version` 11.
+    pub fn history(
+        &self,
+        partition: TopicIdPartition,
+    ) -> BoxFuture<'_, Result<LogHistory, RoutingError>> {
+        let deadline = Instant::now() + READ_TIMEOUT;
+        let attempt = move |location| async move {
+            let Some(callee) = self.callee(location, partition) else {
+                return log_history(&self.local, partition)
+                    .await
+                    .map_err(failed_idempotent_request);
+            };
+            let call = self
+                .remote
+                .history(&callee, deadline.saturating_duration_since(Instant::now()));
+            self.unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
+                .await
+                .map_err(failed_idempotent_request)
+        };
+        Box::pin(retry_until_deadline(
+            &self.image,
+            self.local_id,
+            partition,
+            deadline,
+            attempt,
+        ))
     }
 
     fn query_offsets(

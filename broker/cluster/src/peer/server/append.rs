@@ -71,9 +71,18 @@ pub(super) async fn append(
     let partition_id = parse_partition(path).map_err(nothing_written)?;
     let timeout = Duration::from_millis(query.timeout_ms).min(TIMEOUT_MAX);
     let local = &broker.partitions;
-    let appended = local
-        .append(partition_id, batches, query.acks, timeout)
-        .await;
+    let appended = match query.expected_offset {
+        Some(expected) => {
+            local
+                .append_at(expected, partition_id, batches, timeout)
+                .await
+        }
+        None => {
+            local
+                .append(partition_id, batches, query.acks, timeout)
+                .await
+        }
+    };
     let appended = appended.map_err(|error| append_error(&error))?;
     msgpack_response(&appended)
 }

@@ -49,6 +49,9 @@ pub fn partition_error(error: &PartitionError) -> ApiError {
     let api_error = match error {
         // Use HTTP's own status, because retrying on another broker would not help.
         PartitionError::NoSpace { .. } => ApiError::new(507, message).retriable(),
+        PartitionError::UnexpectedEnd { end, .. } => {
+            ApiError::new(412, message).with_details(json!({ "end_offset": end }))
+        }
         PartitionError::TimestampsUnreadable { .. } => {
             let mut api_error = ApiError::new(42203, message);
             api_error.body.kafka_error = Some(error.kafka_error());

@@ -31,6 +31,7 @@ use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 use trimaran_types::{BrokerId, ClusterId, KafkaError, PartitionIndex, TopicIdPartition};
 
 pub use self::error::partition_error;
+pub(super) use self::partitions::log_history;
 pub(super) use self::watch_stream::serve_watches;
 use trimaran_data_plane::replicas::Replicas;
 

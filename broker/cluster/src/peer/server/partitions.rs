@@ -11,6 +11,7 @@ use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use bytes::Bytes;
+use trimaran_api::replica::read_stream::LogHistory;
 use trimaran_api::replica::{
     ABORTED, AbortedRange, DeleteRecordsQuery, DeleteRecordsResponse, HIGH_WATERMARK, LAST_STABLE,
     LEADER_EPOCH, LOG_START, LeadershipsQuery, LeadershipsResponse, OffsetsQuery, PartitionOffsets,
@@ -102,6 +103,24 @@ pub(super) async fn query_offsets(
         true => local.offsets_with_start(partition).await,
         false => local.query_offsets(partition, query.timestamp).await,
     }
+}
+
+/// Returns the confirmed offsets of a local leader, and the epochs of the same log.
+pub(in crate::peer) async fn log_history(
+    local: &Replicas,
+    partition: TopicIdPartition,
+) -> Result<LogHistory, PartitionError> {
+    let offsets = local.offsets(partition).await?;
+    let epochs = local.leader_epochs(partition)?;
+    if local.unconfirmed_offsets(partition)?.leader_epoch != offsets.leader_epoch {
+        return Err(PartitionError::Deposed { partition });
+    }
+    let epochs = epochs
+        .entries()
+        .iter()
+        .map(|entry| (entry.epoch, entry.start))
+        .collect();
+    Ok(LogHistory { offsets, epochs })
 }
 
 /// Deletes records from the local partition and returns the new log start offset.

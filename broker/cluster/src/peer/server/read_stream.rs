@@ -16,7 +16,7 @@ use trimaran_transport::Upgraded;
 use trimaran_types::TopicIdPartition;
 
 use super::error::{PeerResult, partition_error};
-use super::partitions::{query_offsets, read_records};
+use super::partitions::{log_history, query_offsets, read_records};
 use super::{PeerServer, TIMEOUT_MAX};
 use crate::peer::message_stream::MessageStream;
 use crate::peer::stream::{MessageError, accept};
@@ -99,6 +99,11 @@ async fn run_query(
                 aborted: records.aborted,
             };
             Ok((result, budgeted_bytes(records.bytes, share)))
+        }
+        PartitionQuery::Epochs => {
+            let history = log_history(local, partition).await;
+            let history = history.map_err(|error| partition_error(&error))?;
+            Ok((QueryResult::Epochs(history), Bytes::new()))
         }
         PartitionQuery::Offsets(query) => {
             let offsets = query_offsets(local, partition, query).await;

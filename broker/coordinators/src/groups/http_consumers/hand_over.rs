@@ -95,7 +95,7 @@ impl Shard {
     }
 
     /// Completes the consumer's hand-over if it has timed out, or has no more records to wait for.
-    pub(super) fn finish_hand_over_if_due(&mut self, name: &ConsumerName) {
+    pub(in crate::groups) fn finish_hand_over_if_due(&mut self, name: &ConsumerName) {
         let Some(consumer) = self.consumers.get(name) else {
             return;
         };

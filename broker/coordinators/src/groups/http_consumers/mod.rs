@@ -26,6 +26,7 @@ mod reading;
 pub mod requests;
 mod settings;
 pub(super) mod stored;
+mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -43,6 +44,7 @@ pub use offsets::{CommittedPosition, PositionToCommit};
 pub use owner::ConsumerScope;
 pub use reading::{ConsumerPosition, ReadPlan, StreamEvent};
 pub use settings::{ConsumerSettings, OffsetReset};
+pub use transactions::StagePoll;
 
 /// Maximum number of consumers per partition of `__consumer_offsets`.
 pub(super) const CONSUMERS_MAX: usize = 20_000;

@@ -14,7 +14,7 @@ use trimaran_records::{
     DecompressError, DecompressLimits, RecordBatch, RecordView, decompress, split,
 };
 use trimaran_types::limits::READ_BYTES_MAX;
-use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
+use trimaran_types::{KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicName};
 
 use super::{PartitionRead, PartitionRecords};
 use crate::aborted_batches::AbortedBatches;
@@ -62,15 +62,32 @@ pub struct JsonEncoder {
     pub is_v1: bool,
 }
 
-impl JsonEncoder {
+/// Turns the batches of one read into a part of a response.
+pub(crate) trait PageEncoder: Clone + Send + Sync + 'static {
+    /// Whether [`EncodedRecords::next`] also passes the offsets that yield no record.
+    const PASSES_SKIPPED: bool = false;
+
     /// Returns whether keys or values need the registry.
-    pub(crate) fn uses_schemas(self) -> bool {
+    fn uses_schemas(&self) -> bool;
+
+    /// Appends the visible records of `read` to `out`.
+    fn encode(
+        &self,
+        out: &mut Vec<u8>,
+        read: &PartitionRead,
+        records: &PartitionRecords,
+        schemas: Option<&mut RecordSchemas>,
+    ) -> OpResult<EncodedRecords>;
+}
+
+impl PageEncoder for JsonEncoder {
+    fn uses_schemas(&self) -> bool {
         [self.format, self.key_format].contains(&JsonRepresentation::Schema)
     }
 
     /// Appends the visible records of `read` to `out` as one array; see [`write_records`].
-    pub(super) fn encode(
-        self,
+    fn encode(
+        &self,
         out: &mut Vec<u8>,
         read: &PartitionRead,
         records: &PartitionRecords,
@@ -88,7 +105,9 @@ impl JsonEncoder {
         };
         write_records(out, &params, records, schemas)
     }
+}
 
+impl JsonEncoder {
     /// Appends one record to `out` as an object. After an error, `out` may end with a part of it.
     pub(crate) fn encode_record(
         self,
@@ -148,7 +167,9 @@ struct EncodeParams<'a> {
 
 /// A summary of the encoded array.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct EncodedRecords {
+pub(crate) struct EncodedRecords {
+    /// The leader epoch of the record before `next`, if the encoder tracks it.
+    pub(super) record_epoch: Option<LeaderEpoch>,
     pub(super) count: usize,
     /// The offset after the last encoded record, or the start offset if there is none.
     pub(super) next: Offset,
@@ -263,6 +284,7 @@ impl<'a> ArrayWriter<'a> {
         self.out.push(b']');
         EncodedRecords {
             count: self.count,
+            record_epoch: None,
             next: self.next,
             is_complete: false,
         }

@@ -15,7 +15,7 @@ use trimaran_commit_log::ProducerAccount;
 use trimaran_data_plane::partition::{AppendOrder, PartitionError};
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{Attributes, Compression, ProducedBatch, RecordBatch, ValidationError};
-use trimaran_security::acl::{Operation, Resource};
+use trimaran_security::acl::Operation;
 use trimaran_types::{KafkaError, Offset, Timestamp, TopicId, TopicIdPartition, TopicPartition};
 
 use super::ProduceTransaction;
@@ -28,6 +28,7 @@ use crate::records::RecordOps;
 use crate::records::errors::local_error;
 use crate::security::Access;
 use crate::topics::{TopicRef, TopicUse, check_writable, partition_id};
+use crate::transactions::require_transactional_id;
 use crate::{OpError, OpResult, RequestContext};
 
 /// The upper limit on a request's timeout for the acknowledgement of all replicas.
@@ -288,8 +289,7 @@ fn check_transactional_batches(
         let code = KafkaError::TransactionalIdAuthorizationFailed;
         return Err(OpError::new(code, message));
     };
-    let resource = Resource::transactional_id(&transaction.id);
-    access.require(Operation::Write, resource)?;
+    require_transactional_id(access, &transaction.id)?;
     let producers = batches.filter_map(ProducedBatch::transactional_producer);
     let mut producers = producers.map(|producer| (producer.id, producer.epoch));
     let first = producers.next();

@@ -4,12 +4,13 @@
 //! from single records and routes them to any leader. Both take their limits from `topic_rules` and
 //! their codec from `compression`, and write to all partitions of a request concurrently.
 //! `pipeline` relates each of a client's batches to the result of the previous one. `schemas` encodes
-//! and validates records with the schema registry.
+//! and validates records with the schema registry. `posted` prepares the records of the native API.
 
 mod assign;
 mod batches;
 mod compression;
 mod pipeline;
+mod posted;
 mod records;
 mod request_key;
 mod schemas;
@@ -20,6 +21,7 @@ mod transaction;
 
 pub use batches::{BatchResult, PartitionBatch, ProduceBatches};
 pub use pipeline::BatchPipeline;
+pub(crate) use posted::PartitionWrite;
 pub use records::{
     PreparedRecords, ProduceRecords, ProduceRecordsError, ProduceTopic, RecordChunk, RecordDecoder,
 };

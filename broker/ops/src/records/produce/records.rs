@@ -19,7 +19,9 @@ use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::TopicCompression;
 use trimaran_rest_body::v2::ParsedBody;
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::{KafkaError, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName};
+use trimaran_types::{
+    KafkaError, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
+};
 
 use super::assign::{DeliveryMode, PartitionBatches, assign, validate_for_topic};
 use super::compression::topic_compression;
@@ -114,9 +116,11 @@ pub struct RecordChunk<'a> {
 /// The batches of records that have passed all checks.
 #[derive(Debug)]
 pub struct PreparedRecords {
-    topic_id: TopicId,
-    compression: TopicCompression,
-    partitions: Vec<PartitionBatches>,
+    pub(super) topic_id: TopicId,
+    pub(super) compression: TopicCompression,
+    pub(super) partitions: Vec<PartitionBatches>,
+    /// The offset that the only batch must get.
+    pub(super) expected_offset: Option<Offset>,
     count: usize,
     key: Option<RequestKey>,
 }
@@ -125,7 +129,7 @@ pub struct PreparedRecords {
 type RejectedRecords = Vec<(usize, RecordError)>;
 
 impl PreparedRecords {
-    fn build(
+    pub(super) fn build(
         image: &MetadataImage,
         topic: &TopicImage,
         drafts: &[Draft<'_>],
@@ -136,6 +140,7 @@ impl PreparedRecords {
             topic_id: topic.topic_id,
             compression: topic_compression(image, &topic.name),
             partitions: assign(image, topic, drafts, now, mode)?,
+            expected_offset: None,
             count: drafts.len(),
             key: match mode {
                 DeliveryMode::Keyed(key) => Some(*key),
@@ -300,6 +305,7 @@ impl RecordOps {
                 compression: records.compression,
                 topic_id: records.topic_id,
                 key: records.key.as_ref(),
+                expected_offset: records.expected_offset,
                 acks,
                 context,
             };
@@ -348,7 +354,13 @@ impl RecordOps {
         Ok(produce_body_bytes_max(&self.metadata.image(), topic))
     }
 
-    fn require_write(&self, context: &RequestContext, topic: &TopicName) -> OpResult<()> {
+    pub(super) fn require_write(
+        &self,
+        context: &RequestContext,
+        topic: &TopicName,
+    ) -> OpResult<()> {
+        self.authorizer
+            .check_scope(context, Operation::Write, topic)?;
         let authorized =
             self.authorizer
                 .require_on_topic(context, Operation::Write, topic.as_str());
@@ -360,6 +372,8 @@ impl RecordOps {
         context: &RequestContext,
         topic: &TopicName,
     ) -> OpResult<()> {
+        self.authorizer
+            .check_scope(context, Operation::Write, topic)?;
         let resource = Resource::topic(topic.as_str());
         let authorized = self
             .authorizer
@@ -375,7 +389,7 @@ impl RecordOps {
 
     /// Returns the current partition for records without a key, and accounts for a request of
     /// `bytes` bytes.
-    fn sticky_partition(&self, topic: &TopicImage, bytes: usize) -> PartitionIndex {
+    pub(super) fn sticky_partition(&self, topic: &TopicImage, bytes: usize) -> PartitionIndex {
         let (topic_id, local) = (topic.topic_id, &self.replicas);
         let local_broker = LocalLogs {
             broker_id: self.metadata.broker_id(),

@@ -29,6 +29,8 @@ pub(super) struct ProduceTarget<'a> {
     pub(super) topic_id: TopicId,
     /// The request's idempotency key.
     pub(super) key: Option<&'a RequestKey>,
+    /// The offset that the only batch must get.
+    pub(super) expected_offset: Option<Offset>,
     /// The required acknowledgement level.
     pub(super) acks: RequiredAcks,
     /// The time at which the request times out.
@@ -136,10 +138,13 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
             .map(|it| it.header().record_count as usize)
             .sum();
         let bytes = batches.iter().map(|it| it.bytes().len()).sum();
-        let appending =
-            target
-                .router
-                .append(partition_id, batches, target.acks, target.context.deadline);
+        let appending = target.router.append_if(
+            target.expected_offset,
+            partition_id,
+            batches,
+            target.acks,
+            target.context.deadline,
+        );
         appending.inspect_ok(move |_| {
             target
                 .traffic

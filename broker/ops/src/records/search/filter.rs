@@ -8,12 +8,13 @@ use trimaran_records::RecordView;
 
 use super::json_path::{JsonPath, scalar_equals};
 
+const FILTERS_MAX: usize = 16;
 /// Maximum length of each text in a filter, in bytes.
 const TEXT_BYTES_MAX: usize = 64 * 1024;
 
 /// A condition that is prepared for testing many records.
 #[derive(Debug)]
-pub(super) enum Filter {
+pub(crate) enum Filter {
     Text(Box<Finder<'static>>),
     Key(Vec<u8>),
     Header {
@@ -25,7 +26,7 @@ pub(super) enum Filter {
 
 /// A condition on a field of a JSON value.
 #[derive(Debug)]
-pub(super) struct JsonFilter {
+pub(crate) struct JsonFilter {
     path: JsonPath,
     expected: Option<Vec<u8>>,
     /// Finds a text that every matching value without escapes contains.
@@ -33,6 +34,20 @@ pub(super) struct JsonFilter {
 }
 
 impl Filter {
+    /// Prepares the filters of a request.
+    ///
+    /// # Errors
+    /// Returns the cause if there are too many, or one is invalid.
+    pub(crate) fn all(filters: &[SearchFilter]) -> Result<Vec<Self>, String> {
+        if filters.len() > FILTERS_MAX {
+            return Err(format!(
+                "the request has {} filters; use at most {FILTERS_MAX}",
+                filters.len()
+            ));
+        }
+        filters.iter().map(Self::new).collect()
+    }
+
     /// Prepares a filter of a request.
     ///
     /// # Errors
@@ -67,7 +82,7 @@ impl Filter {
     }
 
     /// Returns whether the record meets the condition.
-    pub(super) fn matches(&self, record: &RecordView<'_>) -> bool {
+    pub(crate) fn matches(&self, record: &RecordView<'_>) -> bool {
         let mut headers = record.headers;
         match self {
             Self::Text(finder) => {

@@ -4,7 +4,7 @@
 //! reads that `merge` requests, through `leaders`, and scans them on the codec threads.
 
 mod cursor;
-mod filter;
+pub(super) mod filter;
 mod json_path;
 mod leaders;
 mod merge;

@@ -10,7 +10,6 @@ use trimaran_types::limits::{READ_BYTES_MAX, REQUEST_RECORDS_MAX};
 use super::filter::Filter;
 
 const LIMIT_DEFAULT: usize = 100;
-const FILTERS_MAX: usize = 16;
 const SCAN_BYTES_DEFAULT: u64 = 256 * 1024 * 1024;
 const SCAN_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 const SCAN_TIME_DEFAULT: Duration = Duration::from_secs(1);
@@ -47,24 +46,17 @@ impl Query {
                 "`limit` is {limit}; request at most {REQUEST_RECORDS_MAX} records at a time"
             ));
         }
-        if request.filters.len() > FILTERS_MAX {
-            return Err(format!(
-                "the request has {} filters; use at most {FILTERS_MAX}",
-                request.filters.len()
-            ));
-        }
         if let Some(time) = request.from_time.filter(|time| time.0 < 0) {
             return Err(format!(
                 "`from_time` is {}; give the milliseconds since 1970, which cannot be negative",
                 time.0
             ));
         }
-        let filters = request.filters.iter().map(Filter::new);
         let scan_bytes = request.max_scan_bytes.unwrap_or(SCAN_BYTES_DEFAULT);
         let scan_time = request.max_scan_ms.map(Duration::from_millis);
         let to_usize = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         Ok(Self {
-            filters: filters.collect::<Result<_, _>>()?,
+            filters: Filter::all(&request.filters)?,
             direction: request.direction,
             isolation: request.isolation_level,
             decoded_topic: None,

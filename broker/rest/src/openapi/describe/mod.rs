@@ -1,10 +1,11 @@
-//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `v2`, `v3`,
+//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `native`, `v2`, `v3`,
 //! `queues`, `schemas`, `security`, `admin`, `summary` or `search`.
 
 mod admin;
 mod backup;
 mod maintenance;
 mod mirrors;
+mod native;
 mod queues;
 mod schemas;
 mod search;
@@ -21,6 +22,7 @@ use crate::content_type::V2 as V2_JSON;
 /// Returns all operations of the client listener, in document order.
 pub(super) fn operations() -> Vec<Operation> {
     [
+        native::operations(),
         v2::operations(),
         v3::operations(),
         queues::operations(),

@@ -3,7 +3,7 @@
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use trimaran_commit_log::{AppendError, AppendInfo as Written};
+use trimaran_commit_log::{AppendError, AppendInfo as Written, Sequence};
 use trimaran_metadata::record::DeferredMarker;
 use trimaran_records::{BatchProducer, EndMarker, RecordBatch, TimestampType, TransactionEnd};
 use trimaran_replication::leader::{Appended, Outcome};
@@ -97,7 +97,11 @@ impl Owner {
         let epoch = *epoch;
         let mut client_requests = Vec::with_capacity(admitted.len());
         for (request, _) in admitted {
-            if !request.origin.is_client() {
+            if matches!(request.origin, AppendOrigin::ConditionalClient(_)) {
+                // The condition must count the earlier requests, so they are written first.
+                self.write(std::mem::take(&mut client_requests), epoch);
+                self.write(vec![request], epoch);
+            } else if !request.origin.is_client() {
                 // Other writes are validated differently and written separately, so that a
                 // stale marker does not fail other requests.
                 self.write(std::mem::take(&mut client_requests), epoch);
@@ -222,7 +226,7 @@ impl Owner {
         Ok(leader.leader_epoch())
     }
 
-    /// Writes a group of client requests, or a single request of a coordinator or a mirror.
+    /// Writes a group of client requests, or a single request that is conditional or has another origin.
     fn write(&mut self, requests: Vec<AppendRequest>, epoch: LeaderEpoch) {
         let Some(first) = requests.first() else {
             return;
@@ -241,6 +245,7 @@ impl Owner {
             true => self.reject_invalid_producers(requests, wall),
             false => requests,
         };
+        self.reject_unmet_conditions(&mut requests, epoch);
         if requests.is_empty() {
             return;
         }
@@ -263,9 +268,10 @@ impl Owner {
             AppendOrigin::Mirror { .. } | AppendOrigin::Restore(_) => {
                 self.log.append_as_mirror(&batches, epoch, wall)
             }
-            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
-                self.log.append_as_leader(batches, epoch, wall)
-            }
+            AppendOrigin::Client
+            | AppendOrigin::VerifiedClient(_)
+            | AppendOrigin::CoordinatedClient
+            | AppendOrigin::ConditionalClient(_) => self.log.append_as_leader(batches, epoch, wall),
         };
         let appended = match appended {
             Ok(appended) => appended,
@@ -286,6 +292,44 @@ impl Owner {
         self.await_acknowledgements(requests.into_iter().zip(sizes), &appended, epoch);
         self.status.parked_fetches().wake_all();
         self.flush_if_due();
+    }
+
+    /// Rejects a conditional request unless the log ends at its offset, counting unreplicated records. The retry
+    /// of a stored request passes, and the log then reports it as a duplicate.
+    fn reject_unmet_conditions(
+        &self,
+        requests: &mut Vec<AppendRequest>,
+        leader_epoch: LeaderEpoch,
+    ) {
+        let Some(AppendOrigin::ConditionalClient(expected)) =
+            requests.first().map(|request| request.origin)
+        else {
+            return;
+        };
+        let end = self.log.log_end();
+        let is_unmet = |request: &mut AppendRequest| {
+            expected != end && !request.batches.iter().all(|batch| self.is_stored(batch))
+        };
+        for request in requests.extract_if(.., is_unmet) {
+            let partition = self.context.name.clone();
+            let _ = request.reply.send(Err(PartitionError::UnexpectedEnd {
+                partition,
+                expected,
+                end,
+                leader_epoch,
+            }));
+        }
+    }
+
+    /// Returns whether a batch that has passed the producer state checks repeats its producer's last one.
+    fn is_stored(&self, batch: &RecordBatch) -> bool {
+        let header = batch.header();
+        header.producer.is_some_and(|producer| {
+            let last = Sequence(producer.base_sequence).plus(header.last_offset_delta);
+            self.log
+                .producer(producer.id)
+                .is_some_and(|state| state.last_sequence == last)
+        })
     }
 
     /// Registers each written request with the state machine, which decides when to acknowledge it.
@@ -392,6 +436,9 @@ impl Owner {
         let Some(producer) = transactional_producer(request) else {
             return Ok(());
         };
+        if request.origin == AppendOrigin::CoordinatedClient {
+            return Ok(());
+        }
         let producer_state = self.log.producer(producer.id);
         if let Some(producer_state) = &producer_state {
             let is_open = producer_state.transaction_start.is_some()

@@ -135,6 +135,13 @@ impl BoundsWatch {
         changes.into_keys().collect()
     }
 
+    /// Requests further changes from the leaders that have reported one. A reader that never waits must call it.
+    pub fn resume(&self) {
+        for leader in self.inbox.take_paused_leaders() {
+            self.table.lock().request_refresh(leader);
+        }
+    }
+
     /// Waits until [`Self::take_changes`] returns something. This method is cancel safe.
     pub async fn changed(&mut self) -> Vec<usize> {
         loop {
@@ -142,9 +149,7 @@ impl BoundsWatch {
             if !changed.is_empty() {
                 return changed;
             }
-            for leader in self.inbox.take_paused_leaders() {
-                self.table.lock().request_refresh(leader);
-            }
+            self.resume();
             self.inbox.notified().await;
         }
     }

@@ -1,0 +1,484 @@
+//! [`Follower`]: waits for a topic's records, and advances a cursor over them.
+//!
+//! It reads a partition only from the leader that has confirmed its position, and checks the caller's access
+//! before it returns any record. While it waits, it holds no buffer and sends no request.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, Fuse, FusedFuture as _};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use trimaran_api::replica::Isolation;
+use trimaran_api::replica::read_stream::LogHistory;
+use trimaran_broker_cluster::peer::routing::BoundsWatch;
+use trimaran_broker_cluster::wall_clock;
+use trimaran_metadata::TopicImage;
+use trimaran_rest_body::native::{Cursor, Position};
+use trimaran_security::acl::{Operation, Resource};
+use trimaran_security::quota::QuotaKind;
+use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicId, TopicIdPartition, TopicName};
+
+use super::gaps::{Gap, confirm, gap_error};
+use super::lines::{LineEncoder, View};
+use crate::records::many::{READ_CONCURRENCY, RETRY_BACKOFF, STALL_TIMEOUT};
+use crate::records::{PartitionCursor, ReadOptions, RecordOps};
+use crate::topics::ResolvedTopic;
+use crate::{OpError, OpResult, Reason, RequestContext};
+
+/// How long a request that has not caught up looks for its first record, even if it does not wait.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
+/// How long a batch that has records goes on reading.
+const FILL_TIME: Duration = Duration::from_millis(200);
+/// From this many unread records on, a follower needs one of the permits for backlogs.
+const BACKLOG_RECORDS: i64 = 64;
+
+/// The limits of one batch.
+#[derive(Debug, Clone, Copy)]
+pub struct BatchLimits {
+    pub records_max: usize,
+    /// A soft limit on the size of the lines.
+    pub bytes_max: usize,
+    /// Until when to wait for the first record.
+    pub deadline: Instant,
+}
+
+/// Consecutive records of a follower.
+#[derive(Debug, Default)]
+pub struct FollowedBatch {
+    /// One JSON object and a line feed for each record.
+    pub lines: Vec<u8>,
+    pub count: usize,
+    is_full: bool,
+}
+
+/// What a follower knows about one of its positions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// It comes from the client, and needs a check only if it does not fit the leader's bounds.
+    Claimed,
+    /// It needs a check again when the leader changes.
+    Confirmed,
+    /// Like `Confirmed`, but the latest read made no progress.
+    Stalled,
+    /// A read or a check has failed.
+    Doubtful,
+    Checking,
+}
+
+/// The result of a check, with the index of its position.
+type CheckResult = (usize, Option<LogHistory>);
+
+/// A reader of one topic. It must not be used after an error, because its cursor may have passed records.
+pub struct Follower {
+    ops: Arc<RecordOps>,
+    context: RequestContext,
+    topic: TopicName,
+    topic_id: TopicId,
+    view: Arc<View>,
+    cursor: Cursor,
+    states: Vec<State>,
+    watch: BoundsWatch,
+    /// Completes when `watch` has every change from before its creation.
+    refresh: Fuse<BoxFuture<'static, ()>>,
+    /// Whether the follower has not waited for `refresh` yet.
+    is_new_watch: bool,
+    checks: FuturesUnordered<BoxFuture<'static, CheckResult>>,
+    gaps: Vec<Gap>,
+    metadata_changes: watch::Receiver<()>,
+}
+
+impl Follower {
+    pub(super) fn new(
+        ops: Arc<RecordOps>,
+        context: RequestContext,
+        topic: &TopicImage,
+        cursor: Cursor,
+        view: View,
+    ) -> Self {
+        let (watch, refresh) = ops.router.watch(partition_ids(topic.topic_id, &cursor));
+        Self {
+            metadata_changes: ops.followers.subscribe(&ops.metadata, topic.topic_id),
+            ops,
+            context,
+            topic: topic.name.clone(),
+            topic_id: topic.topic_id,
+            view: Arc::new(view),
+            states: vec![State::Claimed; cursor.positions.len()],
+            cursor,
+            watch,
+            refresh: refresh.fuse(),
+            is_new_watch: true,
+            checks: FuturesUnordered::new(),
+            gaps: Vec::new(),
+        }
+    }
+
+    /// Returns the position after the records that the follower has returned.
+    pub fn cursor(&self) -> String {
+        self.cursor.encode(&self.topic)
+    }
+
+    /// Returns the offset of a follower of one partition.
+    pub fn next_offset(&self) -> Option<Offset> {
+        match self.cursor.positions[..] {
+            [only] => only.offset,
+            _ => None,
+        }
+    }
+
+    /// Returns whether the follower is at the end of every partition.
+    pub fn is_caught_up(&self) -> bool {
+        self.refresh.is_terminated()
+            && (0..self.states.len()).all(|index| self.lag(index) == Some(0))
+    }
+
+    /// Returns the partitions that cannot be read now.
+    pub fn unavailable_partitions(&self) -> Vec<PartitionIndex> {
+        let indexes = (0..self.states.len())
+            .filter(|index| self.lag(*index).is_none() || self.states[*index] == State::Stalled);
+        indexes
+            .map(|index| self.cursor.positions[index].partition)
+            .collect()
+    }
+
+    /// Waits briefly until the leaders have confirmed the positions. A stream calls it before its first byte.
+    ///
+    /// # Errors
+    /// Fails like [`Self::next_batch`].
+    pub async fn confirm_positions(&mut self) -> OpResult<()> {
+        self.follow_metadata()?;
+        if std::mem::take(&mut self.is_new_watch) {
+            let _ = tokio::time::timeout(STALL_TIMEOUT, &mut self.refresh).await;
+        }
+        self.watch.resume();
+        self.watch.take_changes();
+        if self.start_checks() {
+            let deadline = Instant::now() + STALL_TIMEOUT;
+            while let Ok(Some(result)) = timeout_at(deadline, self.checks.next()).await {
+                self.finish_check(result);
+            }
+        }
+        while let Some(result) = self.checks.next().now_or_never().flatten() {
+            self.finish_check(result);
+        }
+        match self.gaps.is_empty() {
+            true => Ok(()),
+            false => Err(gap_error(
+                &self.topic,
+                self.cursor.clone(),
+                self.gaps.clone(),
+            )),
+        }
+    }
+
+    /// Returns the next records. There are none if the deadline passes, or the client closes its connection.
+    ///
+    /// # Errors
+    /// Fails if the caller has lost access, the topic is gone, or the cursor has reached a gap.
+    pub async fn next_batch(&mut self, limits: BatchLimits) -> OpResult<FollowedBatch> {
+        let search_deadline = limits.deadline.max(Instant::now() + SEARCH_TIME);
+        loop {
+            self.confirm_positions().await?;
+            let has_backlog = self.lags().any(|lag| lag > 0);
+            let mut batch = FollowedBatch::default();
+            let has_advanced = has_backlog && self.fill(&mut batch, limits).await?;
+            let deadline = if self.is_caught_up() {
+                limits.deadline
+            } else {
+                search_deadline
+            };
+            let now = Instant::now();
+            if batch.count > 0 || now >= deadline {
+                return self.check_access().map(|()| batch);
+            }
+            let wake_at = if has_backlog {
+                now + RETRY_BACKOFF
+            } else {
+                deadline
+            };
+            if has_advanced {
+                tokio::task::yield_now().await;
+            } else if !self.wait(wake_at).await {
+                return Ok(batch);
+            }
+        }
+    }
+
+    /// Waits for any change, or until `wake_at`. Returns `false` if the client has closed its connection.
+    async fn wait(&mut self, mut wake_at: Instant) -> bool {
+        if let Some(token) = &self.context.token {
+            let remaining_ms = token
+                .grant
+                .expires_at
+                .0
+                .saturating_sub(wall_clock::now().0)
+                .max(1);
+            wake_at =
+                wake_at.min(Instant::now() + Duration::from_millis(remaining_ms.unsigned_abs()));
+        }
+        if self.states.contains(&State::Doubtful) {
+            wake_at = wake_at.min(Instant::now() + RETRY_BACKOFF);
+        }
+        tokio::select! {
+            biased;
+            _ = self.watch.changed() => {}
+            Some(result) = self.checks.next() => self.finish_check(result),
+            () = &mut self.refresh => {}
+            Ok(()) = self.metadata_changes.changed() => {}
+            () = sleep_until(wake_at) => {}
+            _ = self.context.connection.while_open(std::future::pending::<()>()) => return false,
+        }
+        true
+    }
+
+    fn check_access(&self) -> OpResult<()> {
+        let authorizer = &self.ops.authorizer;
+        authorizer.check_scope(&self.context, Operation::Read, &self.topic)?;
+        authorizer.reject_if_denied(
+            &self.context,
+            Operation::Read,
+            Resource::topic(self.topic.as_str()),
+        )
+    }
+
+    /// Checks the caller's access and the topic, and adds new partitions from their first records.
+    fn follow_metadata(&mut self) -> OpResult<()> {
+        self.check_access()?;
+        let count = self.ops.metadata.with_image(|image| {
+            image
+                .topics
+                .get(self.topic_id)
+                .map(TopicImage::partition_count)
+        });
+        let Some(count) = count else {
+            return Err(match self.current_topic() {
+                Some(topic) => self.ops.recreated_error(&topic, &self.cursor),
+                None => OpError::new(
+                    KafkaError::UnknownTopicOrPartition,
+                    format!("topic {} has been deleted", self.topic),
+                )
+                .with_reason(Reason::UnknownTopic)
+                .with_retriable(false),
+            });
+        };
+        if self.cursor.is_whole_topic && count > self.states.len() {
+            let added = (0..)
+                .map(PartitionIndex)
+                .take(count)
+                .skip(self.states.len());
+            self.cursor.positions.extend(
+                added.map(|partition| Position::unconfirmed(partition, Some(Offset::ZERO))),
+            );
+            self.states.resize(count, State::Claimed);
+            let (watch, refresh) = self
+                .ops
+                .router
+                .watch(partition_ids(self.topic_id, &self.cursor));
+            self.watch = watch;
+            self.refresh = refresh.fuse();
+            self.is_new_watch = true;
+        }
+        Ok(())
+    }
+
+    fn current_topic(&self) -> Option<ResolvedTopic> {
+        ResolvedTopic::from_image(self.ops.metadata.image(), &self.topic)
+    }
+
+    /// Returns the number of unread offsets, or `None` unless the position is valid at the current leader.
+    fn lag(&self, index: usize) -> Option<i64> {
+        let bounds = self.watch.bounds(index)?;
+        let position = &self.cursor.positions[index];
+        let offset = position.offset?;
+        let is_valid = match self.states[index] {
+            State::Claimed => {
+                position.leader_epoch == Some(bounds.leader_epoch)
+                    && (bounds.log_start..=bounds.high_watermark).contains(&offset)
+            }
+            State::Confirmed | State::Stalled => position.leader_epoch >= Some(bounds.leader_epoch),
+            State::Doubtful | State::Checking => false,
+        };
+        is_valid.then_some((bounds.last_stable.0 - offset.0).max(0))
+    }
+
+    fn lags(&self) -> impl Iterator<Item = i64> {
+        (0..self.states.len()).filter_map(|index| self.lag(index))
+    }
+
+    /// Starts checking the positions that need it. Returns whether one of the checks is not a retry.
+    fn start_checks(&mut self) -> bool {
+        let mut has_first_attempt = false;
+        for (index, id) in partition_ids(self.topic_id, &self.cursor).enumerate() {
+            if self.lag(index).is_some()
+                || self.watch.bounds(index).is_none()
+                || self.states[index] == State::Checking
+            {
+                continue;
+            }
+            let is_retry =
+                std::mem::replace(&mut self.states[index], State::Checking) == State::Doubtful;
+            has_first_attempt |= !is_retry;
+            let needs_start = self.cursor.positions[index].offset.is_none();
+            let router = Arc::clone(&self.ops.router);
+            self.checks.push(Box::pin(async move {
+                if is_retry {
+                    sleep(RETRY_BACKOFF).await;
+                }
+                // Only this query fails while the leader does not know where the records in its bucket start.
+                if needs_start && router.log_start(id).await.is_err() {
+                    return (index, None);
+                }
+                (index, router.history(id).await.ok())
+            }));
+        }
+        has_first_attempt
+    }
+
+    fn finish_check(&mut self, (index, history): CheckResult) {
+        let is_compacted = self
+            .current_topic()
+            .is_some_and(|topic| topic.is_compacted());
+        match history.map(|history| confirm(self.cursor.positions[index], &history, is_compacted)) {
+            Some(Ok(position)) => {
+                self.cursor.positions[index] = position;
+                self.states[index] = State::Confirmed;
+            }
+            Some(Err(gap)) => self.gaps.push(gap),
+            None => self.states[index] = State::Doubtful,
+        }
+    }
+
+    /// Reads until the batch is full or the known records are read. Returns whether the cursor has advanced.
+    fn fill<'a>(
+        &'a mut self,
+        batch: &'a mut FollowedBatch,
+        limits: BatchLimits,
+    ) -> BoxFuture<'a, OpResult<bool>> {
+        Box::pin(async move {
+            let mut _permit: Option<OwnedSemaphorePermit> = None;
+            if self.lags().fold(0, i64::saturating_add) >= BACKLOG_RECORDS {
+                _permit = Arc::clone(&self.ops.followers.backlogs)
+                    .acquire_owned()
+                    .await
+                    .ok();
+            }
+            let deadline = Instant::now() + FILL_TIME;
+            let mut has_advanced = false;
+            while !batch.is_full
+                && (!has_advanced || Instant::now() < deadline)
+                && self.read_round(batch, limits).await?
+            {
+                has_advanced = true;
+            }
+            Ok(has_advanced)
+        })
+    }
+
+    /// Returns the options for the next round, or `None` if there is nothing to read or the quota is used up.
+    fn round_options(
+        &self,
+        batch: &FollowedBatch,
+        limits: BatchLimits,
+    ) -> Option<ReadOptions<LineEncoder>> {
+        let shares = self
+            .lags()
+            .filter(|lag| *lag > 0)
+            .take(READ_CONCURRENCY)
+            .count();
+        let quota = self
+            .ops
+            .security
+            .allowance(&self.context, QuotaKind::ConsumerByteRate);
+        if shares == 0 || quota.as_ref().is_some_and(|quota| !quota.wait().is_zero()) {
+            return None;
+        }
+        let records_max = limits.records_max - batch.count;
+        let bytes_max = limits.bytes_max - batch.lines.len();
+        let encoder = LineEncoder {
+            view: Arc::clone(&self.view),
+            records_max: (records_max / shares).max(1),
+            bytes_max: (bytes_max / shares).max(1),
+            quota,
+        };
+        Some(ReadOptions {
+            encoder,
+            isolation: Isolation::ReadCommitted,
+            bytes_max,
+            records_max,
+            bytes_min: 1,
+            deadline: Instant::now(),
+        })
+    }
+
+    /// Reads once from each partition that has records. Returns whether the cursor has advanced.
+    async fn read_round(
+        &mut self,
+        batch: &mut FollowedBatch,
+        limits: BatchLimits,
+    ) -> OpResult<bool> {
+        let Some(options) = self.round_options(batch, limits) else {
+            return Ok(false);
+        };
+        let cursors = partition_ids(self.topic_id, &self.cursor)
+            .zip(&self.cursor.positions)
+            .enumerate()
+            .map(|(index, (id, position))| PartitionCursor {
+                topic: self.topic.clone(),
+                id,
+                offset: position.offset.unwrap_or(Offset::ZERO),
+                end: (self.lag(index) <= Some(0)).then_some(Offset::ZERO),
+                leader_epoch: position.leader_epoch,
+                record_epoch: position.record_epoch,
+            });
+        let mut cursors: Vec<_> = cursors.collect();
+        let first = self.cursor.turn;
+        let collected = self
+            .ops
+            .read_watched(&self.context, &mut cursors, first, &mut self.watch, options)
+            .await;
+        let mut has_advanced = false;
+        for index in (first..cursors.len())
+            .chain(0..first)
+            .filter(|index| cursors[*index].end.is_none())
+        {
+            let read = &cursors[index];
+            let position = &mut self.cursor.positions[index];
+            if position.offset < Some(read.offset) {
+                position.offset = Some(read.offset);
+                position.record_epoch = read.record_epoch;
+                self.cursor.turn = (index + 1) % cursors.len();
+                self.states[index] = State::Confirmed;
+                has_advanced = true;
+            } else if let Some((_, _, error)) =
+                collected.errors.iter().find(|(id, ..)| *id == read.id)
+            {
+                if error.code != KafkaError::OffsetOutOfRange {
+                    return Err(error.clone());
+                }
+                self.states[index] = State::Doubtful;
+            } else if !collected.is_full {
+                self.states[index] = State::Stalled;
+            }
+        }
+        for (_, page) in &collected.pages {
+            batch.lines.extend_from_slice(page);
+        }
+        batch.count += collected.count;
+        batch.is_full =
+            batch.count >= limits.records_max || batch.lines.len() >= limits.bytes_max / 2;
+        Ok(has_advanced)
+    }
+}
+
+fn partition_ids(topic_id: TopicId, cursor: &Cursor) -> impl Iterator<Item = TopicIdPartition> {
+    cursor
+        .positions
+        .iter()
+        .map(move |position| TopicIdPartition {
+            topic_id,
+            partition: position.partition,
+        })
+}

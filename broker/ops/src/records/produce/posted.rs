@@ -1,0 +1,413 @@
+//! Validates the records of the native API, and builds their batches. Every check precedes the first append.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use trimaran_api::ApiError;
+use trimaran_api::replica::RequiredAcks;
+use trimaran_api::rest::native::TransactionConsumer;
+use trimaran_broker_cluster::wall_clock;
+use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_metadata::MetadataVersion;
+use trimaran_metadata::settings::SchemaValidation;
+use trimaran_rest_body::native::{PostOptions, PostedRecord, gunzip, parse_transaction};
+use trimaran_rest_body::{SchemaSelector, SchemaSource, SubjectSource};
+use trimaran_security::acl::Resource;
+use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition, TopicName};
+
+use super::assign::DeliveryMode;
+use super::compression::compress;
+use super::{PreparedRecords, RecordError, RecordResult, RequestKey};
+use crate::records::RecordOps;
+use crate::schemas::{Field, RecordSchemas, SchemaScope, Validator};
+use crate::topics::ResolvedTopic;
+use crate::{OpError, OpResult, Reason, RequestContext};
+
+/// The error code for a topic without the schema that a record needs.
+const SCHEMA_LOOKUP_FAILED: u32 = 42207;
+
+/// The batches of a transaction for one partition, as they travel to its coordinator.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct PartitionWrite {
+    pub(crate) topic: TopicName,
+    pub(crate) id: TopicIdPartition,
+    pub(crate) batches: Vec<Bytes>,
+    pub(crate) count: u32,
+}
+
+/// Why records have no batches.
+enum Unprepared {
+    /// The work must run again with the registry.
+    NeedsSchemas,
+    /// The record at this index is invalid.
+    Record(usize, RecordError),
+    Failed(OpError),
+}
+
+impl From<OpError> for Unprepared {
+    fn from(error: OpError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl From<ApiError> for Unprepared {
+    fn from(error: ApiError) -> Self {
+        Self::Failed(OpError::relayed(error))
+    }
+}
+
+/// A topic that the caller may write to.
+struct Target {
+    topic: ResolvedTopic,
+    /// The partition for records with neither a partition nor a key.
+    sticky: PartitionIndex,
+}
+
+impl RecordOps {
+    /// Decompresses a request's body on a codec thread. It needs no permission.
+    ///
+    /// # Errors
+    /// Fails if the body is not gzip, or exceeds `bytes_max`.
+    pub async fn gunzip_body(
+        &self,
+        _context: &RequestContext,
+        body: Bytes,
+        bytes_max: usize,
+    ) -> OpResult<Bytes> {
+        let plain = self
+            .codecs
+            .run(usize::MAX, move || gunzip(&body, bytes_max))
+            .await?;
+        plain.map(Bytes::from).map_err(OpError::relayed)
+    }
+
+    /// Stores the records of a body on all in-sync replicas, and returns one result for each, in order.
+    ///
+    /// # Errors
+    /// Fails without sending anything if the caller may not write them, or one of them is invalid.
+    pub fn post_records<'a>(
+        self: &'a Arc<Self>,
+        context: &'a RequestContext,
+        topic: &'a TopicName,
+        options: PostOptions,
+        body: Bytes,
+    ) -> BoxFuture<'a, OpResult<Vec<Option<RecordResult>>>> {
+        Box::pin(async move {
+            let bytes = body.len();
+            let target = self.target(context, topic, bytes).await?;
+            if options.expected_offset.is_some() {
+                self.metadata
+                    .require_version(MetadataVersion::V11, "a conditional append")?;
+            }
+            let ops = Arc::clone(self);
+            let caller = context.clone();
+            let prepare = move |schemas: Option<&mut RecordSchemas>| {
+                ops.prepare_post(&caller, &target, &options, &body, schemas)
+            };
+            let prepared = self.run_preparation(context, bytes, prepare).await?;
+            Ok(self
+                .append_records(context, prepared, RequiredAcks::All)
+                .await)
+        })
+    }
+
+    fn prepare_post(
+        &self,
+        context: &RequestContext,
+        target: &Target,
+        options: &PostOptions,
+        body: &[u8],
+        schemas: Option<&mut RecordSchemas>,
+    ) -> Result<PreparedRecords, Unprepared> {
+        let mut posted = options.decode(body)?;
+        let topic = target.topic.topic();
+        self.apply_fixed_key(context, &topic.name, &mut posted.records)?;
+        let is_placed = |record: &PostedRecord<'_>| {
+            record.draft.partition.is_some() || record.draft.key.is_some()
+        };
+        let is_ambiguous = topic.partition_count() > 1 && !posted.records.iter().all(is_placed);
+        let key = posted.idempotency_key.map(|key| {
+            // The holder of a token must not use up the keys of its issuer, or of the holders of other keys.
+            let namespace = format!("\0{} {:?}\0", context.token.is_some(), context.fixed_key());
+            let key = RequestKey::new(
+                &[namespace.as_bytes(), &key].concat(),
+                &options.fingerprint(body).to_be_bytes(),
+            );
+            self.scope_key(context, key)
+        });
+        let mut prepared = target.prepare(posted.records, key.as_ref(), schemas)?;
+        prepared.expected_offset = options.expected_offset;
+        let (code, message) = match prepared.partitions.as_slice() {
+            _ if options.expected_offset.is_none() => return Ok(prepared),
+            [only] if only.batches.len() > 1 => (
+                KafkaError::MessageTooLarge,
+                "with expected_offset, the records together must fit the topic's max.message.bytes",
+            ),
+            [_] if !is_ambiguous => return Ok(prepared),
+            _ => (
+                KafkaError::InvalidRequest,
+                "expected_offset needs records for exactly one partition; select it with 'partition' or 'key'",
+            ),
+        };
+        Err(OpError::new(code, message).into())
+    }
+
+    /// Gives the records the key of the caller's token, if that has one.
+    fn apply_fixed_key<'a>(
+        &self,
+        context: &'a RequestContext,
+        topic: &TopicName,
+        records: &mut [PostedRecord<'a>],
+    ) -> OpResult<()> {
+        let Some(key) = context.fixed_key().map(str::as_bytes) else {
+            return Ok(());
+        };
+        for PostedRecord {
+            draft, encodes_key, ..
+        } in records
+        {
+            if **draft.key.get_or_insert(key.into()) != *key
+                || *encodes_key
+                || draft.partition.is_some()
+            {
+                let cause =
+                    "the token allows only its own key, which selects the partition".to_owned();
+                return Err(self.authorizer.deny_scope(
+                    context,
+                    Resource::topic(topic.as_str()),
+                    cause,
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Parses the body of a transaction, and builds its batches. It needs Write on each topic.
+    pub(crate) async fn prepare_transaction(
+        &self,
+        context: &RequestContext,
+        body: Bytes,
+    ) -> OpResult<(Vec<PartitionWrite>, Option<TransactionConsumer>)> {
+        let bytes = body.len();
+        let text = body.clone();
+        let outline = move || {
+            parse_transaction(&text).map(|parsed| {
+                (
+                    parsed
+                        .records
+                        .into_iter()
+                        .map(|(topic, _)| topic)
+                        .collect::<BTreeSet<_>>(),
+                    parsed.consumer,
+                )
+            })
+        };
+        let (topics, consumer) = self
+            .codecs
+            .run(CodecWork::json_effort(bytes), outline)
+            .await?
+            .map_err(OpError::relayed)?;
+        let mut targets = Vec::with_capacity(topics.len());
+        for topic in &topics {
+            targets.push(self.target(context, topic, bytes / topics.len()).await?);
+        }
+        let prepare =
+            move |schemas: Option<&mut RecordSchemas>| prepare_topics(&targets, &body, schemas);
+        let prepared = self.run_preparation(context, bytes, prepare).await?;
+        let mut writes = Vec::new();
+        for (topic, prepared) in topics.into_iter().zip(prepared) {
+            for assigned in prepared.partitions {
+                let batches =
+                    compress(&self.codecs, prepared.compression, assigned.batches).await?;
+                writes.push(PartitionWrite {
+                    topic: topic.clone(),
+                    id: TopicIdPartition {
+                        topic_id: prepared.topic_id,
+                        partition: assigned.partition,
+                    },
+                    batches: batches.iter().map(|batch| batch.bytes().clone()).collect(),
+                    count: batches
+                        .iter()
+                        .map(|batch| batch.header().record_count)
+                        .sum(),
+                });
+            }
+        }
+        Ok((writes, consumer))
+    }
+
+    async fn target(
+        &self,
+        context: &RequestContext,
+        topic: &TopicName,
+        bytes: usize,
+    ) -> OpResult<Target> {
+        self.require_write(context, topic)?;
+        let topic = self.topics.resolve_writable_topic(topic).await?;
+        let sticky = self.sticky_partition(topic.topic(), bytes);
+        Ok(Target { topic, sticky })
+    }
+
+    /// Runs `prepare` on a body of `bytes`. It gets the registry only if it fails without, because that
+    /// needs another thread.
+    async fn run_preparation<T: Send + 'static>(
+        &self,
+        context: &RequestContext,
+        bytes: usize,
+        prepare: impl Fn(Option<&mut RecordSchemas>) -> Result<T, Unprepared> + Send + 'static,
+    ) -> OpResult<T> {
+        let (mut result, prepare) = self
+            .codecs
+            .run(CodecWork::json_effort(bytes), move || {
+                (prepare(None), prepare)
+            })
+            .await?;
+        if matches!(result, Err(Unprepared::NeedsSchemas)) {
+            let scope = SchemaScope::new(&self.schemas, context);
+            result = Box::pin(scope.run(move |schemas: &mut RecordSchemas| prepare(Some(schemas))))
+                .await?;
+        }
+        result.map_err(|cause| match cause {
+            Unprepared::NeedsSchemas => unreachable!("the second run has the registry"),
+            Unprepared::Record(index, error) => OpError::relayed(error.to_api_error(Some(index))),
+            Unprepared::Failed(error) => error,
+        })
+    }
+}
+
+/// Prepares the records of a transaction. `targets` has its topics in the order of their names.
+fn prepare_topics(
+    targets: &[Target],
+    body: &[u8],
+    mut schemas: Option<&mut RecordSchemas>,
+) -> Result<Vec<PreparedRecords>, Unprepared> {
+    let mut by_topic: BTreeMap<TopicName, (Vec<usize>, Vec<PostedRecord<'_>>)> = BTreeMap::new();
+    for (index, (topic, record)) in parse_transaction(body)?.records.into_iter().enumerate() {
+        by_topic.entry(topic).or_default().extend([(index, record)]);
+    }
+    let prepared =
+        targets
+            .iter()
+            .zip(by_topic.into_values())
+            .map(|(target, (indexes, records))| {
+                target
+                    .prepare(records, None, schemas.as_deref_mut())
+                    .map_err(|cause| match cause {
+                        Unprepared::Record(index, error) => {
+                            Unprepared::Record(indexes[index], error)
+                        }
+                        other => other,
+                    })
+            });
+    prepared.collect()
+}
+
+impl Target {
+    fn prepare(
+        &self,
+        mut records: Vec<PostedRecord<'_>>,
+        key: Option<&RequestKey>,
+        schemas: Option<&mut RecordSchemas>,
+    ) -> Result<PreparedRecords, Unprepared> {
+        let image = self.topic.image();
+        let topic = self.topic.topic();
+        self.check_keys(&records)?;
+        if records
+            .iter()
+            .any(|record| record.encodes_key || record.encodes_value)
+            || SchemaValidation::for_topic(image, &topic.name).is_enabled()
+        {
+            apply_schemas(
+                schemas.ok_or(Unprepared::NeedsSchemas)?,
+                &topic.name,
+                &mut records,
+            )?;
+        }
+        let drafts: Vec<_> = records.into_iter().map(|record| record.draft).collect();
+        let mode = key.map_or(
+            DeliveryMode::Once {
+                sticky: self.sticky,
+            },
+            DeliveryMode::Keyed,
+        );
+        PreparedRecords::build(image, topic, &drafts, wall_clock::now(), mode)
+            .map_err(|(index, error)| Unprepared::Record(index, error))
+    }
+
+    /// A leader checks the keys too, but the other partitions would store their records meanwhile.
+    fn check_keys(&self, records: &[PostedRecord<'_>]) -> Result<(), Unprepared> {
+        let is_compacted = std::cell::LazyCell::new(|| self.topic.is_compacted());
+        for (index, PostedRecord { draft, .. }) in records.iter().enumerate() {
+            let cause = match (&draft.key, &draft.value) {
+                (None, None) => "it has no key, which a tombstone needs",
+                (None, _) if *is_compacted => {
+                    "it has no key, which a topic with cleanup.policy=compact needs"
+                }
+                _ => continue,
+            };
+            return Err(Unprepared::Record(
+                index,
+                RecordError::Malformed {
+                    what: "the record",
+                    cause: cause.to_owned(),
+                },
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Encodes the fields that request it with the topic's latest schemas, and validates all records.
+fn apply_schemas(
+    schemas: &mut RecordSchemas,
+    topic: &TopicName,
+    records: &mut [PostedRecord<'_>],
+) -> Result<(), Unprepared> {
+    let selector = SchemaSelector {
+        subject: SubjectSource::TopicSetting,
+        source: SchemaSource::Latest,
+    };
+    for field in [Field::Key, Field::Value] {
+        let selected = records
+            .iter_mut()
+            .enumerate()
+            .filter_map(|(index, record)| match field {
+                Field::Key if record.encodes_key => Some((index, record.draft.key.as_mut()?)),
+                Field::Value if record.encodes_value => Some((index, record.draft.value.as_mut()?)),
+                _ => None,
+            });
+        let mut selected = selected.peekable();
+        if selected.peek().is_none() {
+            continue;
+        }
+        let writer = schemas
+            .writer_schema(topic, field, &selector)
+            .map_err(|error| match error.reason {
+                Some(Reason::Registry { .. }) => error.with_reason(Reason::Registry {
+                    error_code: SCHEMA_LOOKUP_FAILED,
+                }),
+                _ => error,
+            })?;
+        for (index, data) in selected {
+            *data = Cow::Owned(
+                schemas
+                    .encode(&writer, data, true)
+                    .map_err(|error| Unprepared::Record(index, error))?,
+            );
+        }
+    }
+    let mut validator = Validator::new(schemas, topic);
+    for (index, record) in records.iter().enumerate() {
+        if let Some(cause) = validator.check_draft(&record.draft)? {
+            return Err(Unprepared::Record(
+                index,
+                RecordError::SchemaValidation(cause),
+            ));
+        }
+    }
+    Ok(())
+}
