@@ -20,8 +20,8 @@ from containers.downloads import java_libraries
 from support.programs import REPOSITORY, run
 from support.wait import wait_until
 
-# A linter may leave a hidden cache beside the examples.
-EXAMPLES = sorted(REPOSITORY.glob("examples/[!.]*/*/"))
+# A linter may leave a hidden cache beside the examples. test_native_examples.py runs the programs in http/native.
+EXAMPLES = sorted(it for it in REPOSITORY.glob("examples/[!.]*/*/") if it.name != "native")
 HTTP_EXAMPLES = [it for it in EXAMPLES if it.parent.name == "http"]
 # A double cannot hold these ids.
 VALUES = [{"id": 2**63 - 1 - number, "name": "Zoë"} for number in range(5)]

@@ -1,7 +1,6 @@
 """Uses every part of the HTTP listener through nginx and HAProxy: with their defaults, and with the files in deploy/proxy."""
 
 import json
-import re
 import ssl
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -10,27 +9,14 @@ from typing import Any
 
 import httpx
 import pytest
-from launcher import DevCluster, PortBlock, cli
+from launcher import DevCluster, cli
 
-from support.programs import REPOSITORY, background, run
+from support.programs import run
+from support.proxies import DEFAULTS, run_proxy
 
 pytestmark = pytest.mark.short
 
 JSON_RECORDS = {"Content-Type": "application/vnd.kafka.json.v2+json"}
-DEFAULTS = {
-    "nginx": """
-        upstream trimaran { server broker-1:8082; server broker-2:8082; server broker-3:8082; }
-        server { listen 443; location / { proxy_pass http://trimaran; } }
-    """,
-    "haproxy": """
-        listen trimaran
-            mode http
-            bind :443
-            server 1 broker-1:8082
-            server 2 broker-2:8082
-            server 3 broker-3:8082
-""",
-}
 
 
 @dataclass
@@ -66,25 +52,9 @@ class Proxy:
 @pytest.fixture(scope="module", params=["nginx", "haproxy", "nginx.conf", "haproxy.cfg"])
 def proxy(request: pytest.FixtureRequest, cluster: DevCluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Proxy]:
     kind, directory = request.param, tmp_path_factory.mktemp("proxy")
-    certificate, file = directory / "proxy.pem", directory / "proxy.conf"
-    subject = ["-subj", "/CN=proxy", "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"]
-    certificate.write_text(run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "-", *subject))
-    with PortBlock() as block:
-        address = f"127.0.0.1:{block.ports.start}"
-        text = DEFAULTS.get(kind) or (REPOSITORY / "deploy/proxy" / kind).read_text()
-        text = re.sub(r":?\b443\b", address, text).replace("/etc/ssl/private/trimaran.pem", str(certificate))
-        for name, broker in cluster.addresses("broker").items():
-            text = text.replace(f"{name}:8082", broker)
-        command = ["haproxy", "-db", "-n", "100", "-f", str(file)]
-        if kind.startswith("nginx"):
-            paths = " ".join(f"{it}_temp_path {it};" for it in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"])
-            text = f"daemon off; master_process off; pid pid; events {{}} http {{ access_log off; {paths}\n{text} }}"
-            command = ["nginx", "-p", str(directory), "-e", "stderr", "-c", str(file)]
-        file.write_text(text)
-        url = f"http://{address}" if kind in DEFAULTS else f"https://{address}/kafka"
-        client = httpx.Client(base_url=url, verify=ssl.create_default_context(cafile=certificate), timeout=60, trust_env=False)
-        with background(*command, log=directory / "proxy.log") as process, client:
-            process.wait_until("listening", lambda: run("ss", "-Htln", "src", address))
+    with run_proxy(kind, cluster, directory) as (url, certificate):
+        tls = ssl.create_default_context(cafile=certificate)
+        with httpx.Client(base_url=url, verify=tls, timeout=60, trust_env=False) as client:
             yield Proxy(kind, url, client, certificate)
 
 
