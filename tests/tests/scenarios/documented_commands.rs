@@ -5,12 +5,13 @@ use anyhow::{Result, ensure};
 use trimaran_tests::cluster::{Dev, has_kcat};
 
 const README: &str = include_str!("../../../README.md");
-const PAGES: [&str; 13] = [
+const PAGES: [&str; 14] = [
     include_str!("../../../docs/start/console.md"),
     include_str!("../../../docs/start/concepts.md"),
     include_str!("../../../docs/build/queues.md"),
     include_str!("../../../docs/build/schemas.md"),
     include_str!("../../../docs/build/http.md"),
+    include_str!("../../../docs/build/rest-proxy.md"),
     include_str!("../../../docs/operate/troubleshooting.md"),
     include_str!("../../../docs/operate/recovery.md"),
     include_str!("../../../docs/operate/cluster.md"),
