@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from launcher import exit_on_sigterm, scratch_directory
 
-from . import rows
+from . import native_http, rows
 from .clusters import Cluster, Conditions, Kafka, Nats, Trimaran
 from .loads import VALUE
 
@@ -26,9 +26,10 @@ SETUPS: dict[str, tuple[Conditions, list[Measurement]]] = {
     "distant": (Conditions(sync_us=2000, round_trip_us=1000), [rows.latency]),
     "local": (Conditions(), [rows.latency, rows.throughput]),
     "overload": (Conditions(), [rows.saturation]),
+    "http": (Conditions(), [native_http.posts, native_http.followers]),
 }
 # The setups that share a cluster, and so its warm-up.
-CLUSTERS = [["local", "cloud"], ["distant"], ["overload"]]
+CLUSTERS = [["local", "cloud"], ["distant"], ["overload"], ["http"]]
 REHEARSALS = 2
 COMPILER_SHARE_MAX = 0.1
 
@@ -42,6 +43,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument(
         "--seconds", type=float, default=10, help="the length of each load; the overload lasts 60 times as long"
     )
+    parser.add_argument("--followers", type=int, default=10_000, help="the number of readers in the setup http")
     parser.add_argument("--rounds", type=int, default=1, help="report the median of this many clusters")
     parser.add_argument("--json", action="store_true", help="print the figures of all rounds as JSON instead of a table")
     return parser.parse_args()
@@ -83,7 +85,8 @@ def measure(system: str, setups: list[str], options: argparse.Namespace) -> rows
         print(f"Starting and warming up {system}", file=sys.stderr)
         cluster = SYSTEMS[system](stack, directory, plan[0][1])
         cluster.create_topic(rows.TOPIC, {})
-        run = rows.Run(cluster, stack.enter_context(contextlib.closing(cluster.writer({}))), options.seconds)
+        writer = stack.enter_context(contextlib.closing(cluster.writer({})))
+        run = rows.Run(cluster, writer, options.seconds, options.followers)
         warm_up(run, [measurement for _, _, measurement in plan])
         for setup, conditions, measurement in plan:
             cluster.change_disks(conditions.sync_us)

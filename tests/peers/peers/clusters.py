@@ -142,15 +142,29 @@ class KafkaProtocolCluster(Cluster):
 
 
 class Trimaran(KafkaProtocolCluster):
+    def restart(self, settings: dict[str, object]) -> None:
+        """Replaces all processes. `settings` apply in addition to the original ones."""
+        nodes = [it for it in self.nodes.values() if isinstance(it, Node)]
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            node.configure(self.settings(node.id) | settings)
+            node.start()
+        for node in nodes:
+            node.wait_until_ready()
+
     def create_node(self, node: int) -> Process:
         process = Node("server", node, self.directory, self.http[node - 1], self.disk_prefix(node))
+        process.configure(self.settings(node))
+        return process
+
+    def settings(self, node: int) -> dict[str, object]:
         listeners = {
             "listeners.client": self.http,
             "listeners.inter_node": self.internal,
             "advertised.listeners.inter_node": self.advertised,
         }
-        process.configure(self.settings(node) | {key: addresses[node - 1] for key, addresses in listeners.items()})
-        return process
+        return super().settings(node) | {key: addresses[node - 1] for key, addresses in listeners.items()}
 
     def get(self, path: str) -> Any:
         with contextlib.closing(http.client.HTTPConnection(self.http[0], timeout=60)) as connection:

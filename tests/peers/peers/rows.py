@@ -32,6 +32,7 @@ class Run:
     cluster: Cluster
     writer: Writer
     seconds: float
+    followers: int
 
     def load(self, topic: str = TOPIC) -> Load:
         return Load(self.writer, topic)
