@@ -34,6 +34,7 @@ use crate::quota::QuotaArguments;
 use crate::reassign::ReassignArguments;
 use crate::rebalance::RebalanceArguments;
 use crate::schema::SchemaCommand;
+use crate::token::TokenArguments;
 use crate::top::TopArguments;
 use crate::topic::TopicCommand;
 use crate::transaction::TransactionCommand;
@@ -145,6 +146,8 @@ pub(crate) enum Command {
     User(UserArguments),
     /// Allow or deny access, and check what a principal may do.
     Acl(AclArguments),
+    /// Create, list and revoke scoped tokens for browsers and webhook senders.
+    Token(TokenArguments),
     /// Limit the bytes and the request time of users and client ids.
     Quota(QuotaArguments),
     /// Show the principal that this command logs in as.

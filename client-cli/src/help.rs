@@ -42,7 +42,7 @@ const TASKS: [(&str, &[&str]); 7] = [
     ),
     (
         "control access",
-        &["user", "acl", "quota", "certs", "whoami"],
+        &["user", "acl", "token", "quota", "certs", "whoami"],
     ),
     ("set up this tool", &["profile", "completion"]),
 ];

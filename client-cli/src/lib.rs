@@ -50,6 +50,7 @@ mod record_json;
 mod schema;
 mod scripts;
 mod steps;
+mod token;
 mod top;
 mod topic;
 mod transaction;
@@ -108,6 +109,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Manual(manual) => manual.run(),
             Command::User(user) => user.run(options, printer).await,
             Command::Acl(acl) => acl.run(options, printer).await,
+            Command::Token(token) => token.run(options, printer).await,
             Command::Quota(quota) => quota.run(options, printer).await,
             Command::Top(top) => top.run(&options.connect()?, printer).await,
             Command::LogLevel(level) => level.run(&options.connect()?, printer).await,

@@ -54,7 +54,7 @@ async fn run_in(
     };
     let cluster = Cluster::start(
         Layout::open_or_create(directory, options)?,
-        arguments.settings,
+        arguments.broker_settings(),
     )
     .await?;
     let serve = async {

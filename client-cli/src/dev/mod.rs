@@ -84,6 +84,10 @@ pub(crate) struct UpArguments {
     /// JSON with its addresses, and is deleted when the standard input closes.
     #[arg(long, conflicts_with_all = ["data", "base_port"])]
     ephemeral: bool,
+    /// Let web pages from this origin, such as `http://localhost:5173`, use the HTTP API during
+    /// this run; may be repeated.
+    #[arg(long = "allow-origin", value_name = "URL")]
+    allowed_origins: Vec<String>,
     /// A setting for every broker during this run; may be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
@@ -132,6 +136,23 @@ struct NodeArguments {
 }
 
 impl UpArguments {
+    /// Returns the brokers' settings as `KEY=VALUE`. The origins of `--allow-origin` are added to
+    /// those of `--set`.
+    fn broker_settings(&self) -> Vec<String> {
+        const ORIGINS: &str = "http.allowed.origins=";
+        let mut settings = self.settings.clone();
+        for origin in &self.allowed_origins {
+            match settings
+                .iter_mut()
+                .rfind(|setting| setting.starts_with(ORIGINS))
+            {
+                Some(setting) => setting.push_str(&format!(",{origin}")),
+                None => settings.push(format!("{ORIGINS}{origin}")),
+            }
+        }
+        settings
+    }
+
     fn layout_options(&self) -> LayoutOptions {
         LayoutOptions {
             controllers: self.controllers,
@@ -184,4 +205,28 @@ impl DevArguments {
 
 fn format_status(nodes: &[NodeView]) -> String {
     table(&HEADER, nodes.iter().map(row).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use crate::arguments::{Arguments, Command};
+
+    #[test]
+    fn allowed_origins_become_one_setting() {
+        for first in [
+            "--allow-origin http://a",
+            "--set http.allowed.origins=http://a",
+        ] {
+            let line = format!("trimaran dev --set a=b {first} --allow-origin http://b");
+            let Command::Dev(dev) = Arguments::parse_from(line.split(' ')).command else {
+                panic!("{line} is another command");
+            };
+            assert_eq!(
+                dev.up.broker_settings(),
+                ["a=b", "http.allowed.origins=http://a,http://b"]
+            );
+        }
+    }
 }

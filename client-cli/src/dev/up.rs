@@ -24,7 +24,7 @@ use crate::output::{Printer, milliseconds, table};
 pub(super) async fn run(arguments: UpArguments, mut printer: Printer) -> Result {
     let layout = Layout::open_or_create(&arguments.data, arguments.layout_options())?;
     let mut signals = Signals::install()?;
-    let cluster = Cluster::start(layout, arguments.settings).await?;
+    let cluster = Cluster::start(layout, arguments.broker_settings()).await?;
     let ready = tokio::select! {
         ready = cluster.wait_until_ready() => ready,
         () = signals.next() => {
