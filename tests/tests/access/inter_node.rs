@@ -73,6 +73,8 @@ const ROUTES: &[(Method, &str, Caller)] = &[
     (Method::POST, "/v1/group-operations/describe-queue", Caller::Broker),
     (Method::POST, "/v1/group-operations/restore-queue-offsets", Caller::Broker),
     (Method::POST, "/v1/group-operations/copy-mirrored-queue", Caller::Broker),
+    (Method::POST, "/v1/group-operations/commit-transaction", Caller::Broker),
+    (Method::POST, "/v1/group-operations/stage-progress", Caller::Broker),
     (Method::GET, "/v1/unknown", Caller::Broker),
 ];
 

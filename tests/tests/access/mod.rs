@@ -2,13 +2,16 @@
 //!
 //! - `matrix` tries every HTTP route and Kafka API with and without a login and its permissions.
 //! - `streams` removes permissions while streams are open.
+//! - `scoped_tokens` uses the tokens of the native HTTP API within and beyond their scope.
 //! - `inter_node` calls a broker's inter-node listener with each kind of certificate.
 //! - `secrets` searches everything that a cluster outputs for its secrets.
 
 mod inter_node;
 mod matrix;
 mod message;
+mod native_callers;
 mod routes;
+mod scoped_tokens;
 pub(crate) mod secrets;
 mod streams;
 pub(crate) mod tokens;

@@ -46,6 +46,7 @@ mod mirror_commands;
 mod mirror_schemas;
 mod mirrors;
 mod missed_tombstones;
+pub(crate) mod native_api;
 mod nearest_replica;
 mod negative_offsets;
 mod no_fault;

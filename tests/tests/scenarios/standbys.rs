@@ -9,6 +9,7 @@ use super::mirrors::{
     expect_offset, expect_records, identical, post, promote, run, verify, wait_for_status,
     with_two_clusters, write,
 };
+use super::native_api::client::{Api, expect};
 
 async fn create(source: &Cluster, destination: &Cluster, option: &str) -> Result<String> {
     run(
@@ -62,6 +63,20 @@ async fn register(cluster: &Cluster, name: &str) -> Result<Value> {
         .body)
 }
 
+/// Checks that the standby accepts the source's token but not the cursor of `page`, and revokes the token.
+async fn use_and_revoke_token(standby: &Cluster, token: &str, page: &Value) -> Result<()> {
+    let api = Api::new(standby, 1)?;
+    expect(api.get("orders").bearer_auth(token), 200).await?;
+    let error = expect(api.resume("orders", page), 410).await?;
+    ensure!(error["details"]["cause"] == "recreated", "{error}");
+    let listed: Value = serde_json::from_str(&run(standby, "token list --json").await?)?;
+    let id = listed["tokens"][0]["id"].as_str().context("no token")?;
+    run(standby, &format!("token revoke {id}")).await?;
+    expect(api.get("orders").bearer_auth(token), 401)
+        .await
+        .map(drop)
+}
+
 fn verdict(status: &MirrorStatus) -> Option<FailoverVerdict> {
     status.failover.as_ref().map(|readiness| readiness.verdict)
 }
@@ -82,6 +97,8 @@ fn a_standby_fails_over_at_its_cut_after_a_restart_and_the_way_back_loses_nothin
             "{rejected:?}"
         );
         run(main, &format!("acl add {permission}")).await?;
+        let token = run(main, "token create --topic orders --read").await?;
+        let page = Api::new(main, 1)?.read("orders").await?;
         create(main, standby, "--standby").await?;
         wait_for_status(standby, |status| {
             verdict(status) == Some(FailoverVerdict::Ready)
@@ -104,6 +121,7 @@ fn a_standby_fails_over_at_its_cut_after_a_restart_and_the_way_back_loses_nothin
         .await?;
         run(standby, "mirror failover m --consistent --yes").await?;
         expect_offset(standby, 4).await?;
+        use_and_revoke_token(standby, token.trim(), &page).await?;
         ensure!(work(standby, None).await? == [2]);
         let id = register(standby, "long").await?["id"].clone();
         ensure!(id.as_i64() > Some(100_000), "{id}");
@@ -117,6 +135,7 @@ fn a_standby_fails_over_at_its_cut_after_a_restart_and_the_way_back_loses_nothin
         promote(main).await?;
         expect_records(main, "orders", identical(0..8)).await?;
         ensure!(!run(main, "acl list").await?.contains("contractor"));
+        ensure!(run(main, "token list").await?.contains("no tokens"));
         ensure!(!run(main, "group list").await?.contains("billing"));
         ensure!(register(main, "long").await?["id"] == id);
         ensure!(work(main, None).await? == [6, 7]);

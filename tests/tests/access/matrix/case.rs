@@ -44,6 +44,8 @@ pub(super) struct Resources {
     pub schema_id: String,
     pub schema_guid: String,
     pub receipt: String,
+    pub consumer_token: String,
+    pub token_id: String,
 }
 
 impl Resources {
@@ -86,7 +88,7 @@ impl Resources {
 
     /// Replaces the placeholders in a path, a body or an expected text.
     pub(super) fn fill(&self, template: &str) -> String {
-        let values: [(&str, &str); 20] = [
+        let values: [(&str, &str); 22] = [
             ("{log_dir}", &self.log_dir),
             ("{topic}", &self.name(ResourceType::Topic)),
             ("{group}", &self.name(ResourceType::Group)),
@@ -98,6 +100,8 @@ impl Resources {
             ("{id}", &self.schema_id),
             ("{guid}", &self.schema_guid),
             ("{receipt}", &self.receipt),
+            ("{consumer_token}", &self.consumer_token),
+            ("{token_id}", &self.token_id),
             ("{number}", &self.number),
             ("{cluster}", &self.cluster_id),
             ("{controller}", &self.controller_address),

@@ -50,6 +50,12 @@ pub(super) enum Fixture {
     Subscription,
     /// The HTTP consumer has assigned itself the partition.
     Assignment,
+    /// The HTTP consumer has received the topic's record.
+    Poll,
+    /// The caller has issued a scoped token for the topic.
+    OwnToken,
+    /// The administrator has issued a scoped token for the topic.
+    OtherToken,
     /// The group is stable, with one member of the classic protocol.
     ClassicMember,
     /// The group has a member of the consumer protocol, which has subscribed to the topic.
@@ -371,6 +377,50 @@ impl Setup<'_> {
         Ok(true)
     }
 
+    /// Obtains a scoped token or the token of a poll. Returns false for any other fixture.
+    async fn create_token(&self, case: &mut Case<'_>, fixture: Fixture) -> Result<bool> {
+        let issuer = match fixture {
+            Fixture::OwnToken => case.caller(),
+            Fixture::OtherToken => ADMIN.to_owned(),
+            Fixture::Poll => {
+                case.resources.consumer_token = self.poll(case).await?;
+                return Ok(true);
+            }
+            _ => return Ok(false),
+        };
+        let topic = case.resources.name(ResourceType::Topic);
+        let scope = json!({ "topic": topic, "permission": "read" });
+        let issued = self
+            .http(&issuer, Method::POST, "/v1/tokens", scope)
+            .await?;
+        case.resources.token_id = issued["id"].as_str().context("no id")?.to_owned();
+        Ok(true)
+    }
+
+    /// Polls until the caller's consumer receives a record, and returns the token of that poll.
+    async fn poll(&self, case: &Case<'_>) -> Result<String> {
+        let path = "/consumers/{group}/instances/{instance}/records?token=start";
+        let url = url(self.cluster, 1, &case.resources.fill(path))?;
+        let login = self.issuer.token(&case.caller());
+        until("a poll with a record", TIMEOUT, async || {
+            let response = self
+                .cluster
+                .http()
+                .get(&url)
+                .bearer_auth(&login)
+                .send()
+                .await?;
+            let token = response
+                .headers()
+                .get("consumer-token")
+                .context("no token")?
+                .to_str()?
+                .to_owned();
+            Ok(response.json::<Value>().await?.get(0).map(|_| token))
+        })
+        .await
+    }
+
     async fn configure_queue(&self, resources: &Resources, settings: Value) -> Result<()> {
         let path = resources.fill("/v1/queues/{group}/settings");
         self.http(ADMIN, Method::PUT, &path, settings).await?;
@@ -399,6 +449,7 @@ impl Setup<'_> {
                 .create_in_registry(&mut case.resources, fixture)
                 .await?
                 || self.create_in_queue(&mut case.resources, fixture).await?
+                || self.create_token(case, fixture).await?
                 || self.create_over_http(case, fixture).await?
             {
                 continue;

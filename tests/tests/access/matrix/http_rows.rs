@@ -5,8 +5,8 @@
 
 use super::fixtures::Fixture::{
     Acl, Assignment, Consumer, DeadLetterTopic, DeletedTopic, Lease, NoTopic, Offsets,
-    OtherPreferredLeader, Queue, Reassignment, Schema, SubjectLevel, SubjectMode, Subscription,
-    Topic, User,
+    OtherPreferredLeader, OtherToken, OwnToken, Poll, Queue, Reassignment, Schema, SubjectLevel,
+    SubjectMode, Subscription, Topic, User,
 };
 use super::fixtures::SCHEMA;
 use super::row::Consequence::{DenialWith, NotFound};
@@ -19,6 +19,7 @@ pub(super) fn rows() -> Vec<Row> {
         security(),
         topics(),
         records(),
+        native(),
         settings(),
         groups(),
         consumers(),
@@ -197,6 +198,31 @@ fn records() -> Vec<Row> {
         http("GET /topics/{topic}/partitions/{partition}/records?timestamp=0").needs("Read T"),
         http("GET /topics/{topic}/partitions/{partition}/messages?offset=0").needs("Read T"),
         http("POST /v1/topics/{topic}/search").body("{}").needs("Read T").repeatable(true),
+    ]
+}
+
+#[rustfmt::skip]
+fn native() -> Vec<Row> {
+    const RECORDS: &str = r#"{"records": [{"topic": "{topic}", "value": 1}]}"#;
+    const PROGRESS: &str = r#"{"consumer": {"group": "{group}", "instance": "{instance}", "token": "{consumer_token}"}}"#;
+    let write = |line| http(line).body("1").needs("Write T").repeatable(true);
+    let read = || http("GET /v1/topics/{topic}/records?max_records=1").needs("Read T");
+    let issue = |body| http("POST /v1/tokens").body(body).audits("issue_token");
+    vec![
+        write("POST /v1/topics/{topic}/records"),
+        write("POST /v1/topics/{topic}/records?batch=lines").header("idempotency-key", "1"),
+        write("POST /v1/topics/{topic}/records?expected_offset=0").fails_with(412),
+        read(),
+        read().header("accept", "application/x-ndjson"),
+        read().header("accept", "text/event-stream"),
+        http("POST /v1/transactions").body(RECORDS).needs("Write T").repeatable(true),
+        http("POST /v1/transactions").body(PROGRESS).needs("Read G, Read T").given(&[Offsets, Consumer, Subscription, Poll]),
+        issue(r#"{"topic": "{topic}", "permission": "read"}"#).needs("Read T"),
+        issue(r#"{"topic": "{topic}", "permission": "write"}"#).needs("Write T"),
+        issue(r#"{"topic_prefix": "{topic}", "permission": "read"}"#).needs("Read T"),
+        http("GET /v1/tokens").shows("{token_id}", "Describe C").given(&[OtherToken]),
+        http("DELETE /v1/tokens/{token_id}").given(&[OwnToken]).audits("revoke_token"),
+        http("DELETE /v1/tokens/{token_id}").needs_or("Alter C", NotFound).given(&[OtherToken]).audits("revoke_token"),
     ]
 }
 

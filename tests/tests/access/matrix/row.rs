@@ -186,7 +186,13 @@ impl Row {
 
     /// Returns whether the request addresses an HTTP consumer, which only its creator may use.
     pub(super) fn has_owner(&self) -> bool {
-        matches!(&self.request, Request::Http(http) if http.target.contains("{instance}"))
+        let names_instance = |text: &str| text.contains("{instance}");
+        match &self.request {
+            Request::Http(http) => {
+                names_instance(&http.target) || http.body.is_some_and(names_instance)
+            }
+            Request::Kafka(_) => false,
+        }
     }
 }
 

@@ -1,11 +1,12 @@
 //! No log, error, metric or response of a run contains a secret of that run.
 //!
-//! `clients` and `programs` use the secrets in valid and invalid ways, `views` reads everything that
-//! the nodes show, and `search` looks through the collected output. A planted value, which is used
-//! where no secret belongs, must be found in every kind of output.
+//! `clients`, `scoped_tokens` and `programs` use the secrets in valid and invalid ways, `views` reads
+//! everything that the nodes show, and `search` looks through the collected output. A planted value,
+//! which is used where no secret belongs, must be found in every kind of output.
 
 mod clients;
 mod programs;
+mod scoped_tokens;
 pub(crate) mod search;
 mod views;
 
@@ -136,6 +137,7 @@ fn no_output_of_a_run_contains_a_secret() -> Result<()> {
         cluster.restart_all().await?;
 
         clients::use_secrets(cluster, &issuer, &mut run).await?;
+        scoped_tokens::use_tokens(cluster, &mut run).await?;
         programs::run_command_line(cluster, &issuer, &mut run).await?;
         damage_keystore(cluster).await?;
         views::read_everything(cluster, &mut run).await?;

@@ -21,6 +21,7 @@ const COMMANDS: &[(&str, Option<&str>, bool)] = &[
     ("user list", None, true),
     ("user describe carol --json", None, true),
     ("topic list", None, true),
+    ("token list", None, true),
     ("metadata log", None, true),
     ("metadata get users", None, true),
     ("--help", Some(PASSWORD), true),

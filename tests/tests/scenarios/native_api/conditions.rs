@@ -1,0 +1,97 @@
+//! Of the writers that expect the same offset, exactly one succeeds.
+
+use anyhow::{Context as _, Result, ensure};
+use futures_util::future::try_join_all;
+use reqwest::RequestBuilder;
+use serde_json::{Value, json};
+use trimaran_tests::cluster::{ClusterSpec, NodeName, scenario};
+
+use super::client::{
+    Api, check_members, check_status, create_topic, expect, expect_replay, leader,
+    send_with_retries, values,
+};
+
+const WRITERS: usize = 6;
+const ROUNDS: usize = 20;
+
+#[test]
+fn exactly_one_conditional_writer_wins_across_a_leader_change() {
+    scenario(&ClusterSpec::new(1, 3), async |cluster| {
+        create_topic(cluster, "t", 1, &[]).await?;
+        let leader = leader(cluster, "t").await?;
+        let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
+        let apis = [
+            Api::new(cluster, followers[0])?,
+            Api::new(cluster, followers[1])?,
+        ];
+        let start = apis[0].read("t").await?;
+        let writers = try_join_all((0..WRITERS).map(|writer| compete(&apis[writer % 2], writer)));
+        let failure = async {
+            let early = expect(apis[0].resume("t?wait_ms=30000", &start), 200).await?;
+            cluster.kill(NodeName::Broker(leader))?;
+            Ok(early)
+        };
+        let (wins, early) = tokio::try_join!(writers, failure)?;
+
+        let mut wins = wins.concat();
+        wins.sort_unstable();
+        ensure!(
+            wins.iter().map(|(offset, _)| *offset).eq(0..ROUNDS),
+            "{wins:?}"
+        );
+        ensure!(values(&apis[1].read("t").await?) == json!(wins));
+        for &(offset, writer) in &wins {
+            expect_replay(append(&apis[1], offset, writer), &receipt(offset)).await?;
+        }
+        // A clean election leaves a cursor valid.
+        let received = early["records"].as_array().context("no records")?.len();
+        ensure!(values(&apis[1].read_after("t", &early).await?) == json!(wins[received..]));
+        check_batch(&apis[0]).await
+    });
+}
+
+fn append(api: &Api, offset: usize, writer: usize) -> RequestBuilder {
+    api.post(&format!("t?expected_offset={offset}"))
+        .header("idempotency-key", format!("{offset}-{writer}"))
+        .json(&[offset, writer])
+}
+
+fn receipt(offset: usize) -> Value {
+    json!({ "partition": 0, "offset": offset, "next_offset": offset + 1 })
+}
+
+/// Tries to write each offset in turn, and returns the offset and the writer of each success.
+async fn compete(api: &Api, writer: usize) -> Result<Vec<(usize, usize)>> {
+    let mut wins = Vec::new();
+    for offset in 0..ROUNDS {
+        let response = send_with_retries(append(api, offset, writer)).await?;
+        if response.status() == 200 {
+            ensure!(response.json::<Value>().await? == receipt(offset));
+            wins.push((offset, writer));
+        } else {
+            let error = check_status(response, 412).await?;
+            ensure!(
+                error["details"]["end_offset"].as_u64() > Some(offset.try_into()?),
+                "at {offset}: {error}"
+            );
+        }
+    }
+    Ok(wins)
+}
+
+async fn check_batch(api: &Api) -> Result<()> {
+    let batch = |offset| {
+        api.post(&format!("t?batch=lines&expected_offset={offset}"))
+            .body("1\n2")
+    };
+    for wrong in [ROUNDS - 1, ROUNDS + 1] {
+        let error = expect(batch(wrong), 412).await?;
+        check_members(
+            &error["details"],
+            &json!({ "end_offset": ROUNDS, "outcome": "nothing-written" }),
+        )?;
+    }
+    ensure!(expect(batch(ROUNDS), 200).await?["next_offset"] == ROUNDS + 2);
+    ensure!(api.read("t").await?["next_offset"] == ROUNDS + 2);
+    Ok(())
+}

@@ -1,0 +1,100 @@
+//! A retry gets the first response, even if the topic has changed since.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use trimaran_api::paths;
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
+
+use super::client::{
+    Api, NDJSON, check_status, create_topic, expect, expect_replay, send_with_retries, values,
+    wait_for_status,
+};
+
+#[test]
+fn retries_are_recognised_after_changes_of_the_topic() {
+    let spec = ClusterSpec::new(1, 1).broker_setting("transaction.state.log.num.partitions", 1);
+    scenario(&spec, async |cluster| {
+        let api = Api::new(cluster, 1)?;
+        check_added_partitions(cluster, &api).await?;
+        check_deleted_topic(cluster, &api).await?;
+        check_identities(cluster, &api).await
+    });
+}
+
+async fn check_added_partitions(cluster: &mut Cluster, api: &Api) -> Result<()> {
+    create_topic(cluster, "hooks", 1, &[]).await?;
+    let delivery = |number: usize| {
+        let request = match number % 3 {
+            0 => api.post("hooks").json(&number),
+            1 => api.post(&format!("hooks?key={number}")).json(&number),
+            _ => api
+                .post("hooks?batch=records")
+                .json(&[number, number + 1].map(|key| json!({ "key": key, "value": 1 }))),
+        };
+        request.header("idempotency-key", number)
+    };
+    let mut responses = Vec::new();
+    for count in [2, 3, 5] {
+        for _ in 0..12 {
+            let response = send_with_retries(delivery(responses.len())).await?;
+            responses.push(check_status(response, 200).await?);
+        }
+        cluster
+            .trimaran(&[
+                "topic",
+                "alter",
+                "hooks",
+                "--partitions",
+                &count.to_string(),
+            ])
+            .await?;
+        wait_for_status(api.get(&format!("hooks?partition={}", count - 1)), 200).await?;
+    }
+    cluster.kill(NodeName::Broker(1))?;
+    cluster.restart(NodeName::Broker(1)).await?;
+    for (number, first) in responses.iter().enumerate() {
+        expect_replay(delivery(number), first).await?;
+    }
+    ensure!(api.read("hooks").await?["records"].as_array().map(Vec::len) == Some(48));
+    Ok(())
+}
+
+async fn check_deleted_topic(cluster: &Cluster, api: &Api) -> Result<()> {
+    create_topic(cluster, "gone", 1, &[]).await?;
+    let body =
+        json!({ "records": [{ "topic": "hooks", "value": 1 }, { "topic": "gone", "value": 2 }] });
+    let transaction = |key: &str| {
+        api.post_json(paths::TRANSACTIONS, &body)
+            .header("idempotency-key", key)
+    };
+    let first = wait_for_status(transaction("first"), 200).await?;
+    cluster
+        .trimaran(&["topic", "delete", "gone", "--yes"])
+        .await?;
+    wait_for_status(api.get("gone"), 404).await?;
+    expect_replay(transaction("first"), &first).await?;
+    ensure!(expect(transaction("second"), 404).await?["details"]["outcome"] == "nothing-written");
+    Ok(())
+}
+
+async fn check_identities(cluster: &Cluster, api: &Api) -> Result<()> {
+    create_topic(cluster, "t", 1, &[]).await?;
+    for (offset, status) in [(0, 200), (1, 422)] {
+        let request = api
+            .post(&format!("t?expected_offset={offset}"))
+            .header("idempotency-key", "k");
+        expect(request.body("0"), status).await?;
+    }
+    for _ in 0..2 {
+        let event = api
+            .post("t")
+            .header("ce-specversion", "1.0")
+            .header("ce-source", "s")
+            .header("ce-id", "1");
+        expect(event.header("content-type", NDJSON).body("1\n2"), 200).await?;
+    }
+    expect(api.post("t").header("expected-offset", 0).body("3"), 400).await?;
+    expect(api.post("t?batch=lines").body("a\0b\0\nc"), 400).await?;
+    ensure!(values(&api.read("t").await?) == json!([0, "1\n2"]));
+    Ok(())
+}
