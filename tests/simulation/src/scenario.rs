@@ -81,6 +81,7 @@ pub(crate) async fn run(
     wait_for_clients(has_read_back).await?;
     cluster.clients.kill();
     check_history(results)?;
+    workloads.check_native()?;
     sleep(QUIET_PERIOD).await;
     if cluster.settings.is_tiered {
         tiering::check(&cluster).await?;
@@ -111,12 +112,15 @@ fn draw_faults(settings: &Settings) -> Vec<FaultKind> {
     faults
 }
 
-/// Draws the workloads. The seed's remainders add the last two, which takes no random number.
+/// Draws the workloads. The seed's remainders add some, which takes no random number.
 fn draw_workloads(seed: u64, settings: &Settings) -> Vec<Workload> {
     let mut workloads = draw_subset(&Workload::DRAWN);
     workloads.extend(seed.is_multiple_of(2).then_some(Workload::Queues));
     workloads.extend((seed % 3 == 1).then_some(Workload::Accounting));
     workloads.extend((seed % 3 == 2).then_some(Workload::Undelete));
+    for (workload, remainders) in Workload::NATIVE {
+        workloads.extend(remainders.contains(&(seed % 7)).then_some(workload));
+    }
     // Restores are judged by an exactly-once pipeline.
     workloads.extend(settings.is_tiered.then_some(Workload::Transactions));
     workloads

@@ -10,6 +10,7 @@ mod client;
 mod compaction;
 mod copying;
 mod groups;
+mod native;
 mod producers;
 mod queues;
 mod read_back;
@@ -29,7 +30,9 @@ use anyhow::{Context as _, Result};
 use tokio::task::JoinSet;
 use trimaran_tests::history::Recorder;
 
+use crate::runtime::Violation;
 use client::Client;
+use native::{conditional, cursors, workers};
 pub(crate) use topics::{
     COMPACTED_TOPIC, EXPIRING_TOPIC, HTTP_TOPIC, INPUT_TOPIC, KAFKA_TOPIC, PARTITIONS,
 };
@@ -67,6 +70,14 @@ pub(crate) enum Workload {
     Accounting,
     /// Transactions on a topic that is deleted in their course, replaced, and restored.
     Undelete,
+    /// Readers that follow every topic by cursor, through changing brokers.
+    CursorReaders,
+    /// Writers that compete with `expected_offset`, with and without idempotency keys.
+    ConditionalWriters,
+    /// HTTP transactions over two topics, with idempotency keys.
+    HttpTransactions,
+    /// Two workers that copy with HTTP transactions, and forget their state at random.
+    HttpWorkers,
 }
 
 impl Workload {
@@ -83,6 +94,14 @@ impl Workload {
         Self::Compaction,
         Self::Schemas,
         Self::Administration,
+    ];
+
+    /// The workloads of the native HTTP API, each with the remainders modulo 7 of the seeds that run it.
+    pub(crate) const NATIVE: [(Self, &[u64]); 4] = [
+        (Self::CursorReaders, &[2, 3, 4]),
+        (Self::ConditionalWriters, &[1, 4, 6]),
+        (Self::HttpTransactions, &[1, 3]),
+        (Self::HttpWorkers, &[0, 2, 5]),
     ];
 }
 
@@ -157,6 +176,7 @@ struct Shared {
     registrations: Cell<u32>,
     /// The id of the topic that is deleted and restored, unless it has been purged.
     undeleted_id: Cell<Option<TopicId>>,
+    native: RefCell<native::Observations>,
 }
 
 /// A client that runs until the workloads stop.
@@ -181,6 +201,7 @@ impl Workloads {
             scratch_topics: Cell::new(0),
             registrations: Cell::new(0),
             undeleted_id: Cell::new(None),
+            native: RefCell::default(),
         });
         Self { shared }
     }
@@ -211,6 +232,14 @@ impl Workloads {
             tasks.spawn_local(async { Box::pin(task).await.context("the input producer failed") });
         }
         for &workload in &self.shared.plan.enabled {
+            if Workload::NATIVE
+                .iter()
+                .any(|(native, _)| *native == workload)
+            {
+                // The workload must succeed after the faults, even if it never has before.
+                let mut progress = self.shared.progress.borrow_mut();
+                progress.last_success.insert(workload, Duration::ZERO);
+            }
             for task in self.tasks(workload) {
                 let describe = move || format!("the workload {workload} failed");
                 tasks.spawn_local(async move { task.await.with_context(describe) });
@@ -230,6 +259,7 @@ impl Workloads {
     fn tasks(&self, workload: Workload) -> Vec<Task> {
         let client = || Client::new(&self.shared, Some(workload));
         let mut tasks: Vec<Task> = Vec::new();
+        let mut repeat = |count, task: &dyn Fn() -> Task| tasks.extend((0..count).map(|_| task()));
         match workload {
             Workload::KafkaProducers => {
                 for index in 0..PARTITIONS {
@@ -249,18 +279,9 @@ impl Workloads {
                     tasks.push(Box::pin(readers::read(client(), topic)));
                 }
             }
-            Workload::ClassicGroup => {
-                tasks.push(Box::pin(groups::classic::consume(client())));
-                tasks.push(Box::pin(groups::classic::consume(client())));
-            }
-            Workload::ConsumerGroup => {
-                tasks.push(Box::pin(groups::consumer::consume(client())));
-                tasks.push(Box::pin(groups::consumer::consume(client())));
-            }
-            Workload::HttpConsumers => {
-                tasks.push(Box::pin(groups::http::consume(client())));
-                tasks.push(Box::pin(groups::http::consume(client())));
-            }
+            Workload::ClassicGroup => repeat(2, &|| Box::pin(groups::classic::consume(client()))),
+            Workload::ConsumerGroup => repeat(2, &|| Box::pin(groups::consumer::consume(client()))),
+            Workload::HttpConsumers => repeat(2, &|| Box::pin(groups::http::consume(client()))),
             Workload::Transactions => {
                 tasks.push(Box::pin(copying::copy(client(), copying::CURRENT)));
             }
@@ -271,14 +292,17 @@ impl Workloads {
                 tasks.push(Box::pin(compaction::write(client())));
                 tasks.push(Box::pin(compaction::write_transactions(client())));
             }
-            Workload::Schemas => {
-                tasks.push(Box::pin(schemas::register(client())));
-                tasks.push(Box::pin(schemas::register(client())));
-            }
+            Workload::Schemas => repeat(2, &|| Box::pin(schemas::register(client()))),
             Workload::Administration => {
                 tasks.push(Box::pin(administration::change_topics(client())));
                 tasks.push(Box::pin(administration::delete_records(client())));
             }
+            Workload::CursorReaders => tasks.push(Box::pin(cursors::follow(client()))),
+            Workload::ConditionalWriters => repeat(3, &|| Box::pin(conditional::compete(client()))),
+            Workload::HttpTransactions => {
+                tasks.push(Box::pin(native::transactions::write(client())))
+            }
+            Workload::HttpWorkers => repeat(2, &|| Box::pin(workers::work(client()))),
             Workload::Undelete => tasks.push(Box::pin(undelete::run(client()))),
             Workload::Accounting => tasks.push(Box::pin(accounting::run(client()))),
             Workload::Queues => {
@@ -346,6 +370,17 @@ impl Workloads {
             return Ok(());
         }
         Box::pin(accounting::check(&mut Client::new(&self.shared, None))).await
+    }
+
+    /// Checks the workloads of the native HTTP API. Call it after the history checker.
+    ///
+    /// # Errors
+    /// Fails if the final reads contradict a response.
+    pub(crate) fn check_native(&self) -> Result<(), Violation> {
+        self.shared
+            .native
+            .borrow()
+            .check(&self.shared.recorder.history())
     }
 
     /// Returns a snapshot of the clients' progress.

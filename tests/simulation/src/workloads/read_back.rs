@@ -13,8 +13,8 @@ use super::topics::{
 };
 use super::transactions::TransactionalProducer;
 use super::{
-    GroupOffsets, PARTITIONS, Workload, administration, compaction, copying, groups, queues,
-    schemas, undelete,
+    GroupOffsets, PARTITIONS, Workload, administration, compaction, copying, groups, native,
+    queues, schemas, undelete,
 };
 
 /// How long anything may stay unavailable after the faults have healed.
@@ -50,6 +50,7 @@ pub(super) async fn read_all(client: &mut Client) -> Result<()> {
     topics.extend(restored.then_some(undelete::TOPIC));
     read_topics(client, topics).await?;
     read_offsets(client).await?;
+    native::cursors::catch_up(client).await?;
     if plan.enabled.contains(&Workload::Schemas) {
         let attempt = async |client: &mut Client| schemas::read_back(client).await;
         let result = client.retry(LIMIT, attempt).await;
@@ -105,6 +106,7 @@ pub(super) async fn read_offsets(client: &mut Client) -> Result<GroupOffsets> {
         (Workload::HttpConsumers, groups::http::GROUP),
         (Workload::Transactions, copying::CURRENT.name),
         (Workload::LegacyTransactions, copying::LEGACY.name),
+        (Workload::HttpWorkers, native::workers::NAME),
     ] {
         if !client.shared.plan.enabled.contains(&workload) {
             continue;

@@ -12,6 +12,7 @@ use trimaran_tests::history::TopicSettings;
 use trimaran_types::KafkaError;
 
 use super::client::{BROKER_TIMEOUT_MS, CallError, CallResult, Client, Partition, check};
+use super::native::{conditional, transactions, workers};
 use super::{Plan, Workload, copying};
 
 /// The number of partitions of each topic.
@@ -43,6 +44,8 @@ pub(super) fn needs_input(plan: &Plan) -> bool {
         Workload::Transactions,
         Workload::LegacyTransactions,
         Workload::Queues,
+        Workload::CursorReaders,
+        Workload::HttpWorkers,
     ];
     consumers.iter().any(|it| plan.enabled.contains(it))
 }
@@ -57,6 +60,10 @@ pub(super) fn enabled(plan: &Plan) -> Vec<&'static str> {
         (Workload::LegacyTransactions, copying::LEGACY.name),
         (Workload::Compaction, COMPACTED_TOPIC),
         (Workload::Administration, TRIMMED_TOPIC),
+        (Workload::ConditionalWriters, conditional::TOPIC),
+        (Workload::HttpTransactions, transactions::TOPICS[0]),
+        (Workload::HttpTransactions, transactions::TOPICS[1]),
+        (Workload::HttpWorkers, workers::NAME),
     ];
     let topics = all.into_iter().filter(|(it, _)| plan.enabled.contains(it));
     let topics = topics.filter(|(_, topic)| !(plan.is_mirrored && *topic == EXPIRING_TOPIC));
@@ -71,6 +78,9 @@ pub(super) fn has_transactions(topic: &str) -> bool {
         copying::LEGACY.name,
         COMPACTED_TOPIC,
         super::undelete::TOPIC,
+        transactions::TOPICS[0],
+        transactions::TOPICS[1],
+        workers::NAME,
     ]
     .contains(&topic)
 }

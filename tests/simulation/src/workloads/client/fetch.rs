@@ -250,7 +250,7 @@ fn observe(record: &Record) -> ObservedRecord {
 }
 
 /// Converts a record whose key and value are JSON.
-pub(super) fn observe_json(offset: Offset, key: &Value, value: &Value) -> ObservedRecord {
+pub(crate) fn observe_json(offset: Offset, key: &Value, value: &Value) -> ObservedRecord {
     ObservedRecord {
         offset,
         value: ValueId::from_json(value),

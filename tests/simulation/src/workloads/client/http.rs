@@ -36,7 +36,7 @@ impl Client {
     }
 
     /// Like [`Self::http`], and also returns the response's `Consumer-Token`.
-    pub(super) async fn http_with_token(
+    pub(crate) async fn http_with_token(
         &mut self,
         method: &str,
         path: &str,

@@ -23,7 +23,7 @@ use trimaran_types::{Backoff, PartitionIndex};
 
 use super::{BrokerAddress, Shared, Workload};
 pub(crate) use error::{CallError, CallResult, check, outcome, tolerate};
-pub(crate) use fetch::{Bound, Position, decode};
+pub(crate) use fetch::{Bound, Position, decode, observe_json};
 pub(crate) use http::parse_records;
 pub(crate) use offsets::Committer;
 pub(crate) use produce::Producer;
