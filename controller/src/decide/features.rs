@@ -188,21 +188,7 @@ fn downgrade_records(
             mirror.name
         )));
     }
-    let deleted = view.deleted_topics.iter().map(|it| &it.topic);
-    let mut topics = view.topics.iter().chain(deleted);
-    let uses_bucket = |topic: &&TopicImage| {
-        // Earlier releases cannot read paged manifests, and would delete the objects of checkpoints.
-        let is_tiered = RemoteMode::of(view, &topic.name) == RemoteMode::Tiered;
-        (to < MetadataVersion::V11 && topic.has_remote_partitions())
-            || (to < MetadataVersion::V10 && is_tiered)
-    };
-    if let Some(topic) = topics.find(uses_bucket) {
-        return Err(update_failed(format!(
-            "metadata.version {to} cannot store that topic '{}' has records in a bucket; turn tiered \
-             storage off for it, or purge it, before the downgrade",
-            topic.name
-        )));
-    }
+    check_no_bucket(view, to)?;
     check_no_tokens(view, to)?;
     if to < MetadataVersion::V9 && view.schemas.uses_contexts_or_options() {
         return Err(update_failed(format!(
@@ -248,6 +234,26 @@ fn downgrade_records(
         .iter()
         .filter_map(|broker| downgraded_registration(broker, to));
     Ok(brokers.map(MetadataRecord::from).chain(purges).collect())
+}
+
+/// Rejects the downgrade while a topic uses the bucket in a way that `to` cannot describe.
+fn check_no_bucket(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
+    let deleted = view.deleted_topics.iter().map(|deleted| &deleted.topic);
+    let mut topics = view.topics.iter().chain(deleted);
+    let uses_bucket = |topic: &&TopicImage| {
+        // Earlier releases cannot read paged manifests, and would delete the objects of checkpoints.
+        let is_tiered = RemoteMode::of(view, &topic.name) == RemoteMode::Tiered;
+        (to < MetadataVersion::V11 && topic.has_remote_partitions())
+            || (to < MetadataVersion::V10 && is_tiered)
+    };
+    if let Some(topic) = topics.find(uses_bucket) {
+        return Err(update_failed(format!(
+            "metadata.version {to} cannot store that topic '{}' has records in a bucket; turn tiered \
+             storage off for it, or purge it, before the downgrade",
+            topic.name
+        )));
+    }
+    Ok(())
 }
 
 /// Rejects the downgrade while a setting exists whose protection an earlier release would ignore.

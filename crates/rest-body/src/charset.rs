@@ -33,6 +33,26 @@ impl TextDecoder {
         Ok(Self::Detecting(declared_encoding(headers)?, Vec::new()))
     }
 
+    /// Checks a body that need not be JSON, in which a zero byte does not prove UTF-16.
+    ///
+    /// # Errors
+    /// Returns 400 if its encoding would be a guess.
+    pub fn check_unambiguous(&self, body: &[u8]) -> Result<(), ApiError> {
+        let Self::Detecting(declared, _) = self else {
+            return Ok(());
+        };
+        let is_declared = [UTF_16LE, UTF_16BE].contains(declared);
+        match body {
+            [0, first, ..] | [first, 0, ..] if !is_declared && !b"{[\" \t\r\n".contains(first) => {
+                Err(ApiError::new(
+                    400,
+                    "the body is binary or UTF-16; declare charset=utf-16, or send base64 with batch=records",
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Decodes the next chunk, buffering an incomplete trailing character.
     ///
     /// # Errors

@@ -3,17 +3,21 @@
 Give each worker of a group its own name. A worker that restarts under its name keeps its partitions.
 """
 
+import json
 import sys
+from base64 import b64decode
 from typing import Any
 
 from client import call
 
 source, target, group, name = sys.argv[1:]
 consumer = f"/consumers/{group}/instances/{name}"
+# The outputs of a poll must fit into one transaction of 8 MiB.
+records = f"{consumer}/records?timeout=10000&max_bytes=1000000"
 settings = {
     "name": name,
-    "format": "json",
-    "key.format": "binary",
+    # Unlike "json", this format can deliver every record.
+    "format": "binary",
     "auto.offset.reset": "earliest",
     "auto.commit.enable": False,
     "isolation.level": "read_committed",
@@ -25,7 +29,13 @@ settings = {
 
 def process(record: dict[str, Any]) -> dict[str, Any]:
     """Do the work here. It may run again after a failure, but only one result is committed."""
-    return {"topic": target, "key": record["key"], "key_format": "binary", "value": {"input": record["value"], "worker": name}}
+    try:
+        output = {"input": json.loads(b64decode(record["value"] or "")), "worker": name}
+        # Python accepts NaN and infinite numbers, but JSON does not.
+        json.dumps(output, allow_nan=False)
+    except (ValueError, RecursionError) as error:
+        output = {"error": str(error), "partition": record["partition"], "offset": record["offset"]}
+    return {"topic": target, "key": record["key"], "key_format": "binary", "value": output}
 
 
 while True:
@@ -36,7 +46,7 @@ while True:
     call("POST", f"{consumer}/subscription", {"topics": [source]}, allow=(404,))
     token = "start"
     # 404: the consumer has expired.
-    while (poll := call("GET", f"{consumer}/records?timeout=10000&token={token}", allow=(404,))).status == 200:
+    while (poll := call("GET", f"{records}&token={token}", allow=(404,))).status == 200:
         token = poll.token
         if not poll.body:
             continue

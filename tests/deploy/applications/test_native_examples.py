@@ -245,6 +245,17 @@ def test_worker_turns_10000_inputs_into_10000_outputs_through_crashes(cluster: D
     assert {it["worker"] for it in outputs.values()} == {"first", "second"}
 
 
+def test_worker_handles_large_inputs_and_those_that_are_not_json(cluster: DevCluster, tmp_path: Path) -> None:
+    inputs, outputs = Topic(cluster, "odd-inputs"), Topic(cluster, "odd-outputs")
+    # As escaped JSON, these exceed the size of a transaction.
+    lines = ['"' + "я" * 20_000 + '"'] * 100 + ["plain text", "NaN"]
+    call(cluster, "POST", f"/v1/topics/{inputs.name}/records?batch=lines", content="\n".join(lines))
+    command = [sys.executable, str(EXAMPLES / "worker.py"), inputs.name, outputs.name, "odd-workers", "only"]
+    with Process(command, tmp_path / "worker.log", os.environ | {"TRIMARAN_SERVER": cluster.urls[0]}) as worker:
+        worker.wait_until("done", lambda: len(outputs.values()) == len(lines))
+    assert sum("error" in value for value in outputs.values()) == 2
+
+
 def test_webhook_receiver_handles_each_signed_delivery_once(cluster: DevCluster, topic: str, tmp_path: Path) -> None:
     secret = b"the secret of the sender"
     environment = os.environ | {"TRIMARAN_SERVER": cluster.urls[0], "WEBHOOK_SECRET": f"whsec_{b64encode(secret).decode()}"}

@@ -74,6 +74,21 @@ pub enum HttpAttempt {
     Committed(StoredOutcome),
 }
 
+/// Returns the outcome of an earlier attempt. It fails with `CONCURRENT_TRANSACTIONS` while one runs.
+#[derive(Debug)]
+pub struct FindHttpOutcome(pub OutcomeKey);
+
+impl Request<TransactionShard> for FindHttpOutcome {
+    type Response = Option<StoredOutcome>;
+
+    fn apply(self, shard: &mut TransactionShard) -> Result<Self::Response, CoordinationError> {
+        match shard.http.outcomes.get(self.0) {
+            Some(outcome) => Ok(Some(outcome.clone())),
+            None => CheckHttpMarkers(self.0).apply(shard).map(|()| None),
+        }
+    }
+}
+
 /// Begins a transaction with all its partitions. It fails with `CONCURRENT_TRANSACTIONS` while another attempt runs.
 #[derive(Debug)]
 pub struct BeginHttpTransaction {
@@ -89,10 +104,9 @@ impl Request<TransactionShard> for BeginHttpTransaction {
     const IS_CANCELLABLE: bool = true;
 
     fn apply(self, shard: &mut TransactionShard) -> Result<HttpAttempt, CoordinationError> {
-        if let Some(outcome) = shard.http.outcomes.get(self.key) {
-            return Ok(HttpAttempt::Committed(outcome.clone()));
+        if let Some(outcome) = FindHttpOutcome(self.key).apply(shard)? {
+            return Ok(HttpAttempt::Committed(outcome));
         }
-        CheckHttpMarkers(self.key).apply(shard)?;
         let index = shard
             .find_unused_id()
             .filter(|_| !shard.http.outcomes.is_full());

@@ -21,8 +21,8 @@ use crate::runtime;
 
 pub use connection_order::ConnectionId;
 pub use http::{
-    BeginHttpTransaction, CheckHttpMarkers, EndHttpTransaction, HTTP_ID_PREFIX, HttpAttempt,
-    HttpTransaction,
+    BeginHttpTransaction, CheckHttpMarkers, EndHttpTransaction, FindHttpOutcome, HTTP_ID_PREFIX,
+    HttpAttempt, HttpTransaction,
 };
 pub use markers::MarkerSender;
 pub use metrics::TransactionMetrics;

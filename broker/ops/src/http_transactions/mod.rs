@@ -6,18 +6,22 @@
 mod progress;
 mod run;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use trimaran_api::ApiError;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::rest::native::{CommittedTransaction, WrittenPartition};
 use trimaran_coordinator::OutcomeKey;
 use trimaran_data_plane::codec_work::CodecWork;
-use trimaran_metadata::MetadataVersion;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
+use trimaran_rest_body::native::parse_transaction;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
@@ -52,6 +56,8 @@ pub struct CommitTransaction {
     fingerprint: u64,
     writes: Vec<PartitionWrite>,
     poll: Option<Poll>,
+    /// Whether to return only the outcome of an earlier attempt, or else `RESOURCE_NOT_FOUND`.
+    is_lookup: bool,
 }
 
 impl CommitTransaction {
@@ -107,10 +113,22 @@ impl HttpTransactionOps {
         body: Bytes,
     ) -> BoxFuture<'a, OpResult<TransactionOutcome>> {
         Box::pin(async move {
-            let request = Box::pin(self.prepare(context, idempotency_key, body)).await;
-            let request = Arc::new(
-                request.map_err(|error| error.with_outcome(WriteOutcome::NothingWritten))?,
-            );
+            let unwritten = |error: OpError| error.with_outcome(WriteOutcome::NothingWritten);
+            let (mut request, topics) =
+                Box::pin(self.identify(context, idempotency_key, body.clone()))
+                    .await
+                    .map_err(unwritten)?;
+            let writes = Box::pin(self.validate(context, &request, topics, body)).await;
+            request.writes = match writes.map_err(unwritten) {
+                Ok(writes) => writes,
+                Err(error) if idempotency_key.is_none() && request.poll.is_none() => {
+                    return Err(error);
+                }
+                Err(error) => {
+                    return Box::pin(self.replay_or_reject(context, request, error)).await;
+                }
+            };
+            let request = Arc::new(request);
             let outcome = Box::pin(self.send_to_coordinator(context, &request)).await?;
             for write in request.writes.iter().filter(|_| !outcome.is_replayed) {
                 let bytes = write.batches.iter().map(Bytes::len).sum();
@@ -122,16 +140,20 @@ impl HttpTransactionOps {
         })
     }
 
-    async fn prepare(
+    /// Parses a request, and returns it without its batches, and the topics of its records.
+    async fn identify(
         &self,
         context: &RequestContext,
         idempotency_key: Option<&[u8]>,
         body: Bytes,
-    ) -> OpResult<CommitTransaction> {
-        let (writes, consumer) = self
-            .records
-            .prepare_transaction(context, body.clone())
-            .await?;
+    ) -> OpResult<(CommitTransaction, BTreeSet<TopicName>)> {
+        let effort = CodecWork::json_effort(body.len());
+        let outline = move || -> OpResult<_> {
+            let parsed = parse_transaction(&body).map_err(OpError::relayed)?;
+            let topics: BTreeSet<_> = parsed.records.into_iter().map(|(topic, _)| topic).collect();
+            Ok((topics, parsed.consumer, Sha256::digest(&body)))
+        };
+        let (topics, consumer, digest) = self.records.codecs.run(effort, outline).await??;
         let poll = consumer.map(Poll::parse).transpose()?;
         if let Some(poll) = &poll {
             self.authorizer
@@ -140,13 +162,6 @@ impl HttpTransactionOps {
         }
         self.metadata
             .require_version(MetadataVersion::V11, "a transaction over HTTP")?;
-        let digest = self
-            .records
-            .codecs
-            .run(CodecWork::json_effort(body.len()), move || {
-                Sha256::digest(body)
-            })
-            .await?;
         let caller = Sha256::new_with_prefix(format!("{:?}", context.principal));
         let key = match idempotency_key {
             Some(key) => caller.chain_update("key").chain_update(key),
@@ -155,12 +170,71 @@ impl HttpTransactionOps {
             // The client cannot retry safely, but this broker can.
             None => caller.chain_update(rand::random::<[u8; 16]>()),
         };
-        Ok(CommitTransaction {
+        let request = CommitTransaction {
             key: OutcomeKey(*key.finalize().first_chunk().expect("SHA-256 is longer")),
             fingerprint: u64::from_be_bytes(*digest.first_chunk().expect("SHA-256 is longer")),
-            writes,
+            writes: Vec::new(),
             poll,
-        })
+            is_lookup: false,
+        };
+        Ok((request, topics))
+    }
+
+    /// Checks everything that needs no transaction, so that a rejected request begins none. Returns the batches.
+    async fn validate(
+        &self,
+        context: &RequestContext,
+        request: &CommitTransaction,
+        topics: BTreeSet<TopicName>,
+        body: Bytes,
+    ) -> OpResult<Vec<PartitionWrite>> {
+        let writes = self
+            .records
+            .prepare_transaction(context, topics, body)
+            .await?;
+        if let Some(poll) = &request.poll {
+            let check = StageProgress::access_check(poll.clone());
+            Box::pin(self.forwarder.run_at_coordinator(self, context, &check)).await?;
+        }
+        // An open transaction would block the readers of its other partitions for as long as it waits.
+        let leaderless = |image: &MetadataImage| {
+            writes.iter().find(|write| {
+                image
+                    .partition(write.id)
+                    .is_some_and(|state| state.leader.is_none())
+            })
+        };
+        self.metadata
+            .wait_until(|image: &MetadataImage| leaderless(image).is_none())
+            .await;
+        if let Some(write) = self.metadata.with_image(leaderless) {
+            let message = format!(
+                "{}-{} has no leader; try again",
+                write.topic, write.id.partition
+            );
+            return Err(OpError::new(KafkaError::LeaderNotAvailable, message));
+        }
+        Ok(writes)
+    }
+
+    /// Returns `rejection`, unless an earlier attempt has committed before a topic, a schema or the consumer changed.
+    async fn replay_or_reject(
+        &self,
+        context: &RequestContext,
+        request: CommitTransaction,
+        rejection: OpError,
+    ) -> OpResult<TransactionOutcome> {
+        if ApiError::from(rejection.clone()).status == StatusCode::FORBIDDEN {
+            return Err(rejection);
+        }
+        let lookup = Arc::new(CommitTransaction {
+            is_lookup: true,
+            ..request
+        });
+        match self.send_to_coordinator(context, &lookup).await {
+            Err(error) if error.code == KafkaError::ResourceNotFound => Err(rejection),
+            result => result,
+        }
     }
 
     async fn send_to_coordinator(

@@ -53,19 +53,28 @@ impl Poll {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct StageProgress {
     poll: Poll,
-    transactional_id: String,
-    producer_id: ProducerId,
-    producer_epoch: ProducerEpoch,
+    /// The transactional id and its producer, or `None` to check only the caller's access.
+    transaction: Option<(String, ProducerId, ProducerEpoch)>,
     has_outputs: bool,
 }
 
 impl StageProgress {
+    pub(super) const fn access_check(poll: Poll) -> Self {
+        Self {
+            poll,
+            transaction: None,
+            has_outputs: false,
+        }
+    }
+
     pub(super) fn new(poll: Poll, transaction: &HttpTransaction, has_outputs: bool) -> Self {
         Self {
             poll,
-            transactional_id: transaction.id.as_str().to_owned(),
-            producer_id: transaction.producer.producer,
-            producer_epoch: transaction.producer.epoch,
+            transaction: Some((
+                transaction.id.as_str().to_owned(),
+                transaction.producer.producer,
+                transaction.producer.epoch,
+            )),
             has_outputs,
         }
     }
@@ -93,13 +102,13 @@ impl GroupOperation for StageProgress {
         let consumer = LocalConsumer::new(&ops.consumers, context, coordinator, &self.poll.name);
         let topics = consumer.require_owner().await?;
         require_on_topics(&ops.authorizer.access(context), Operation::Read, &topics)?;
-        let producer = ProducerIdentity {
-            producer: self.producer_id,
-            epoch: self.producer_epoch,
+        let Some((transactional_id, producer, epoch)) = self.transaction.clone() else {
+            return Ok(());
         };
+        let producer = ProducerIdentity { producer, epoch };
         let verification = TransactionalOffsetCommit {
             transaction: ProducerTransaction {
-                transactional_id: self.transactional_id.clone(),
+                transactional_id,
                 producer,
             },
             group: self.group().to_string(),

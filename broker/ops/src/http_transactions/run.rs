@@ -12,8 +12,8 @@ use trimaran_broker_cluster::peer::routing::RoutingError;
 use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_coordinators::runtime::Handle;
 use trimaran_broker_coordinators::transactions::{
-    BeginHttpTransaction, CheckHttpMarkers, EndHttpTransaction, HttpAttempt, HttpTransaction,
-    TransactionShard, retry_concurrent_transactions,
+    BeginHttpTransaction, CheckHttpMarkers, EndHttpTransaction, FindHttpOutcome, HttpAttempt,
+    HttpTransaction, TransactionShard, retry_concurrent_transactions,
 };
 use trimaran_coordinator::{ProducerIdentity, StoredOutcome};
 use trimaran_metadata::MetadataImage;
@@ -61,7 +61,13 @@ struct Run {
 
 impl Run {
     async fn run(self) -> OpResult<TransactionOutcome> {
-        let outcome = match Box::pin(self.begin()).await? {
+        let attempt = match self.request.is_lookup {
+            true => Box::pin(self.find_outcome())
+                .await
+                .map(HttpAttempt::Committed),
+            false => Box::pin(self.begin()).await,
+        };
+        let outcome = match attempt.map_err(not_begun)? {
             HttpAttempt::Committed(stored) if stored.fingerprint != self.request.fingerprint => {
                 return Err(OpError::from(RoutingError::KeyReused)
                     .with_outcome(WriteOutcome::NothingWritten));
@@ -88,6 +94,20 @@ impl Run {
         })
         .await;
         Ok(outcome)
+    }
+
+    async fn find_outcome(&self) -> OpResult<StoredOutcome> {
+        let outcome = retry_concurrent_transactions(|| {
+            self.coordinator.send(FindHttpOutcome(self.request.key))
+        })
+        .await?;
+        outcome.ok_or_else(|| {
+            OpError::new(
+                KafkaError::ResourceNotFound,
+                "no earlier attempt has committed",
+            )
+            .with_outcome(WriteOutcome::NothingWritten)
+        })
     }
 
     async fn begin(&self) -> OpResult<HttpAttempt> {
@@ -131,16 +151,6 @@ impl Run {
         transactions
             .send_with_producer_id(&self.coordinator, request)
             .await
-            .map_err(|error| match error.code {
-                KafkaError::ConcurrentTransactions => OpError::new(
-                    KafkaError::CoordinatorLoadInProgress,
-                    "an earlier attempt is still running",
-                ),
-                KafkaError::ThrottlingQuotaExceeded => {
-                    error.with_outcome(WriteOutcome::NothingWritten)
-                }
-                _ => error,
-            })
     }
 
     async fn write_and_commit(&self, transaction: &HttpTransaction) -> OpResult<WrittenOffsets> {
@@ -227,6 +237,18 @@ impl Run {
     }
 }
 
+/// Converts the error of an attempt that has not begun.
+fn not_begun(error: OpError) -> OpError {
+    match error.code {
+        KafkaError::ConcurrentTransactions => OpError::new(
+            KafkaError::CoordinatorLoadInProgress,
+            "an earlier attempt is still running",
+        ),
+        KafkaError::ThrottlingQuotaExceeded => error.with_outcome(WriteOutcome::NothingWritten),
+        _ => error,
+    }
+}
+
 /// Converts the cause of an abort. The client has no producer, so a producer's errors only call for a retry.
 fn aborted(error: OpError) -> OpError {
     let is_of_producer = matches!(
@@ -245,9 +267,7 @@ fn aborted(error: OpError) -> OpError {
     if !is_of_producer && !is_temporary {
         return error.with_outcome(WriteOutcome::NothingWritten);
     }
-    let message = format!(
-        "the transaction was aborted, so none of its records is committed; try again ({error})"
-    );
+    let message = format!("the last attempt at the transaction was aborted: {error}");
     OpError::new(KafkaError::CoordinatorNotAvailable, message)
         .with_outcome(WriteOutcome::NothingWritten)
 }

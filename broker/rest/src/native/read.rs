@@ -98,10 +98,11 @@ fn encode_response(follower: &Follower, lines: &[u8]) -> Result<Vec<u8>, ApiErro
     let rest = envelope
         .strip_prefix(br#"{"records":[]"#)
         .expect("the records come first");
-    let mut json = Vec::with_capacity(envelope.len() + lines.len());
+    let mut json = Vec::with_capacity(envelope.len() + lines.len() + 1);
     json.extend_from_slice(br#"{"records":"#);
     push_array(&mut json, lines);
     json.extend_from_slice(rest);
+    json.push(b'\n');
     Ok(json)
 }
 

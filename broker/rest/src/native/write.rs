@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::HeaderMap;
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::IntoResponse as _;
+use serde::Serialize;
 use serde_json::json;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::WriteOutcome;
@@ -18,7 +19,7 @@ use trimaran_rest_body::TextDecoder;
 use trimaran_rest_body::native::{PostOptions, StrictQuery, is_gzip};
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
-use crate::cluster_changes::json_response;
+use crate::error::json_bytes;
 use crate::params::{PathParams, bad_request, idempotency_key, replayed_header, topic_name};
 use crate::request_body::{self, BufferedBody};
 use crate::v2::required_acks;
@@ -59,6 +60,7 @@ impl UnreadBody {
         }
         if is_text {
             let mut decoder = TextDecoder::from_headers(headers)?;
+            decoder.check_unambiguous(&body.bytes)?;
             let text = decoder.push(body.bytes.clone())?;
             let rest = decoder.finish()?;
             body.replace(
@@ -135,7 +137,20 @@ pub(crate) async fn post_records(app: &App, topic: &str, head: &Parts, body: Bod
     };
     Ok((
         replayed_header(are_all_duplicates(&results)),
-        json_response(&stored)?,
+        json_line(&stored)?,
+    )
+        .into_response())
+}
+
+/// Returns JSON that ends with a line feed, as terminals expect.
+fn json_line(value: &impl Serialize) -> HttpResult {
+    let line = [&json_bytes(value)?[..], b"\n"].concat();
+    Ok((
+        [(
+            header::CONTENT_TYPE,
+            HeaderValue::from_static("application/json"),
+        )],
+        line,
     )
         .into_response())
 }
@@ -206,7 +221,7 @@ pub(super) async fn commit_transaction(
         .await?;
     Ok((
         replayed_header(outcome.is_replayed),
-        json_response(&outcome.to_response())?,
+        json_line(&outcome.to_response())?,
     )
         .into_response())
 }

@@ -1,7 +1,8 @@
 //! [`add_partitions`]: increases a topic's partition count. The count never decreases, because that would lose records.
 
 use trimaran_api::controller::{AddPartitionsRequest, TopicStatus};
-use trimaran_metadata::{MetadataImage, MetadataRecord};
+use trimaran_metadata::record::TopicGrowth;
+use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
@@ -57,7 +58,14 @@ pub(in crate::decide) fn extend_topic(
     let mut load = DirectoryLoad::new(view);
     let mut records: Vec<MetadataRecord> = Vec::with_capacity(assignments.len());
     for (partition, replicas) in (current..).map(PartitionIndex).zip(assignments) {
-        records.push(new_partition(&mut load, topic.topic_id, partition, replicas)?.into());
+        let mut record = new_partition(&mut load, topic.topic_id, partition, replicas)?;
+        if partition.0 + 1 == requested && view.metadata_version() >= MetadataVersion::V11 {
+            record.history.growth = Some(Box::new(TopicGrowth {
+                from: current,
+                at: None,
+            }));
+        }
+        records.push(record.into());
     }
     check_size(name, &records)?;
     let impossible = |cause: String| DecisionError::new(KafkaError::UnknownServerError, cause);

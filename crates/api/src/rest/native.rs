@@ -102,7 +102,8 @@ pub struct FollowedRecord {
     /// The headers, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<FollowedHeader>,
-    /// Replaces the key and the value if the rest of a stored batch cannot be decoded.
+    /// Why the record is not decoded: the caller may not read its schema, or the rest of its batch is
+    /// unreadable, in which case it has no key and no value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use trimaran_types::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName};
 
 use super::PartitionState;
-use crate::record::{DeferredMarker, RemotePartition, RemoteState};
+use crate::record::{DeferredMarker, RemotePartition, RemoteState, TopicGrowth};
 
 /// One topic and its partitions, numbered from 0 without a gap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -79,6 +79,18 @@ impl TopicImage {
     /// Returns the number of partitions.
     pub fn partition_count(&self) -> usize {
         self.partitions.len()
+    }
+
+    /// Iterates over the additions of partitions from `metadata.version` 11 on, newest first.
+    pub fn growths(&self) -> impl Iterator<Item = TopicGrowth> {
+        let growth_to = |count: u32| {
+            let last = self.partition(PartitionIndex(count.checked_sub(1)?))?;
+            last.history.growth.as_deref().copied()
+        };
+        let newest = u32::try_from(self.partition_count())
+            .ok()
+            .and_then(growth_to);
+        std::iter::successors(newest, move |growth| growth_to(growth.from))
     }
 
     /// Iterates over the markers that a partition's leader must write, oldest first.

@@ -102,6 +102,7 @@ fn partition_with_history() -> MetadataRecord {
         recovery_epoch: None,
         uncompared: brokers(&[1]),
         removed: brokers(&[3]),
+        growth: None,
     };
     let created = Partition::created(
         topic_id(),

@@ -1,7 +1,7 @@
 //! [`ReplicaHistory`]: the past events of a partition that a broker needs as evidence (ADR 0060).
 
 use serde::{Deserialize, Serialize};
-use trimaran_types::{BrokerId, LeaderEpoch};
+use trimaran_types::{BrokerId, LeaderEpoch, Timestamp};
 
 /// What a broker must know about a partition's past before it discards records or starts an empty
 /// log. Replay derives it from the partition's changes. It is empty below `metadata.version` 11.
@@ -41,6 +41,20 @@ pub struct ReplicaHistory {
     /// `uncompared`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<BrokerId>,
+    /// Present in the last of the partitions that were added to the topic together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub growth: Option<Box<TopicGrowth>>,
+}
+
+/// An addition of partitions, after which the retry of a request would select other partitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TopicGrowth {
+    /// The number of partitions before it.
+    pub from: u32,
+    /// When it was committed. Replay sets it, so only images and snapshots have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<Timestamp>,
 }
 
 impl ReplicaHistory {

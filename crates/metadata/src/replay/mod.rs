@@ -223,9 +223,7 @@ impl MetadataImage {
             MetadataRecord::AccessControlEntry(record) => security::create_acl(self, record),
             MetadataRecord::RemoveAccessControlEntry(record) => security::remove_acl(self, record),
             MetadataRecord::UserScramCredential(record) => {
-                let credential = record.credential.clone();
-                self.users
-                    .insert(&record.name, record.mechanism, credential);
+                security::set_credential(self, record);
                 Ok(())
             }
             MetadataRecord::RemoveUserScramCredential(record) => {

@@ -20,6 +20,10 @@ pub(super) fn create(
             next,
         });
     }
+    let mut history = record.history.clone();
+    if let Some(growth) = &mut history.growth {
+        growth.at.get_or_insert(origin.at);
+    }
     let state = PartitionState {
         replicas: record.replicas.clone(),
         directories: record.directories.clone(),
@@ -32,7 +36,7 @@ pub(super) fn create(
         removing_replicas: record.removing_replicas.clone(),
         eligible_leader_replicas: record.eligible_leader_replicas.clone(),
         last_known_eligible: record.last_known_eligible.clone(),
-        history: record.history.clone(),
+        history,
         last_change: PartitionLastChange {
             reason: record.reason,
             broker: record.reason_broker,

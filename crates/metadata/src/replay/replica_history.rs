@@ -80,6 +80,7 @@ pub(super) fn after_change(
                 recovery_epoch: history.recovery_epoch,
                 uncompared: history.uncompared,
                 never_in_sync: history.never_in_sync,
+                growth: history.growth,
                 ..ReplicaHistory::default()
             };
         }

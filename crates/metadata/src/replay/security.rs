@@ -4,7 +4,9 @@ use trimaran_security::Principal;
 
 use super::InvalidRecord;
 use crate::image::MetadataImage;
-use crate::record::{AccessControlEntry, RemoveAccessControlEntry, RemoveUserScramCredential};
+use crate::record::{
+    AccessControlEntry, RemoveAccessControlEntry, RemoveUserScramCredential, UserScramCredential,
+};
 
 pub(super) fn create_acl(
     image: &mut MetadataImage,
@@ -15,6 +17,13 @@ pub(super) fn create_acl(
     }
     let acl = Box::new(record.acl.clone());
     Err(InvalidRecord::AclExists { acl })
+}
+
+pub(super) fn set_credential(image: &mut MetadataImage, record: &UserScramCredential) {
+    let credential = record.credential.clone();
+    image
+        .users
+        .insert(&record.name, record.mechanism, credential);
 }
 
 pub(super) fn remove_acl(

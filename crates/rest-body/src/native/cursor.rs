@@ -21,7 +21,7 @@ const VERSION: u64 = 1;
 pub struct Position {
     /// The partition.
     pub partition: PartitionIndex,
-    /// The next offset to read, or `None` for the start of the log, wherever that is.
+    /// The next offset to read. `None` stands for the end of `record_epoch`, or else the start of the log.
     pub offset: Option<Offset>,
     /// The leader epoch of the record before `offset`, which shows whether that record was replaced.
     pub record_epoch: Option<LeaderEpoch>,

@@ -8,8 +8,8 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use trimaran_api::rest::native::{FieldFormat, TransactionConsumer};
 use trimaran_api::{ApiError, describe_json_error};
-use trimaran_types::TopicName;
 use trimaran_types::limits::{RECORD_HEADERS_MAX, REQUEST_RECORDS_MAX};
+use trimaran_types::{Timestamp, TopicName};
 
 use super::invalid;
 use crate::bounded_list::BoundedList;
@@ -202,7 +202,7 @@ pub(super) fn parse_envelope(
 ) -> Result<(Option<TopicName>, PostedRecord<'_>), RecordError> {
     let envelope: Envelope<'_> = parse_object(json).map_err(|error| {
         RecordError::from_unknown_field(&error)
-            .unwrap_or_else(|| malformed("it", describe_json_error(&error)))
+            .unwrap_or_else(|| malformed("its JSON", describe_json_error(&error)))
     })?;
     let mut headers = Vec::new();
     for header in envelope.headers.into_iter().flat_map(|headers| headers.0) {
@@ -238,6 +238,7 @@ pub(super) fn parse_envelope(
         headers,
         timestamp: envelope.timestamp.map(json_scalar::timestamp).transpose()?,
     };
+    check_timestamp_unit(draft.timestamp)?;
     let record = PostedRecord {
         draft,
         encodes_key: envelope.key_format == Some(FieldFormat::Schema),
@@ -265,5 +266,16 @@ fn decode_field<'a>(
             .and_then(|text| decode_base64(&text))
             .map(Cow::Owned)
             .ok_or_else(|| malformed(what, "expected a string in base64")),
+    }
+}
+
+/// Rejects a time in seconds. As milliseconds it lies in 1970, so retention would delete the record at once.
+pub(super) fn check_timestamp_unit(timestamp: Option<Timestamp>) -> Result<(), RecordError> {
+    match timestamp {
+        Some(Timestamp(1_000_000_000..10_000_000_000)) => Err(malformed(
+            "timestamp",
+            "it appears to be in seconds; send milliseconds",
+        )),
+        _ => Ok(()),
     }
 }

@@ -72,6 +72,7 @@ fn ambiguous_requests_are_rejected_with_their_cause() {
         ("expected_offset=", "", "expected_offset"),
         ("keep_headers=a,Cookie", "", "credentials"),
         ("idempotency_header=webhook-id", "", "webhook-id"),
+        ("timestamp=1798912968", "", "in seconds"),
         ("tombstone=true", "x", "tombstone"),
         ("batch=records", r#"[{"key":"k"}]"#, "value"),
         (

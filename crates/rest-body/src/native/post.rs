@@ -10,7 +10,9 @@ use trimaran_security::tokens::hide_tokens;
 use trimaran_types::limits::{RECORD_HEADERS_MAX, REQUEST_BODY_BYTES_MAX, REQUEST_RECORDS_MAX};
 use trimaran_types::{Offset, PartitionIndex};
 
-use super::envelope::{PostedRecord, check_count, parse_envelope, parse_object, split_items};
+use super::envelope::{
+    PostedRecord, check_count, check_timestamp_unit, parse_envelope, parse_object, split_items,
+};
 use super::invalid;
 use super::query::{StrictQuery, percent_decode};
 use crate::json_scalar::malformed;
@@ -32,6 +34,13 @@ const CREDENTIAL_HEADERS: [HeaderName; 3] = [
     header::AUTHORIZATION,
     header::PROXY_AUTHORIZATION,
     header::COOKIE,
+];
+/// Ignoring one of these would make a write unconditional.
+const CONDITION_HEADERS: [&str; 4] = [
+    "if-match",
+    "if-none-match",
+    "expected-offset",
+    "x-expected-offset",
 ];
 const LINE_MEDIA_TYPES: [&str; 5] = [
     "application/x-ndjson",
@@ -110,10 +119,13 @@ impl PostOptions {
         idempotency_key: Option<&[u8]>,
     ) -> Result<Self, ApiError> {
         let query = StrictQuery::parse(query, PARAMETERS)?;
-        if headers.contains_key(header::IF_MATCH) || headers.contains_key(header::IF_NONE_MATCH) {
-            return Err(invalid(
-                "If-Match and If-None-Match are not supported; use the parameter expected_offset",
-            ));
+        if let Some(name) = CONDITION_HEADERS
+            .into_iter()
+            .find(|name| headers.contains_key(*name))
+        {
+            return Err(invalid(format!(
+                "the header '{name}' is not supported; use the parameter expected_offset"
+            )));
         }
         let (framing, kind) = body_layout(&query, headers)?;
         let encodes_values = match query.choice("format")? {
@@ -167,9 +179,15 @@ impl PostOptions {
             self.common.key.is_some().into(),
         ];
         let key_checksum = crc32c::crc32c(self.common.key.as_deref().unwrap_or_default());
-        [&layout, &key_checksum.to_be_bytes(), body]
-            .into_iter()
-            .fold(0, crc32c::crc32c_append)
+        let condition = self.expected_offset.map_or(-1, |offset| offset.0);
+        [
+            &layout[..],
+            &key_checksum.to_be_bytes(),
+            &condition.to_be_bytes(),
+            body,
+        ]
+        .into_iter()
+        .fold(0, crc32c::crc32c_append)
     }
 
     fn add_headers(
@@ -344,6 +362,7 @@ impl PostOptions {
         fill("partition", &mut draft.partition, self.common.partition)?;
         fill("timestamp", &mut draft.timestamp, self.common.timestamp)?;
         draft.headers.extend_from_slice(&self.common.headers);
+        check_timestamp_unit(draft.timestamp)?;
         draft.check()?;
         record.encodes_value |= self.encodes_values;
         Ok(record)
@@ -376,6 +395,7 @@ fn body_layout(
         .trim();
     let is_type = |name: &str| essence.eq_ignore_ascii_case(name);
     let has_lines = LINE_MEDIA_TYPES.into_iter().any(is_type);
+    let is_binary_event = headers.contains_key("ce-specversion");
     let is_tombstone = query.flag("tombstone")?;
     Ok(match query.choice("batch")? {
         None | Some(Batch::None) if is_tombstone => (Framing::Whole, ItemKind::Tombstone),
@@ -386,7 +406,12 @@ fn body_layout(
         }
         None if is_type(CLOUD_EVENT) => (Framing::Whole, ItemKind::CloudEvent),
         None if is_type(CLOUD_EVENT_BATCH) => (Framing::Array, ItemKind::CloudEvent),
-        None if has_lines => (Framing::Lines, ItemKind::Value),
+        Some(Batch::Lines | Batch::Records) if is_binary_event => {
+            return Err(invalid(
+                "a CloudEvent with ce- headers is one record; omit 'batch'",
+            ));
+        }
+        None if has_lines && !is_binary_event => (Framing::Lines, ItemKind::Value),
         None | Some(Batch::None) => (Framing::Whole, ItemKind::Value),
         Some(Batch::Lines) => (Framing::Lines, ItemKind::Value),
         Some(Batch::Records) if has_lines => (Framing::Lines, ItemKind::Envelope),

@@ -34,11 +34,20 @@ pub(super) struct Gap {
 /// In a compacted log, a replica can lack an epoch whose records were all replaced. Only a later epoch is then
 /// evidence of a truncation.
 pub(super) fn confirm(
-    position: Position,
+    mut position: Position,
     history: &LogHistory,
     is_compacted: bool,
 ) -> Result<Position, Gap> {
     let log = &history.offsets;
+    if position.offset.is_none()
+        && let Some(passed) = position.record_epoch.take()
+    {
+        let next = history.epochs.iter().find(|(epoch, _)| *epoch > passed);
+        position.offset = Some(
+            next.map_or(log.high_watermark, |(_, start)| *start)
+                .max(log.log_start),
+        );
+    }
     let offset = position.offset.unwrap_or(log.log_start);
     let gap = |cause, next: Offset| Gap {
         partition: position.partition,

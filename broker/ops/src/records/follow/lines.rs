@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use http::StatusCode;
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
+use trimaran_api::ApiError;
 use trimaran_api::rest::native::FieldFormat;
 use trimaran_records::{DecompressLimits, RecordBatch, RecordView, decompress, split};
 use trimaran_types::{KafkaError, Offset, Timestamp};
@@ -186,8 +188,10 @@ impl Page<'_> {
     /// Writes a record, unless the view omits it.
     fn write_record(&mut self, stored: &RecordView<'_>) -> OpResult<()> {
         let view = &*self.encoder.view;
-        let key = self.decode(Field::Key, view.key_format, stored)?;
-        let value = self.decode(Field::Value, view.format, stored)?;
+        let mut denial = None;
+        let key = self.decode(Field::Key, view.key_format, stored, &mut denial)?;
+        let is_key_denied = denial.is_some();
+        let value = self.decode(Field::Value, view.format, stored, &mut denial)?;
         let record = RecordView {
             key: key.as_deref().or(stored.key),
             value: value.as_deref().or(stored.value),
@@ -197,7 +201,18 @@ impl Page<'_> {
             .fixed_key
             .as_ref()
             .is_none_or(|key| stored.key == Some(key.as_bytes()));
-        if !is_in_scope || !view.filters.iter().all(|filter| filter.matches(&record)) {
+        // A filter must not omit a record for a field that the caller may not decode.
+        let is_undecidable = |filter: &Filter| match filter {
+            Filter::Header { .. } => false,
+            Filter::Key(_) => is_key_denied,
+            Filter::Text(_) | Filter::Json(_) => denial.is_some(),
+        };
+        if !is_in_scope
+            || !view
+                .filters
+                .iter()
+                .all(|filter| is_undecidable(filter) || filter.matches(&record))
+        {
             let fields = stored
                 .key
                 .into_iter()
@@ -224,16 +239,22 @@ impl Page<'_> {
             format.unwrap_or_else(|| default_format(&record)),
         );
         self.write_headers(&record);
+        if let Some(denial) = denial {
+            self.out.extend_from_slice(br#","error":"#);
+            push_string(self.out, &denial.message);
+        }
         self.out.extend_from_slice(b"}\n");
         Ok(())
     }
 
-    /// Returns a field as JSON, if the view requests its schema and that decodes it.
+    /// Returns a field as JSON, if the view requests its schema and that decodes it. Sets `denial` if the
+    /// caller may not read the schema.
     fn decode(
         &mut self,
         field: Field,
         format: Option<FieldFormat>,
         record: &RecordView<'_>,
+        denial: &mut Option<OpError>,
     ) -> OpResult<Option<Vec<u8>>> {
         let Some(schemas) = self
             .schemas
@@ -251,6 +272,10 @@ impl Page<'_> {
             Ok(_) => Ok(is_portable_json(&json).then_some(json)),
             // It is uncertain whether the schema exists.
             Err(error) if error.is_retriable => Err(error),
+            Err(error) if ApiError::from(error.clone()).status == StatusCode::FORBIDDEN => {
+                *denial = Some(error);
+                Ok(None)
+            }
             Err(_) => Ok(None),
         }
     }

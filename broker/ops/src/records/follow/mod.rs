@@ -208,12 +208,31 @@ impl RecordOps {
         Ok(cursor)
     }
 
+    /// Returns the end of a partition that has no leader: every later record has a later epoch.
+    fn end_of_offline(&self, id: TopicIdPartition) -> Option<Position> {
+        self.metadata.with_image(|image| {
+            let state = image.partition(id).filter(|state| state.leader.is_none())?;
+            Some(Position {
+                record_epoch: Some(state.leader_epoch),
+                ..Position::unconfirmed(id.partition, None)
+            })
+        })
+    }
+
     async fn start_position(&self, id: TopicIdPartition, start: ReadStart) -> OpResult<Position> {
         let requested = match start {
             ReadStart::Latest => None,
-            _ => Some(Box::pin(self.resolve_start(id, start, Isolation::ReadCommitted)).await?),
+            // A time can lie after the start of an open transaction.
+            _ => Some(Box::pin(self.resolve_start(id, start, Isolation::ReadUncommitted)).await?),
         };
-        let history = self.router.history(id).await?;
+        let while_offline = || self.end_of_offline(id).filter(|_| requested.is_none());
+        if let Some(position) = while_offline() {
+            return Ok(position);
+        }
+        let history = match self.router.history(id).await {
+            Ok(history) => history,
+            Err(error) => return while_offline().ok_or_else(|| error.into()),
+        };
         let log = &history.offsets;
         let offset = requested.unwrap_or(log.end_for(Isolation::ReadCommitted).max(log.log_start));
         if offset > log.high_watermark {

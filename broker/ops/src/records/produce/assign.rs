@@ -50,7 +50,13 @@ pub(super) fn assign(
     mode: DeliveryMode<'_>,
 ) -> Result<Vec<PartitionBatches>, (usize, RecordError)> {
     let mut by_partition: BTreeMap<PartitionIndex, Vec<usize>> = BTreeMap::new();
-    let count = u32::try_from(topic.partition_count()).unwrap_or(u32::MAX);
+    let count = match mode {
+        DeliveryMode::Keyed(RequestKey {
+            partition_count: Some(count),
+            ..
+        }) => *count,
+        _ => u32::try_from(topic.partition_count()).unwrap_or(u32::MAX),
+    };
     let sticky = match mode {
         DeliveryMode::Once { sticky } => Some(sticky),
         DeliveryMode::Keyed(key) => key.partition_hash().checked_rem(count).map(PartitionIndex),

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use trimaran_api::ApiError;
 use trimaran_api::replica::RequiredAcks;
-use trimaran_api::rest::native::TransactionConsumer;
 use trimaran_broker_cluster::wall_clock;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataVersion;
@@ -17,6 +17,7 @@ use trimaran_metadata::settings::SchemaValidation;
 use trimaran_rest_body::native::{PostOptions, PostedRecord, gunzip, parse_transaction};
 use trimaran_rest_body::{SchemaSelector, SchemaSource, SubjectSource};
 use trimaran_security::acl::Resource;
+use trimaran_security::quota::QuotaKind;
 use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition, TopicName};
 
 use super::assign::DeliveryMode;
@@ -29,6 +30,9 @@ use crate::{OpError, OpResult, Reason, RequestContext};
 
 /// The error code for a topic without the schema that a record needs.
 const SCHEMA_LOOKUP_FAILED: u32 = 42207;
+/// The most additions of partitions across which a retry is recognised.
+const GROWTHS_MAX: usize = 8;
+const CONCURRENT_LOOKUPS: usize = 64;
 
 /// The batches of a transaction for one partition, as they travel to its coordinator.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -67,6 +71,14 @@ struct Target {
     sticky: PartitionIndex,
 }
 
+/// A request to store a body.
+struct Post {
+    context: RequestContext,
+    target: Target,
+    options: PostOptions,
+    body: Bytes,
+}
+
 impl RecordOps {
     /// Decompresses a request's body on a codec thread. It needs no permission.
     ///
@@ -74,15 +86,28 @@ impl RecordOps {
     /// Fails if the body is not gzip, or exceeds `bytes_max`.
     pub async fn gunzip_body(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         body: Bytes,
         bytes_max: usize,
     ) -> OpResult<Bytes> {
+        let received_bytes = body.len();
         let plain = self
             .codecs
             .run(usize::MAX, move || gunzip(&body, bytes_max))
             .await?;
-        plain.map(Bytes::from).map_err(OpError::relayed)
+        let plain = plain.map_err(OpError::relayed)?;
+        self.charge_expansion(context, received_bytes, plain.len());
+        Ok(plain.into())
+    }
+
+    /// Counts the bytes that a request gains in the broker against the quota. The front end counts those that it receives.
+    fn charge_expansion(&self, context: &RequestContext, bytes_before: usize, bytes_after: usize) {
+        if let Some(quota) = self
+            .security
+            .allowance(context, QuotaKind::ProducerByteRate)
+        {
+            quota.spend_bytes(bytes_after.saturating_sub(bytes_before));
+        }
     }
 
     /// Stores the records of a body on all in-sync replicas, and returns one result for each, in order.
@@ -103,26 +128,122 @@ impl RecordOps {
                 self.metadata
                     .require_version(MetadataVersion::V11, "a conditional append")?;
             }
-            let ops = Arc::clone(self);
-            let caller = context.clone();
-            let prepare = move |schemas: Option<&mut RecordSchemas>| {
-                ops.prepare_post(&caller, &target, &options, &body, schemas)
-            };
-            let prepared = self.run_preparation(context, bytes, prepare).await?;
+            let post = Arc::new(Post {
+                context: context.clone(),
+                target,
+                options,
+                body,
+            });
+            let mut prepared = self.prepare_post(&post, None).await?;
+            if prepared.key.is_some()
+                && let Some(earlier) = Box::pin(self.find_attempt_before_growth(&post)).await?
+            {
+                prepared = earlier;
+            }
+            let batches = prepared
+                .partitions
+                .iter()
+                .flat_map(|assigned| &assigned.batches);
+            self.charge_expansion(
+                context,
+                bytes,
+                batches.map(|batch| batch.bytes().len()).sum(),
+            );
             Ok(self
                 .append_records(context, prepared, RequiredAcks::All)
                 .await)
         })
     }
 
-    fn prepare_post(
+    /// Returns the batches of an earlier attempt at the request, if the topic had fewer partitions then.
+    async fn find_attempt_before_growth(
+        self: &Arc<Self>,
+        post: &Arc<Post>,
+    ) -> OpResult<Option<PreparedRecords>> {
+        let topic = &post.target.topic;
+        let recent = topic.topic().growths().take(GROWTHS_MAX).filter(|growth| {
+            growth
+                .at
+                .is_some_and(|time| self.remembers_keys_from(topic.image(), time))
+        });
+        let counts: Vec<u32> = recent.map(|growth| growth.from).collect();
+        for count in counts {
+            let earlier = match self.prepare_post(post, Some(count)).await {
+                Ok(earlier) => earlier,
+                // The records of a conditional append had several partitions, so it was rejected.
+                Err(error) if error.code == KafkaError::InvalidRequest => continue,
+                Err(error) => return Err(error),
+            };
+            let lookups = stream::iter(0..earlier.partitions.len())
+                .map(|index| self.has_first_batch(&post.context, &earlier, index));
+            let found: Vec<_> = lookups.buffered(CONCURRENT_LOOKUPS).collect().await;
+            if found
+                .into_iter()
+                .collect::<OpResult<Vec<_>>>()?
+                .contains(&true)
+            {
+                return Ok(Some(earlier));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether the `index`-th partition of a request has stored its first batch.
+    async fn has_first_batch(
         &self,
         context: &RequestContext,
-        target: &Target,
-        options: &PostOptions,
-        body: &[u8],
+        prepared: &PreparedRecords,
+        index: usize,
+    ) -> OpResult<bool> {
+        let assigned = &prepared.partitions[index];
+        let Some(lookup) = prepared
+            .key
+            .and_then(|key| key.lookup(0, assigned.batches.first()?))
+        else {
+            return Ok(false);
+        };
+        let id = TopicIdPartition {
+            topic_id: prepared.topic_id,
+            partition: assigned.partition,
+        };
+        match self
+            .router
+            .append(id, vec![lookup], RequiredAcks::All, context.deadline)
+            .await
+        {
+            Ok(_) => Ok(true),
+            Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Builds the batches for the topic as it is, or as it was with `earlier_count` partitions.
+    async fn prepare_post(
+        self: &Arc<Self>,
+        post: &Arc<Post>,
+        earlier_count: Option<u32>,
+    ) -> OpResult<PreparedRecords> {
+        let ops = Arc::clone(self);
+        let shared = Arc::clone(post);
+        let build = move |schemas: Option<&mut RecordSchemas>| {
+            ops.build_post(&shared, earlier_count, schemas)
+        };
+        self.run_preparation(&post.context, post.body.len(), build)
+            .await
+    }
+
+    fn build_post(
+        &self,
+        post: &Post,
+        earlier_count: Option<u32>,
         schemas: Option<&mut RecordSchemas>,
     ) -> Result<PreparedRecords, Unprepared> {
+        let Post {
+            context,
+            target,
+            options,
+            body,
+        } = post;
         let mut posted = options.decode(body)?;
         let topic = target.topic.topic();
         self.apply_fixed_key(context, &topic.name, &mut posted.records)?;
@@ -131,12 +252,21 @@ impl RecordOps {
         };
         let is_ambiguous = topic.partition_count() > 1 && !posted.records.iter().all(is_placed);
         let key = posted.idempotency_key.map(|key| {
-            // The holder of a token must not use up the keys of its issuer, or of the holders of other keys.
-            let namespace = format!("\0{} {:?}\0", context.token.is_some(), context.fixed_key());
-            let key = RequestKey::new(
+            // The holder of a token must not use up the keys of its issuer, or of other senders.
+            let token = context.token.as_ref().map_or("", |token| &token.id.0);
+            // A partition's share of the records must not pass for its share under another count.
+            let is_divided = posted.records.len() > 1
+                && posted
+                    .records
+                    .iter()
+                    .any(|record| record.draft.partition.is_none());
+            let count = earlier_count.map_or(topic.partition_count(), |count| count as usize);
+            let namespace = format!("\0{token} {}\0", if is_divided { count } else { 0 });
+            let mut key = RequestKey::new(
                 &[namespace.as_bytes(), &key].concat(),
                 &options.fingerprint(body).to_be_bytes(),
             );
+            key.partition_count = earlier_count;
             self.scope_key(context, key)
         });
         let mut prepared = target.prepare(posted.records, key.as_ref(), schemas)?;
@@ -186,31 +316,14 @@ impl RecordOps {
         Ok(())
     }
 
-    /// Parses the body of a transaction, and builds its batches. It needs Write on each topic.
+    /// Builds the batches of a transaction, whose `body` writes to `topics`. It needs Write on each of them.
     pub(crate) async fn prepare_transaction(
         &self,
         context: &RequestContext,
+        topics: BTreeSet<TopicName>,
         body: Bytes,
-    ) -> OpResult<(Vec<PartitionWrite>, Option<TransactionConsumer>)> {
+    ) -> OpResult<Vec<PartitionWrite>> {
         let bytes = body.len();
-        let text = body.clone();
-        let outline = move || {
-            parse_transaction(&text).map(|parsed| {
-                (
-                    parsed
-                        .records
-                        .into_iter()
-                        .map(|(topic, _)| topic)
-                        .collect::<BTreeSet<_>>(),
-                    parsed.consumer,
-                )
-            })
-        };
-        let (topics, consumer) = self
-            .codecs
-            .run(CodecWork::json_effort(bytes), outline)
-            .await?
-            .map_err(OpError::relayed)?;
         let mut targets = Vec::with_capacity(topics.len());
         for topic in &topics {
             targets.push(self.target(context, topic, bytes / topics.len()).await?);
@@ -237,7 +350,9 @@ impl RecordOps {
                 });
             }
         }
-        Ok((writes, consumer))
+        let batches = writes.iter().flat_map(|write| &write.batches);
+        self.charge_expansion(context, bytes, batches.map(Bytes::len).sum());
+        Ok(writes)
     }
 
     async fn target(

@@ -122,7 +122,7 @@ pub struct PreparedRecords {
     /// The offset that the only batch must get.
     pub(super) expected_offset: Option<Offset>,
     count: usize,
-    key: Option<RequestKey>,
+    pub(super) key: Option<RequestKey>,
 }
 
 /// Invalid records, each with its position among the records of its chunk, in order.

@@ -8,9 +8,9 @@
 use sha2::{Digest as _, Sha256};
 use trimaran_broker_cluster::wall_clock;
 use trimaran_commit_log::{LOOKUP_EPOCH, ProducerAccount};
-use trimaran_metadata::MetadataVersion;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_records::{BatchBuilder, BatchProducer, RecordBatch, TimestampType};
-use trimaran_types::{MetadataOffset, ProducerEpoch, ProducerId};
+use trimaran_types::{MetadataOffset, ProducerEpoch, ProducerId, Timestamp};
 
 use crate::RequestContext;
 use crate::records::RecordOps;
@@ -28,6 +28,8 @@ pub struct RequestKey {
     may_span_upgrade: bool,
     /// The caller, from `metadata.version` 11 on. An earlier release would reject a retry with another one.
     account: Option<ProducerAccount>,
+    /// The number of partitions among which the records are divided, unless it is the topic's current one.
+    pub(super) partition_count: Option<u32>,
 }
 
 impl RequestKey {
@@ -39,6 +41,7 @@ impl RequestKey {
             scoped_digest: None,
             may_span_upgrade: false,
             account: None,
+            partition_count: None,
         }
     }
 
@@ -74,9 +77,14 @@ impl RequestKey {
             scoped_digest: None,
             ..*self
         };
+        unscoped.lookup(number, batch)
+    }
+
+    /// Returns a batch that queries whether the leader has stored the request's `number`-th batch.
+    pub(super) fn lookup(&self, number: u32, batch: &RecordBatch) -> Option<RecordBatch> {
         let producer = BatchProducer {
             epoch: LOOKUP_EPOCH,
-            ..unscoped.producer(number)
+            ..self.producer(number)
         };
         let mut lookup = BatchBuilder::new(TimestampType::CreateTime).producer(producer);
         for _ in 0..batch.header().record_count {
@@ -89,21 +97,26 @@ impl RequestKey {
 }
 
 impl RecordOps {
-    /// Makes `key` specific to the caller, once every broker that may receive a retry does so too.
-    pub(super) fn scope_key(&self, context: &RequestContext, key: RequestKey) -> RequestKey {
+    /// Returns whether leaders may still know the keys of requests from that time.
+    pub(super) fn remembers_keys_from(&self, image: &MetadataImage, time: Timestamp) -> bool {
         const EXPIRATION: &str = "producer.id.expiration.ms";
         const EXPIRATION_MS_DEFAULT: i64 = 24 * 60 * 60 * 1_000;
-        let image = self.metadata.image();
-        let Some(upgrade) = image.features.history_origin() else {
-            return key;
-        };
         let in_file = self.file_settings.get(EXPIRATION).map(String::as_str);
         let expiration = image
             .broker_config(self.metadata.broker_id(), EXPIRATION)
             .or(in_file);
         let expiration_ms = expiration
-            .and_then(|it| it.parse().ok())
+            .and_then(|text| text.parse().ok())
             .unwrap_or(EXPIRATION_MS_DEFAULT);
+        wall_clock::now().0.saturating_sub(time.0) < expiration_ms
+    }
+
+    /// Makes `key` specific to the caller, once every broker that may receive a retry does so too.
+    pub(super) fn scope_key(&self, context: &RequestContext, key: RequestKey) -> RequestKey {
+        let image = self.metadata.image();
+        let Some(upgrade) = image.features.history_origin() else {
+            return key;
+        };
         let principal = context.principal.to_string();
         let hash = Sha256::new()
             .chain_update(key.digest)
@@ -113,7 +126,7 @@ impl RecordOps {
                 .then(|| ProducerAccount::from_principal(&principal)),
             scoped_digest: Some(hash.finalize().into()),
             may_span_upgrade: upgrade.offset > MetadataOffset::ZERO
-                && wall_clock::now().0.saturating_sub(upgrade.at.0) < expiration_ms,
+                && self.remembers_keys_from(&image, upgrade.at),
             ..key
         }
     }
