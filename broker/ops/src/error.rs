@@ -50,8 +50,8 @@ pub enum Reason {
     IdempotencyKeyReused,
     /// The log does not end at the offset that a conditional append expects.
     UnexpectedEnd,
-    /// Records at a reader's cursor no longer exist.
-    CursorGap,
+    /// Records at a reader's cursor, or those of a retried transaction, no longer exist.
+    RecordsGone,
     /// The request may or may not have taken effect.
     OutcomeUnknown,
     /// No controller is active, or none can be reached.
@@ -204,7 +204,7 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
         Reason::IdempotencyKeyReused => (422, false),
         Reason::OutcomeUnknown => (50003, true),
         Reason::UnexpectedEnd => (412, false),
-        Reason::CursorGap => (410, false),
+        Reason::RecordsGone => (410, false),
         Reason::NoController => (50302, true),
         Reason::ConsumerExists => (40902, true),
         Reason::ConsumerConflict => (40903, true),

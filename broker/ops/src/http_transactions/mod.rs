@@ -1,9 +1,11 @@
 //! Transactions that begin and end within one HTTP request (ADR 0066).
 //!
 //! The broker that receives the request authorises it and builds its batches. The request's key selects a
-//! transaction coordinator, whose broker runs it in `run`. `progress` adds the consumer's offsets.
+//! transaction coordinator, whose broker runs it in `run`. `progress` adds the consumer's offsets, and `replay`
+//! checks that a stored outcome still holds.
 
 mod progress;
+mod replay;
 mod run;
 
 use std::collections::BTreeSet;
@@ -23,7 +25,7 @@ use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_rest_body::native::parse_transaction;
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicName};
 
 use self::progress::Poll;
 use crate::consumers::ConsumerOps;
@@ -76,6 +78,7 @@ type WrittenOffsets = Vec<(TopicName, Vec<(PartitionIndex, Offset, u32)>)>;
 /// The result of a committed transaction.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct TransactionOutcome {
+    producer: (ProducerId, ProducerEpoch),
     written: WrittenOffsets,
     /// Whether an earlier attempt has committed it.
     pub is_replayed: bool,
@@ -197,23 +200,15 @@ impl HttpTransactionOps {
             Box::pin(self.forwarder.run_at_coordinator(self, context, &check)).await?;
         }
         // An open transaction would block the readers of its other partitions for as long as it waits.
-        let leaderless = |image: &MetadataImage| {
-            writes.iter().find(|write| {
-                image
-                    .partition(write.id)
-                    .is_some_and(|state| state.leader.is_none())
-            })
+        let check_all = |image: &MetadataImage| {
+            writes
+                .iter()
+                .try_for_each(|write| check_writable(image, write))
         };
         self.metadata
-            .wait_until(|image: &MetadataImage| leaderless(image).is_none())
+            .wait_until(|image: &MetadataImage| check_all(image).is_ok())
             .await;
-        if let Some(write) = self.metadata.with_image(leaderless) {
-            let message = format!(
-                "{}-{} has no leader; try again",
-                write.topic, write.id.partition
-            );
-            return Err(OpError::new(KafkaError::LeaderNotAvailable, message));
-        }
+        self.metadata.with_image(check_all)?;
         Ok(writes)
     }
 
@@ -274,14 +269,18 @@ impl HttpTransactionOps {
             forward,
         )
         .await;
-        result.map_err(|error| match in_doubt.load(Ordering::Relaxed) {
+        let outcome = result.map_err(|error| match in_doubt.load(Ordering::Relaxed) {
             0 => error.with_outcome(WriteOutcome::NothingWritten),
             // The coordinator has no outcome, and would reject a delayed attempt for the same cause.
             _ if !error.is_retriable && error.outcome == Some(WriteOutcome::NothingWritten) => {
                 error
             }
             _ => run::unknown_outcome(error),
-        })
+        })?;
+        if outcome.is_replayed {
+            Box::pin(self.check_replay(&outcome)).await?;
+        }
+        Ok(outcome)
     }
 
     /// Runs a transaction that another broker has forwarded, only on this broker.
@@ -313,4 +312,20 @@ impl HttpTransactionOps {
         self.run_detached(context, coordinator, Arc::new(request))
             .await
     }
+}
+
+/// Fails if the partition lacks a leader or enough in-sync replicas. The append reports a deleted one.
+fn check_writable(image: &MetadataImage, write: &PartitionWrite) -> OpResult<()> {
+    let (code, problem) = match image.partition(write.id) {
+        Some(state) if state.leader.is_none() => (KafkaError::LeaderNotAvailable, "no leader"),
+        Some(state) if state.isr.len() < image.min_insync_replicas(&write.topic, state) => {
+            (KafkaError::NotEnoughReplicas, "too few in-sync replicas")
+        }
+        _ => return Ok(()),
+    };
+    let message = format!(
+        "{}-{} has {problem}; try again",
+        write.topic, write.id.partition
+    );
+    Err(OpError::new(code, message))
 }

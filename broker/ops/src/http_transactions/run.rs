@@ -72,10 +72,14 @@ impl Run {
                 return Err(OpError::from(RoutingError::KeyReused)
                     .with_outcome(WriteOutcome::NothingWritten));
             }
-            HttpAttempt::Committed(stored) => TransactionOutcome {
-                written: from_msgpack(&stored.response).map_err(internal_error)?,
-                is_replayed: true,
-            },
+            HttpAttempt::Committed(stored) => {
+                let (producer, written) = from_msgpack(&stored.response).map_err(internal_error)?;
+                TransactionOutcome {
+                    producer,
+                    written,
+                    is_replayed: true,
+                }
+            }
             HttpAttempt::Begun(transaction) => {
                 let written = Box::pin(self.write_and_commit(&transaction)).await;
                 if written.is_err() {
@@ -83,6 +87,7 @@ impl Run {
                     let _ = Box::pin(self.end(&transaction, None)).await;
                 }
                 TransactionOutcome {
+                    producer: (transaction.producer.producer, transaction.producer.epoch),
                     written: written?,
                     is_replayed: false,
                 }
@@ -170,10 +175,13 @@ impl Run {
             .append_all(transaction.producer)
             .await
             .map_err(aborted)?;
+        let producer = (transaction.producer.producer, transaction.producer.epoch);
         let outcome = StoredOutcome {
             committed_at: wall_clock::now(),
             fingerprint: self.request.fingerprint,
-            response: to_msgpack(&written).map_err(internal_error)?.into(),
+            response: to_msgpack(&(producer, &written))
+                .map_err(internal_error)?
+                .into(),
         };
         self.end(transaction, Some(outcome)).await?;
         Ok(written)

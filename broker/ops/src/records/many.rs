@@ -19,7 +19,7 @@ use trimaran_api::replica::Isolation;
 use trimaran_broker_cluster::peer::routing::BoundsWatch;
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::limits::READ_BYTES_MAX;
-use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition, TopicName};
+use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition, TopicName};
 
 use super::json::{JsonEncoder, PageEncoder};
 use super::slow_reads::ReadKey;
@@ -85,6 +85,8 @@ pub(crate) struct CollectedRecords {
     /// The partitions whose log could not be read, even after retries. Another replica may take over, so
     /// these errors should not hold up the records of other partitions.
     pub(crate) storage_errors: BTreeMap<TopicIdPartition, OpError>,
+    /// The error of a read for whose page there was no memory.
+    pub(super) throttled: Option<Box<OpError>>,
     /// The total size of `pages`.
     pub(crate) bytes: usize,
     pub(super) count: usize,
@@ -437,6 +439,8 @@ impl CollectedRecords {
             self.ranges.contains_key(&cursor.id) || self.skipped.contains_key(&cursor.id);
         if error.is_retriable && error.is_storage_failure() {
             self.storage_errors.insert(cursor.id, error);
+        } else if error.is_retriable && error.code == KafkaError::ThrottlingQuotaExceeded {
+            self.throttled = Some(Box::new(error));
         } else if error.is_retriable {
             tracing::debug!(partition = %cursor.id, %error, "a partition is temporarily unreadable");
         } else if has_advanced && !is_denial(&error) {

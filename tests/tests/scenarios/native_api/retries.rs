@@ -74,6 +74,11 @@ async fn check_deleted_topic(cluster: &Cluster, api: &Api) -> Result<()> {
     wait_for_status(api.get("gone"), 404).await?;
     expect_replay(transaction("first"), &first).await?;
     ensure!(expect(transaction("second"), 404).await?["details"]["outcome"] == "nothing-written");
+    // The offset is first beyond the log's end, and then holds another record.
+    create_topic(cluster, "gone", 1, &[]).await?;
+    expect(transaction("first"), 410).await?;
+    wait_for_status(transaction("second"), 200).await?;
+    expect(transaction("first"), 410).await?;
     Ok(())
 }
 

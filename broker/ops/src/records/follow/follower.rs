@@ -34,6 +34,8 @@ const SEARCH_TIME: Duration = Duration::from_secs(2);
 const FILL_TIME: Duration = Duration::from_millis(200);
 /// From this many unread records on, a follower needs one of the permits for backlogs.
 const BACKLOG_RECORDS: i64 = 64;
+/// A soft limit on the size of a round while memory is short.
+const THROTTLED_BYTES_MAX: usize = 64 * 1024;
 
 /// The limits of one batch.
 #[derive(Debug, Clone, Copy)]
@@ -87,6 +89,8 @@ pub struct Follower {
     is_new_watch: bool,
     checks: FuturesUnordered<BoxFuture<'static, CheckResult>>,
     gaps: Vec<Gap>,
+    /// Set if the latest round lacked memory. The next one then reads less.
+    throttled: Option<Box<OpError>>,
     metadata_changes: watch::Receiver<()>,
 }
 
@@ -113,6 +117,7 @@ impl Follower {
             is_new_watch: true,
             checks: FuturesUnordered::new(),
             gaps: Vec::new(),
+            throttled: None,
         }
     }
 
@@ -192,7 +197,14 @@ impl Follower {
             };
             let now = Instant::now();
             if batch.count > 0 || now >= deadline {
-                return self.check_access().map(|()| batch);
+                self.check_access()?;
+                return match self
+                    .throttled
+                    .take_if(|_| batch.count == 0 && !has_advanced)
+                {
+                    Some(error) => Err(*error),
+                    None => Ok(batch),
+                };
             }
             let wake_at = if has_backlog {
                 now + RETRY_BACKOFF
@@ -396,7 +408,10 @@ impl Follower {
             return None;
         }
         let records_max = limits.records_max - batch.count;
-        let bytes_max = limits.bytes_max - batch.lines.len();
+        let bytes_max = match self.throttled {
+            Some(_) => THROTTLED_BYTES_MAX,
+            None => limits.bytes_max - batch.lines.len(),
+        };
         let encoder = LineEncoder {
             view: Arc::clone(&self.view),
             records_max: (records_max / shares).max(1),
@@ -459,13 +474,14 @@ impl Follower {
                     return Err(error.clone());
                 }
                 self.states[index] = State::Doubtful;
-            } else if !collected.is_full {
+            } else if !collected.is_full && collected.throttled.is_none() {
                 self.states[index] = State::Stalled;
             }
         }
         for (_, page) in &collected.pages {
             batch.lines.extend_from_slice(page);
         }
+        self.throttled = collected.throttled;
         batch.count += collected.count;
         batch.is_full =
             batch.count >= limits.records_max || batch.lines.len() >= limits.bytes_max / 2;

@@ -126,7 +126,7 @@ pub(super) fn gap_error(topic: &TopicName, mut cursor: Cursor, mut gaps: Vec<Gap
         KafkaError::OffsetOutOfRange,
         format!("{text}; to accept that, continue with details.cursor"),
     )
-    .with_reason(Reason::CursorGap)
+    .with_reason(Reason::RecordsGone)
     .with_details(json!({ "cause": cause, "cursor": cursor.encode(topic), "partitions": gaps }))
 }
 

@@ -58,7 +58,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .body::<TransactionBody>(json!({ "records": [{ "topic": "orders", "key": "7", "value": { "boat": "trimaran" } }] }))
             .response::<CommittedTransaction>(200)
             .response_header("Idempotent-Replayed", REPLAYED)
-            .errors(&[404, 409, 507]),
+            .errors(&[404, 409, 410, 507]),
         Operation::new(&RECORDS, Method::POST, paths::TOKENS, "Issue a scoped token")
             .text("Needs the delegated permission. The token works only on \
                  `/v1/topics/{topic}/records`, and never exceeds the caller's current ACLs.")
