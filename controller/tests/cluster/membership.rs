@@ -169,7 +169,12 @@ async fn a_fourth_controller_joins_and_the_leader_can_leave() {
 
     let follower = (0..3).find(|index| *index != leader).unwrap();
     let remove = json!({ "controller_id": leader + 1 });
-    let (status, changed) = cluster.post(follower, "/v1/quorum/remove", &remove).await;
+    // The removal is rejected until the voters have acknowledged a heartbeat in the new membership.
+    let (status, changed) = eventually("the other voters are reachable", || async {
+        let (status, body) = cluster.post(follower, "/v1/quorum/remove", &remove).await;
+        (!body.to_string().contains("too few for a majority")).then_some((status, body))
+    })
+    .await;
     assert_eq!(status, 200, "{changed}");
     assert!(
         !voter_ids(&changed).contains(&(leader as u64 + 1)),
