@@ -55,6 +55,9 @@ fn report_mode_serves_every_request_and_audits_what_it_would_deny() -> Result<()
 }
 
 fn run(mode: Mode) -> Result<()> {
+    // Each matrix keeps the processors busy, so two at once would only use up each other's time limit.
+    static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let _turn = TURN.blocking_lock();
     let issuer = TokenIssuer::new()?;
     let spec = issuer
         .cluster_spec(3)
