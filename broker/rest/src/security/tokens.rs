@@ -35,7 +35,7 @@ pub(super) async fn list(Caller { ops, context, .. }: Caller, uri: Uri) -> HttpR
     })
 }
 
-/// Revokes a token by its id. Whoever has found a leaked token may give that instead.
+/// Revokes a token by its id. A caller with a leaked token may pass that instead.
 pub(super) async fn revoke(
     Caller { ops, context, .. }: Caller,
     uri: Uri,
