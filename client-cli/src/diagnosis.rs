@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use trimaran_api::controller::QuorumStatus;
 use trimaran_api::paths;
 use trimaran_api::problems::ClusterProblemsResponse;
+use trimaran_config::Deployment;
 use trimaran_diagnosis::{
     ClusterFacts, CopyProgress, Diagnosis, DiskReport, Explanation, ProcessManager, Subject,
     UnknownSubject, Verdict, add_possible_losses,
@@ -87,7 +88,7 @@ fn process_manager(connection: &Connection) -> ProcessManager {
     if connection.addresses().iter().any(is_dev_broker) {
         ProcessManager::Dev
     } else {
-        ProcessManager::Systemd
+        ProcessManager::from_name(Deployment::detect().process_manager()).unwrap_or_default()
     }
 }
 
@@ -97,7 +98,9 @@ async fn request_diagnosis<T: DeserializeOwned>(
     path: &str,
     manager: ProcessManager,
 ) -> Result<Option<Diagnosis<T>>> {
-    let query = [(ProcessManager::PARAMETER, manager.name().to_owned())];
+    // A broker knows whether it runs in a container, but not whether `trimaran dev` has started it.
+    let parameter = (ProcessManager::PARAMETER, manager.name().to_owned());
+    let query = Vec::from_iter((manager == ProcessManager::Dev).then_some(parameter));
     match connection.get_optional(path, &query).await {
         Err(failure) if !failure.is_api_error() && !failure.is_permanent() => {
             let uses_tls = connection.addresses().iter().any(ServerAddress::uses_tls);

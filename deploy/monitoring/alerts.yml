@@ -162,7 +162,8 @@ groups:
   - name: trimaran-clients
     rules:
       - alert: TrimaranConsumerLag
-        expr: max by (cluster, consumergroup, topic) (kafka_consumergroup_lag_seconds) > 600
+        # Every group has the first metric. Brokers of earlier releases export only the second.
+        expr: max by (cluster, consumergroup, topic) (kafka_consumergroup_max_lag_seconds or kafka_consumergroup_lag_seconds) > 600
         for: 15m
         labels:
           severity: warning

@@ -34,7 +34,7 @@ OUT_OF_SPACE = 'trimaran_broker_log_dir_replicas_out_of_space{dir="/data"}'
 DAMAGED = "trimaran_broker_replicas_damaged"
 SCRUBBED = "trimaran_broker_log_scrub_damaged"
 REBUILT = "trimaran_broker_replicas_rebuilt"
-LAG = 'kafka_consumergroup_lag_seconds{consumergroup="billing",topic="orders",partition="0"}'
+LAG = 'kafka_consumergroup_max_lag_seconds{consumergroup="billing",topic="orders"}'
 QUEUE_LABELS = '{group="workers",topic="jobs",partition="0"}'
 QUEUE_AGE = f"trimaran_broker_queue_oldest_record_age_seconds{QUEUE_LABELS}"
 DEAD_LETTERS_PENDING = f"trimaran_broker_queue_dead_letters_pending{QUEUE_LABELS}"

@@ -44,6 +44,16 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::Only(&["parking_lot", "tokio"]),
     },
     Rule {
+        name: "limits",
+        internal: &[],
+        external: ExternalCrates::Only(&[]),
+    },
+    Rule {
+        name: "disk-health",
+        internal: &["types", "runtime"],
+        external: ExternalCrates::Only(&["parking_lot", "schemars", "serde", "tokio"]),
+    },
+    Rule {
         name: "platform",
         internal: &[],
         external: ExternalCrates::Only(&["rustix"]),
@@ -125,6 +135,8 @@ const RULES: &[Rule] = &[
     Rule {
         name: "data-plane",
         internal: &[
+            "disk-health",
+            "limits",
             "types",
             "runtime",
             "records",
@@ -155,12 +167,19 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "raft-store",
-        internal: &["runtime"],
+        internal: &["disk-health", "runtime"],
         external: ExternalCrates::AnyExcept(&["axum", "reqwest", "hyper"]),
     },
     Rule {
         name: "api",
-        internal: &["types", "security", "metadata", "transport"],
+        internal: &[
+            "disk-health",
+            "limits",
+            "types",
+            "security",
+            "metadata",
+            "transport",
+        ],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
@@ -225,7 +244,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "transport",
-        internal: &["runtime", "security", "certificates", "config"],
+        internal: &["limits", "runtime", "security", "certificates", "config"],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
@@ -269,12 +288,15 @@ const RULES: &[Rule] = &[
     Rule {
         name: "controller",
         internal: &[
+            "platform",
+            "disk-health",
             "types",
             "runtime",
             "security",
             "certificates",
             "metadata",
             "raft-store",
+            "diagnosis",
             "kafka-wire",
             "kafka-admin",
             "api",

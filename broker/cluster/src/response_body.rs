@@ -9,6 +9,7 @@ use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 use trimaran_types::limits::BATCH_BYTES_DEFAULT;
 
@@ -36,6 +37,7 @@ pub fn reserve_response(budget: &Arc<ByteBudget>, bytes: usize) -> Result<ByteSh
     }
     let message = "responses that clients have not read yet fill queued.max.response.bytes; try again in a \
          moment";
+    Limit::ResponseMemory.report(message);
     Err(ApiError::throttled(message))
 }
 

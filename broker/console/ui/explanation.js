@@ -34,7 +34,7 @@ export function useDiagnosis(url, trigger) {
  */
 function Suggestion({ text }) {
   const [command, remark] = text.split("   ");
-  if (!/^(trimaran|systemctl|journalctl|curl)\b/.test(command)) return html`<p>${sentence(text)}</p>`;
+  if (!/^(trimaran|systemctl|journalctl|docker|kubectl|curl)\b/.test(command)) return html`<p>${sentence(text)}</p>`;
   return html`<div class="row">
     <span class="command"><code>${command}</code><${CopyButton} label="Copy the command" text=${command} /></span>
     ${remark && html`<span class="muted">${remark}</span>`}

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesOrdered;
 use parking_lot::Mutex;
+use tokio::io::AsyncWriteExt as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_broker_ops::queues::ShareConnection;
@@ -55,10 +56,13 @@ async fn handle_connection(
     listener: Arc<ListenerSecurity>,
     stop: CancellationToken,
 ) {
-    // Close connections until the broker is ready, so that clients try another broker.
+    // Close connections while the broker is starting or cut off, so that clients try another broker.
     let Some(ops) = app.ops().cloned() else {
         return;
     };
+    if app.readiness.release_reason().is_some() {
+        return;
+    }
     let mut context = Context {
         listener,
         principal: Principal::anonymous(),
@@ -84,7 +88,16 @@ async fn handle_connection(
     let login = stop.run_until_cancelled(Session::start(&mut stream, &mut inbox, &context));
     if let Some(session) = login.await.flatten() {
         context.principal = session.principal.clone();
-        handle_requests(stream, inbox, &context, session, stop).await;
+        tokio::select! {
+            biased;
+            _ = context.app.readiness.wait_for_release() => {
+                // The context keeps the socket open while the share sessions end, which may wait for
+                // an unreachable coordinator. An error means that the client has already gone.
+                let _ = stream.shutdown().await;
+            }
+            () = handle_requests(&mut stream, inbox, &context, session, stop) => {}
+        }
+        drop(stream);
         context
             .ops
             .queues
@@ -96,7 +109,7 @@ async fn handle_connection(
 /// Handles requests until the client disconnects, a request is invalid, the session expires or
 /// `stop` is cancelled.
 async fn handle_requests(
-    mut stream: ClientStream,
+    stream: &mut ClientStream,
     mut inbox: FrameReader,
     context: &Context,
     mut session: Session,
@@ -111,14 +124,14 @@ async fn handle_requests(
         let can_read = in_flight.len() < IN_FLIGHT_PRODUCES_MAX && !stop.is_cancelled();
         let next = tokio::select! {
             biased;
-            Some(result) = in_flight.next() => match send_response(&mut stream, address, result).await {
+            Some(result) = in_flight.next() => match send_response(stream, address, result).await {
                 true => continue,
                 false => return,
             },
             () = stop.cancelled(), if in_flight.is_empty() => return,
             next = async {
                 context.usage.wait_while_throttled().await;
-                inbox.next(&mut stream, &mut share).await
+                inbox.next(&mut *stream, &mut share).await
             }, if can_read => next,
         };
         let incoming = match next {
@@ -149,12 +162,11 @@ async fn handle_requests(
                 // Complete the pending produce requests first, so that this request observes their
                 // writes.
                 while let Some(result) = in_flight.next().await {
-                    if !send_response(&mut stream, address, result).await {
+                    if !send_response(stream, address, result).await {
                         return;
                     }
                 }
-                let (stream, inbox) = (&mut stream, &mut inbox);
-                if !handle_unpipelined(stream, inbox, context, &mut session, incoming).await {
+                if !handle_unpipelined(stream, &mut inbox, context, &mut session, incoming).await {
                     return;
                 }
             }
@@ -162,7 +174,7 @@ async fn handle_requests(
     }
     // Complete the accepted produce requests even if the client has disconnected.
     while let Some(result) = in_flight.next().await {
-        send_response(&mut stream, address, result).await;
+        send_response(stream, address, result).await;
     }
 }
 
@@ -222,6 +234,9 @@ async fn send_response(
         }
         Err(NoResponse::NotRequested) => true,
         Err(error) => {
+            if let Some(limit) = error.limit() {
+                limit.report(format_args!("{address}: {error}"));
+            }
             tracing::warn!(%address, %error, "closed the connection of a Kafka client");
             false
         }
@@ -229,6 +244,9 @@ async fn send_response(
 }
 
 fn log_disconnect(address: SocketAddr, error: &FrameError) {
+    if let Some(limit) = error.limit() {
+        limit.report(format_args!("{address}: {error}"));
+    }
     match error {
         FrameError::Tls
         | FrameError::Http

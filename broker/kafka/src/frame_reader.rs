@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
+use trimaran_api::limits::Limit;
 use trimaran_broker_ops::ByteShare;
 use trimaran_types::limits::BATCH_BYTES_MAX;
 
@@ -74,6 +75,16 @@ pub(super) enum FrameError {
 }
 
 impl FrameError {
+    /// Returns the limit that has caused this error, if any.
+    pub(super) const fn limit(&self) -> Option<Limit> {
+        match self {
+            Self::Length(0..) | Self::LoginLength { length: 0.., .. } => Some(Limit::RequestSize),
+            Self::LoginMemoryExhausted => Some(Limit::PendingLogins),
+            Self::MemoryExhausted => Some(Limit::RequestMemory),
+            _ => None,
+        }
+    }
+
     /// Classifies an invalid length prefix, which may be the start of another protocol.
     fn from_invalid_length(prefix: i32) -> Self {
         match &prefix.to_be_bytes() {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
+use trimaran_api::limits::Limit;
 use trimaran_broker_ops::ByteShare;
 use trimaran_broker_ops::security::authentication::{
     CERTIFICATE_MECHANISM, Login, LoginClient, LoginError, NO_MECHANISM, SaslExchange, SaslStep,
@@ -187,6 +188,9 @@ impl From<DecodeError> for Failure {
 
 impl From<FrameError> for Failure {
     fn from(error: FrameError) -> Self {
+        if let Some(limit) = error.limit() {
+            limit.report(&error);
+        }
         match error {
             FrameError::Closed | FrameError::Io(_) => Self::Abandoned,
             error => Self::invalid(error.to_string()),
@@ -238,7 +242,9 @@ impl<'a> SaslLogin<'a> {
         let result = tokio::time::timeout(LOGIN_TIMEOUT, steps).await;
         let timed_out = |_| {
             let seconds = LOGIN_TIMEOUT.as_secs();
-            Failure::invalid(format!("the login did not complete within {seconds} s"))
+            let message = format!("the login did not complete within {seconds} s");
+            Limit::LoginTime.report(&message);
+            Failure::invalid(message)
         };
         match result.map_err(timed_out).flatten() {
             Ok(completed) => return Some(completed),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Buf as _;
 use tokio::io::AsyncWriteExt as _;
+use trimaran_api::limits::Limit;
 use trimaran_broker_ops::ByteShare;
 use trimaran_broker_ops::records::FileRange;
 use trimaran_kafka_wire::{
@@ -183,4 +184,18 @@ pub(super) enum NoResponse {
     /// client.
     #[error("a produce request with acks=0 failed: {0}")]
     UnacknowledgedProduceFailed(KafkaError),
+}
+
+impl NoResponse {
+    /// Returns the limit that the request exceeds, if any.
+    pub(super) const fn limit(&self) -> Option<Limit> {
+        match self {
+            Self::Malformed(DecodeError::TooLarge) => Some(Limit::RequestSize),
+            Self::Malformed(DecodeError::TooManyElements) | Self::TooMany { .. } => {
+                Some(Limit::RequestItems)
+            }
+            Self::MemoryExhausted(_) => Some(Limit::UserMemory),
+            _ => None,
+        }
+    }
 }

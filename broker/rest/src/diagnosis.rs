@@ -1,11 +1,13 @@
 //! The diagnosis routes: the brokers' problems, the cluster's health, explanations and group lag.
 
 use axum::Json;
+use axum::extract::Query;
 use axum::routing::get;
 use trimaran_api::problems::ClusterProblemsResponse;
 use trimaran_api::{ApiError, paths};
 use trimaran_broker_ops::groups::parse_group_id;
 use trimaran_broker_ops::wall_clock;
+use trimaran_diagnosis::can_stop::{StopReport, StoppingNodes};
 use trimaran_diagnosis::{
     Diagnosis, Explanation, LagFilter, LagReport, ProcessManager, Subject, Verdict,
 };
@@ -28,6 +30,7 @@ pub(super) fn routes() -> DocumentedRoutes {
     DocumentedRoutes::new()
         .route(paths::BROKER_PROBLEMS, get(cluster_problems))
         .route(paths::HEALTH, get(health))
+        .route(paths::CAN_STOP, get(can_stop))
         .route(paths::EXPLAIN_QUORUM, explain_with(|_| Ok(Subject::Quorum)))
         .route(
             paths::EXPLAIN_BROKER,
@@ -66,6 +69,16 @@ async fn health(caller: Caller, query: QueryArgs) -> JsonResult<Diagnosis<Verdic
     ))
 }
 
+/// Responds with status 200 whether or not the nodes can stop.
+async fn can_stop(
+    caller: Caller,
+    Query(query): Query<Vec<(String, String)>>,
+) -> JsonResult<StopReport> {
+    let nodes = StoppingNodes::from_query(&query)?;
+    let report = caller.ops.diagnosis.can_stop(&caller.context, nodes);
+    Ok(Json(report.await?))
+}
+
 async fn explain(
     caller: Caller,
     subject: Subject,
@@ -100,10 +113,9 @@ async fn group_lag(caller: Caller, path: PathParams, query: QueryArgs) -> JsonRe
 
 fn process_manager(query: &QueryArgs) -> Result<ProcessManager, ApiError> {
     let Some(name) = query.text(ProcessManager::PARAMETER) else {
-        return Ok(ProcessManager::default());
+        return Ok(trimaran_broker_ops::diagnosis::local_process_manager());
     };
-    let manager = ProcessManager::ALL.into_iter().find(|it| it.name() == name);
-    manager.ok_or_else(|| {
+    ProcessManager::from_name(name).ok_or_else(|| {
         let names = ProcessManager::ALL.map(ProcessManager::name).join(" or ");
         bad_request(format!("'{}' must be {names}", ProcessManager::PARAMETER))
     })

@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use axum::body::{HttpBody, to_bytes};
 use axum::response::Response;
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_broker_ops::response_body::budgeted_body;
 use trimaran_broker_ops::{App, ByteShare, MemoryBudgets};
 use trimaran_security::Principal;
@@ -125,9 +126,9 @@ fn estimate_parsed_bytes(json: &[u8]) -> usize {
 }
 
 fn exhausted() -> ApiError {
-    ApiError::throttled(
-        "the user's other requests and unread responses fill its share of the memory; try again in a moment",
-    )
+    let message = "the user's other requests and unread responses fill its share of the memory; try again in a moment";
+    Limit::UserMemory.report(message);
+    ApiError::throttled(message)
 }
 
 #[cfg(test)]

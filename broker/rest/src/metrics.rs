@@ -75,6 +75,15 @@ impl RequestTimer {
         );
         if is_error {
             let body = response.extensions().get::<Box<ErrorBody>>();
+            if let Some(body) = body
+                && let Some(limit) = body.exceeded_limit()
+            {
+                let message = hide_tokens(&body.message);
+                limit.report(format_args!(
+                    "{} sent {method} {path:.200}: {message}",
+                    caller.principal
+                ));
+            }
             let error = body
                 .and_then(|it| it.kafka_error)
                 .map_or(status.as_str(), |it| it.name());

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use axum::routing::{get, post};
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::queues::{
     ExtendBody, LEASE_MS_MAX, LEASE_MS_MIN, QUEUE_RECORDS_MAX, QueuePosition, QueuePurgeBody,
     QueueSeekBody, ReceiptsBody, ReceiveBody, RedriveBody, ReleaseBody,
@@ -220,9 +221,13 @@ fn check_range(
 ) -> Result<(), ApiError> {
     let max: u64 = max.into();
     match value {
-        Some(value) if value < min || u64::from(value) > max => Err(bad_request(format!(
-            "`{field}` is {value}, but must be between {min} and {max}"
-        ))),
+        Some(value) if value < min || u64::from(value) > max => {
+            let message = format!("`{field}` is {value}, but must be between {min} and {max}");
+            if value >= min {
+                Limit::ValueSize.report(&message);
+            }
+            Err(bad_request(message))
+        }
         _ => Ok(()),
     }
 }

@@ -15,6 +15,7 @@ use http_body_util::BodyExt as _;
 use http_body_util::combinators::MapErr;
 use hyper::body::Frame;
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_broker_ops::{App, ByteBudget, ByteShare};
 use trimaran_rest_body::TextDecoder;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
@@ -198,9 +199,9 @@ fn charge_budget(
     if share.grow_part(additional) {
         return Ok(());
     }
-    Err(ApiError::throttled(
-        "queued.max.request.bytes is exhausted by other requests; try again in a moment",
-    ))
+    let message = "queued.max.request.bytes is exhausted by other requests; try again in a moment";
+    Limit::RequestMemory.report(message);
+    Err(ApiError::throttled(message))
 }
 
 /// Rejects any `Content-Encoding` other than `identity`, because a compressed body would be misread

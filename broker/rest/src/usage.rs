@@ -17,6 +17,7 @@ use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_broker_ops::security::{Allowance, ListedConnection};
 use trimaran_broker_ops::{Ops, RequestContext};
@@ -248,6 +249,7 @@ impl ByteMeter {
 fn throttled(kind: QuotaKind, wait: Duration) -> Box<Response> {
     let seconds = (wait.as_secs_f64().ceil() as u64).max(1);
     let message = format!("the client exceeds its {kind} quota; retry in {seconds} s");
+    Limit::Quota.report(&message);
     let error =
         trimaran_api::with_outcome(ApiError::throttled(message), WriteOutcome::NothingWritten);
     let mut response: Response = error.to_response();

@@ -14,6 +14,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::forwarding::is_client_request;
+use trimaran_api::paths;
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::security::LoginAttempt;
 use trimaran_broker_rest::client_router;
@@ -84,6 +85,7 @@ pub(super) async fn open(
         if client.protocol.is_http() {
             // Only clients may half-close. Between nodes, a closed connection means that the peer is down.
             limits.half_close = true;
+            limits.reserve = Some(MONITORING_RESERVE);
             limits.browser_policy = Arc::new(client_browser_policy(config, client, &bound));
             let routes = client_router(app, broker.rest_compat, security);
             run(
@@ -230,6 +232,23 @@ fn log_client_listener(client: &ClientListenerConfig, tls: Option<&Tls>, adverti
     }
 }
 
+/// Keeps a full HTTP listener available to health checks, probes and scrapes.
+const MONITORING_RESERVE: Reserve = Reserve {
+    connections: 64,
+    is_for_nodes: false,
+    is_essential: |_, uri| {
+        matches!(
+            uri.path(),
+            paths::HEALTH
+                | paths::PROBLEMS
+                | paths::BROKER_PROBLEMS
+                | paths::HEALTHZ
+                | paths::READYZ
+                | paths::METRICS
+        )
+    },
+};
+
 /// Returns the limits that all kinds of listener share. Failed TLS handshakes count as failed logins.
 fn limits(config: &ListenersConfig, app: &App, name: &str, tls: Option<&Tls>) -> Limits {
     Limits {
@@ -245,6 +264,7 @@ fn inter_node_limits(config: &ListenersConfig, app: &App, links: &NodeLinks) -> 
     links.brokers.protect(Limits {
         reserve: Some(Reserve {
             connections: Reserve::CONNECTIONS,
+            is_for_nodes: true,
             is_essential: |_, uri| !is_client_request(uri),
         }),
         accepts_plaintext: links.controllers.tls.is_none(),

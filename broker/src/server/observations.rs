@@ -73,8 +73,8 @@ pub(super) fn dir_observations(replicas: &Replicas) -> Vec<DirObservation> {
             ),
             (
                 "log_dir_replicas_failed_to_open",
-                "Replicas in the log directory that could not be opened: raise ulimit -n above the \
-                 partitions in use plus max.connections",
+                "Replicas in the log directory that could not be opened: raise the limit on open \
+                 files above the partitions in use plus max.connections",
                 dir.unopened,
             ),
         ];

@@ -4,7 +4,7 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
-use trimaran_config::Resources;
+use trimaran_config::{Deployment, Resources};
 
 use super::Fatal;
 
@@ -59,8 +59,8 @@ impl StopSignals {
 const OTHER_FILES: u64 = 4_096;
 
 /// Raises the soft limit to the hard limit. Logs a warning if that is too low for `connections_max`
-/// connections on each client listener, because logs cannot roll when descriptors run out.
-pub(super) fn raise_open_file_limit(connections_max: usize, client_listeners: usize) {
+/// connections, because logs cannot roll when descriptors run out.
+pub(super) fn raise_open_file_limit(connections_max: usize) {
     let before = getrlimit(Resource::Nofile);
     // macOS has no hard limit, but may reject a soft limit above its `OPEN_MAX`.
     let portable_max = before.current.map(|current| current.max(10_240));
@@ -72,20 +72,21 @@ pub(super) fn raise_open_file_limit(connections_max: usize, client_listeners: us
         tracing::warn!(%error, "cannot raise the limit on open files");
     }
     let limit = getrlimit(Resource::Nofile).current;
-    let needed = required_descriptors(connections_max, client_listeners);
+    let needed = required_descriptors(connections_max);
     // `None` means unlimited.
     if limit.is_some_and(|limit| limit < needed) {
         tracing::warn!(
             limit,
             needed,
             "the limit on open files is low, so connections may exhaust the file descriptors \
-             needed for logs; raise it (ulimit -n, LimitNOFILE) or lower max.connections"
+             needed for logs; raise it ({}) or lower max.connections",
+            Deployment::detect().open_files_setting()
         );
     }
 }
 
-fn required_descriptors(connections_max: usize, client_listeners: usize) -> u64 {
-    u64::try_from(connections_max.saturating_mul(client_listeners))
+fn required_descriptors(connections_max: usize) -> u64 {
+    u64::try_from(connections_max)
         .unwrap_or(u64::MAX)
         .saturating_add(OTHER_FILES)
 }
@@ -101,6 +102,7 @@ pub(super) fn log_resources(resources: Resources) {
     tracing::info!(
         memory_mib = resources.memory_bytes.map(|bytes| bytes >> 20),
         processors = resources.processors,
+        open_files = resources.open_files,
         "detected the limits of the machine or container"
     );
 }
@@ -123,10 +125,10 @@ mod tests {
 
     #[test]
     fn soft_limit_is_raised_to_the_hard_limit() {
-        raise_open_file_limit(1, 2);
+        raise_open_file_limit(1);
         let limit = getrlimit(Resource::Nofile);
         assert_eq!(limit.current, limit.maximum);
-        assert_eq!(required_descriptors(4_096, 2), 12_288);
-        assert_eq!(required_descriptors(usize::MAX, 2), u64::MAX);
+        assert_eq!(required_descriptors(4_096), 8_192);
+        assert_eq!(required_descriptors(usize::MAX), u64::MAX);
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
+use trimaran_api::limits::{self, Reporter};
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_broker_cluster::peer::routing::PartitionRouter;
 use trimaran_broker_cluster::session::{SessionIntent, SessionState};
@@ -35,8 +36,8 @@ use super::process::{self, StopSignals};
 use super::security::{self, ListenerGuards};
 use super::tasks::Tasks;
 use super::{
-    Environment, Fatal, ReadinessProbe, controlled_shutdown, directory, logging, membership,
-    topic_defaults,
+    Environment, Fatal, ReadinessProbe, controlled_shutdown, directory, isolation, logging,
+    membership, topic_defaults,
 };
 use crate::server::config::BrokerConfig;
 
@@ -92,7 +93,8 @@ pub(super) fn serve_on(
     let authorizer = security::open_authorizer(&config)?;
     let audit = authorizer.audit.clone();
     process::log_resources(config.resources);
-    process::raise_open_file_limit(config.listeners.connections_max, guards.clients.len());
+    process::raise_open_file_limit(config.listeners.connections_max);
+    limits::start_recording(Reporter::Broker);
     let result = runtime.block_on(serve(config, host, guards, authorizer, probe.readiness()));
     audit.flush();
     result
@@ -139,6 +141,8 @@ async fn serve(
     guards.maintain(&app, &tasks, &stop_listening);
     let sampling = Arc::clone(&app.status.metrics.traffic).sample_throughput();
     tasks.run_forever("throughput history", &stop_listening, sampling);
+    let support = membership::support_config(&config, &guards.nodes);
+    app.support.configure(support);
     let routes = inter_node::router(&app);
     let network = Network {
         addresses: listeners::open(&config, &app, &guards, routes, &tasks, &stop_listening).await?,
@@ -160,6 +164,7 @@ async fn serve(
             return Ok(());
         }
     };
+    isolation::start(&config, &app, &running.data_plane, &tasks);
     tokio::select! {
         failure = next_failure(&mut failures) => return Err(failure),
         name = signals.next() => tracing::info!(signal = name, "stopping"),

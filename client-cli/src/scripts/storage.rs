@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use trimaran_config::Deployment;
 use trimaran_kafka_client::Properties;
 use trimaran_security::users::{ITERATIONS, ScramMechanism};
 use trimaran_types::{ClusterId, DirectoryId};
@@ -177,7 +178,7 @@ fn directory(file: &str) -> Result<PathBuf> {
 fn default_directory() -> &'static str {
     const APACHE: &str = "/var/lib/kafka/data";
     const BITNAMI: &str = "/bitnami/kafka/data";
-    if !std::env::var("TRIMARAN_CONTAINER").is_ok_and(|it| matches!(it.trim(), "true" | "1")) {
+    if Deployment::detect() == Deployment::Machine {
         return "trimaran-data";
     }
     let has_data = |directory: &&str| {

@@ -29,6 +29,7 @@ pub(crate) use recovery_snapshot::build_recovery_snapshot;
 pub(crate) use schemas::change_schemas;
 pub(crate) use security::change_security;
 
+use trimaran_api::limits::Limit;
 use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::KafkaError;
 
@@ -49,6 +50,8 @@ pub(crate) struct DecisionError {
     pub error: KafkaError,
     /// A description of the problem, including the offending values.
     pub message: String,
+    /// The limit that the request exceeds, which the proposer reports.
+    pub limit: Option<Limit>,
 }
 
 /// The action that the caller must take after a bounded decision.
@@ -76,7 +79,19 @@ impl DecisionError {
         Self {
             error,
             message: message.into(),
+            limit: None,
         }
+    }
+
+    /// Creates the `POLICY_VIOLATION` for a request that exceeds `limit`.
+    fn over_limit(limit: Limit, message: impl Into<String>) -> Self {
+        Self::new(KafkaError::PolicyViolation, message).with_limit(limit)
+    }
+
+    /// Names the limit that the request exceeds, if any.
+    fn with_limit(mut self, limit: impl Into<Option<Limit>>) -> Self {
+        self.limit = limit.into();
+        self
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tiered storage: its topic settings, the partitions that have a manifest, and restores (ADR 0058).
 
 use trimaran_api::controller::{CreateTopicRequest, RemoteChange};
+use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{
     ConfigResourceType, PartitionChange, RemotePartition, RemoteState,
 };
@@ -46,7 +47,7 @@ pub(crate) fn change_remote(
     let mut budget = RecordBudget::full_entry();
     if !records.iter().all(|record| budget.try_reserve(record)) {
         let message = "the change does not fit into one metadata log entry";
-        return Err(DecisionError::new(KafkaError::PolicyViolation, message));
+        return Err(DecisionError::over_limit(Limit::MetadataChange, message));
     }
     Ok(Decision {
         records,

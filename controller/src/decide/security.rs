@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use trimaran_api::controller::{QuotaChange, SecurityChanges, TokenChange, UserChange};
+use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{
     AccessControlEntry, ClientQuota, RemoveAccessControlEntry, RemoveUserScramCredential,
     ScopedToken, UserScramCredential,
@@ -188,7 +189,7 @@ impl Draft {
             let message = format!(
                 "an issuer may have {ISSUER_TOKENS_MAX} tokens, and the cluster {TOKENS_MAX}; revoke unused tokens, or issue them for a shorter time"
             );
-            return Err(DecisionError::new(KafkaError::PolicyViolation, message));
+            return Err(DecisionError::over_limit(Limit::Tokens, message));
         }
         Ok(())
     }
@@ -348,7 +349,7 @@ fn check_growth(
                 "the cluster would have {after} {what}, but the limit is {limit}; delete those \
                  that are no longer used"
             );
-            return Err(DecisionError::new(KafkaError::PolicyViolation, message));
+            return Err(DecisionError::over_limit(Limit::SecurityEntries, message));
         }
     }
     Ok(())
@@ -362,7 +363,7 @@ fn quoted(name: &str) -> String {
 fn too_large() -> DecisionError {
     let message = "the request is too large to apply atomically; split it into requests that each \
                    create or delete at most 10,000 items, with narrower ACL filters if necessary";
-    DecisionError::new(KafkaError::PolicyViolation, message)
+    DecisionError::over_limit(Limit::MetadataChange, message)
 }
 
 fn invalid_request(cause: impl ToString) -> DecisionError {

@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use trimaran_api::limits::Limit;
 use trimaran_api::{ApiError, body, describe_json_error, headers};
 use trimaran_types::KafkaError;
 
@@ -115,6 +116,10 @@ pub(super) async fn read_body(body: Body) -> Result<Bytes, HttpError> {
         .map_err(|error| {
             let message =
                 format!("cannot read the body (at most {REQUEST_BYTES_MAX} bytes): {error}");
+            // The body also fails if the client disconnects, and axum does not export the limit's error type.
+            if message.ends_with("length limit exceeded") {
+                Limit::RequestSize.report(&message);
+            }
             ApiError::new(413, message).into()
         })
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use futures_util::future::join_all;
 use trimaran_api::controller::{
-    ClusterStatus, FeaturesStatus, NodeFeatures, UpdateFeaturesRequest,
+    ClockOffset, ClusterStatus, FeaturesStatus, NodeFeatures, UpdateFeaturesRequest,
 };
 use trimaran_api::{paths, rpc};
 use trimaran_metadata::MetadataVersion;
@@ -17,7 +17,7 @@ use trimaran_types::{BrokerEpoch, BrokerId, ControllerId};
 use super::app::{App, Node};
 use super::codec::HandlerResult;
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use super::status::cluster_status;
+use super::status::{cluster_status, wall_clock};
 use crate::config::{broker_name, controller_name, pinning_headers};
 use crate::decide::features::{SupportedLevels, highest_common_level, update_features};
 use crate::proposer::Confirm;
@@ -61,6 +61,12 @@ pub(super) async fn update(State(app): State<Arc<App>>, request: Request) -> Han
     .await
 }
 
+/// Queries the status of every voter and every registered broker.
+pub(super) async fn node_statuses(node: &Node, own_status: &ClusterStatus) -> Vec<NodeFeatures> {
+    let reports = query_all_nodes(node, own_status).await;
+    reports.iter().map(NodeReport::features).collect()
+}
+
 /// A controller or broker to query.
 #[derive(Debug, Clone, Copy)]
 enum QueriedNode {
@@ -89,6 +95,7 @@ impl QueriedNode {
 struct NodeReport {
     target: QueriedNode,
     status: Option<ClusterStatus>,
+    clock_offset: Option<ClockOffset>,
 }
 
 impl NodeReport {
@@ -103,6 +110,12 @@ impl NodeReport {
             node: self.target.label(),
             version: self.status.as_ref().map(|status| status.version.clone()),
             metadata_version_max: self.level(),
+            clock_offset: self.clock_offset,
+            limits: self
+                .status
+                .iter()
+                .flat_map(|status| status.limits.clone())
+                .collect(),
             panics: self
                 .status
                 .as_ref()
@@ -125,17 +138,27 @@ async fn query_all_nodes(node: &Node, own_status: &ClusterStatus) -> Vec<NodeRep
     let queries = voters.chain(brokers).map(|(target, address)| async move {
         if target.label() == own_status.node {
             let status = Some(own_status.clone());
-            return NodeReport { target, status };
+            return NodeReport {
+                target,
+                status,
+                clock_offset: Some(ClockOffset::default()),
+            };
         }
         let request = rpc::Request::get(paths::CLUSTER)
             .headers(pinning_headers(&node.connector, target.name()))
             .timeout(QUERY_TIMEOUT);
+        let sent = wall_clock();
         let response = request.call::<ClusterStatus>(&node.connector, &address);
         let own = node.raft.identity().cluster_id;
         // Ignore a response from another cluster, or from another node that has taken the address.
         let status = response.await.ok();
         let status = status.filter(|it| it.cluster_id == Some(own) && it.node == target.label());
-        NodeReport { target, status }
+        let clock = status.as_ref().and_then(|status| status.clock);
+        NodeReport {
+            target,
+            status,
+            clock_offset: clock.map(|clock| ClockOffset::measure(sent, clock, wall_clock())),
+        }
     });
     join_all(queries).await
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use trimaran_api::controller::{SchemaChange, SchemaChanged};
+use trimaran_api::controller::{SchemaChange, SchemaChanged, SchemaRejectionKind};
+use trimaran_api::limits::Limit;
 
 use super::app::App;
 use super::codec::HandlerResult;
@@ -19,6 +20,11 @@ pub(super) async fn change(State(app): State<Arc<App>>, request: Request) -> Han
             Ok(change_schemas(view, &change))
         });
         let result = proposal.await?;
+        if let Err(rejection) = &result
+            && rejection.kind == SchemaRejectionKind::TooLarge
+        {
+            Limit::SchemaRegistry.report(&rejection.message);
+        }
         let index = call.node.raft.published().image().position.index;
         call.respond(&SchemaChanged { result, index })
     })

@@ -17,6 +17,7 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 use serde_json::json;
 use trimaran_api::controller::{CertificateStatus, ClusterStatus};
+use trimaran_api::limits::Reporter;
 use trimaran_api::rest::nodes::{LogLevelChanges, LogLevels};
 use trimaran_api::{ApiError, Probe, exposition};
 use trimaran_logging::levels;
@@ -26,6 +27,7 @@ use trimaran_types::{KafkaError, Timestamp};
 
 use super::access::LISTENER_NAME;
 use super::app::{App, Node};
+use super::can_stop::stop_reasons;
 use super::codec::{HandlerResult, encode_response};
 use crate::http::codec::decode_body;
 
@@ -42,11 +44,19 @@ pub(super) fn cluster_status(app: &App) -> ClusterStatus {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         metadata_version_max: MetadataVersion::LATEST,
         panics: trimaran_logging::describe_panics(),
+        limits: trimaran_api::problems::Problem::of_limits(Reporter::Controller),
+        clock: Some(wall_clock()),
         certificate: app
             .access()
             .tls()
             .map(|tls| certificate_status(&tls.status())),
     }
+}
+
+/// Returns the time on this node's clock.
+pub(super) fn wall_clock() -> Timestamp {
+    let since_epoch = trimaran_runtime::wall_clock().duration_since(UNIX_EPOCH);
+    Timestamp(i64::try_from(since_epoch.unwrap_or_default().as_millis()).unwrap_or(i64::MAX))
 }
 
 fn certificate_status(status: &TlsStatus) -> CertificateStatus {
@@ -88,6 +98,7 @@ pub(super) async fn readyz(
 ) -> HandlerResult {
     let probe = Probe::from_query(&query)?;
     let reasons = match app.node() {
+        Ok(_) if probe == Probe::Stop => stop_reasons(&app).await,
         Ok(node) if probe == Probe::Rollout => rollout_reasons(&app, &node),
         Ok(node) => not_ready_reasons(&node),
         Err(error) if app.access().is_authenticated(&peer) => vec![error.body.message.clone()],
@@ -99,7 +110,8 @@ pub(super) async fn readyz(
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    let body = json!({"ready": reasons.is_empty(), "reasons": reasons});
+    let runs_broker = app.node().ok().map(|node| node.config.shares_process);
+    let body = json!({"ready": reasons.is_empty(), "reasons": reasons, "runs_broker": runs_broker});
     Ok((status, Json(body)).into_response())
 }
 
@@ -310,7 +322,7 @@ fn register_health_metrics(registry: &mut Registry, node: &Node, image: &Metadat
     registry.register(
         "sync_seconds",
         "Duration of metadata log syncs",
-        node.sync_times.histogram(),
+        node.disk_times.syncs.clone(),
     );
     let heartbeat_age_ms = node.proposer.active_term().and_then(|_| {
         node.sessions

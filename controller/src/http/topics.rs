@@ -121,7 +121,7 @@ fn check_deletion_enabled(call: &LeaderCall) -> Result<(), ApiError> {
         return Ok(());
     }
     let message = "topic deletion is disabled: delete.topic.enable is false in the \
-                   configuration file of the active controller";
+                   configuration of the active controller";
     Err(ApiError::kafka(KafkaError::TopicDeletionDisabled, message))
 }
 

@@ -8,6 +8,7 @@ use axum::Router;
 use bytes::Bytes;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_util::sync::CancellationToken;
+use trimaran_api::limits::Limit;
 use trimaran_kafka_admin::acls::UnknownAclElement;
 use trimaran_kafka_admin::api_versions::{all_versions, check_request, unsupported_version_frame};
 use trimaran_kafka_wire::connection::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
@@ -72,7 +73,16 @@ pub(crate) fn handler(app: Arc<App>, routes: Router, limits: &Limits) -> FrameHa
             let context = Context { app, routes, peer };
             match serve(&context, stream, timeout, stop).await {
                 Ok(()) | Err(CloseCause::Io(_)) => {}
-                Err(cause) => tracing::info!(%address, %cause, "closed a Kafka connection"),
+                Err(cause) => {
+                    if let CloseCause::TooLarge(..)
+                    | CloseCause::Decode(
+                        DecodeError::TooLarge | DecodeError::TooManyElements,
+                    ) = cause
+                    {
+                        Limit::RequestSize.report(format_args!("{address}: {cause}"));
+                    }
+                    tracing::info!(%address, %cause, "closed a Kafka connection");
+                }
             }
         })
     })

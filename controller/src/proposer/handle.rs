@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::KafkaError;
 
@@ -93,7 +94,12 @@ impl Proposer {
                 }
                 let (records, result) = match decide(image) {
                     Ok(decision) => (decision.records, Ok(decision.response)),
-                    Err(rejection) => (Vec::new(), Err(ProposeError::Rejected(rejection))),
+                    Err(rejection) => {
+                        if let Some(limit) = rejection.limit {
+                            limit.report(&rejection);
+                        }
+                        (Vec::new(), Err(ProposeError::Rejected(rejection)))
+                    }
                 };
                 let waiter: Waiter =
                     Box::new(move |outcome| for_decision.respond(outcome.and(result)));
@@ -107,7 +113,10 @@ impl Proposer {
             confirm,
         };
         self.jobs.try_send(job).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => ProposeError::Busy,
+            mpsc::error::TrySendError::Full(_) => {
+                Limit::MetadataQueue.report(ProposeError::Busy);
+                ProposeError::Busy
+            }
             mpsc::error::TrySendError::Closed(_) => ProposeError::NotController,
         })?;
         match tokio::time::timeout(self.timeout, receiver).await {

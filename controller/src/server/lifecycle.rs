@@ -12,6 +12,7 @@ use axum::http::{Method, Uri};
 use futures_util::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use trimaran_api::limits::{Reporter, start_recording};
 use trimaran_api::paths;
 use trimaran_api::rpc::Connector;
 use trimaran_logging::AuditLog;
@@ -24,9 +25,9 @@ use super::error::{Fatal, StartError};
 use super::running::{RunningNode, open_store};
 use crate::bootstrap::{BootstrapState, MetadataDirectory, Storage, bootstrap_cluster};
 use crate::config::{ControllerConfig, controller_name};
-use crate::http::{AccessControl, App, readiness_reasons, router};
+use crate::http::{AccessControl, App, readiness_reasons, router, stop_reasons};
 use crate::kafka;
-use crate::raft::SyncTimes;
+use crate::raft::DiskTimes;
 use crate::recovery::restore_staged;
 
 /// The kind of shutdown that was requested.
@@ -58,6 +59,17 @@ impl ReadinessProbe {
             || vec!["it has stopped".to_owned()],
             |app| readiness_reasons(&app),
         )
+    }
+
+    /// Returns the reasons why the node should not stop now, as `/readyz?probe=stop` does.
+    #[inline(never)]
+    pub fn stop_reasons(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(async move {
+            match self.0.upgrade() {
+                Some(app) => stop_reasons(&app).await,
+                None => Vec::new(),
+            }
+        })
     }
 
     /// Returns whether the controller stays out of the quorum because its disk was replaced.
@@ -288,6 +300,7 @@ fn listener_limits(config: &ControllerConfig, app: &Arc<App>) -> Limits {
     app.access().nodes().protect(Limits {
         reserve: Some(Reserve {
             connections: Reserve::CONNECTIONS,
+            is_for_nodes: true,
             is_essential,
         }),
         browser_policy: Arc::new(policy),
@@ -297,7 +310,7 @@ fn listener_limits(config: &ControllerConfig, app: &Arc<App>) -> Limits {
     })
 }
 
-/// Returns whether the quorum or the brokers' sessions, metadata or replication depend on a request.
+/// Returns whether `health`, the quorum or the brokers' sessions, metadata or replication depend on a request.
 fn is_essential(method: &Method, uri: &Uri) -> bool {
     match uri.path() {
         paths::BROKER_HEARTBEAT
@@ -309,7 +322,8 @@ fn is_essential(method: &Method, uri: &Uri) -> bool {
         | paths::QUORUM
         | paths::HEALTHZ
         | paths::READYZ => true,
-        paths::BROKERS => method == Method::POST,
+        paths::BROKERS => true,
+        paths::FEATURES => method == Method::GET,
         path => path.starts_with("/raft/") || path.ends_with("/session"),
     }
 }
@@ -323,6 +337,9 @@ async fn run_controller(
     listener: Listener,
     mut stop: tokio::sync::watch::Receiver<Option<StopMode>>,
 ) -> Result<(), Fatal> {
+    if !trimaran_runtime::is_simulated() {
+        start_recording(Reporter::Controller);
+    }
     let listener_stop = CancellationToken::new();
     let serving = tokio::spawn(serve(
         listener,
@@ -331,10 +348,10 @@ async fn run_controller(
         listener_stop.clone(),
     ));
     let result = async {
-        let sync_times = SyncTimes::default();
+        let disk_times = DiskTimes::new(&config.metadata_directory);
         // Open the store while querying the other voters, because creating one is slow on a slow
         // disk.
-        let store = open_store(Arc::clone(&bootstrap), sync_times.clone());
+        let store = open_store(Arc::clone(&bootstrap), disk_times.clone());
         let founding = tokio::select! {
             founding = bootstrap_cluster(&config, &bootstrap, &connector) => founding?,
             _ = wait_for_stop_request(&mut stop) => {
@@ -345,7 +362,7 @@ async fn run_controller(
         bootstrap.set_waiting_for("it is reading its metadata log".to_owned());
         let store = store.await?;
         let mut running =
-            RunningNode::start(config, &bootstrap, store, founding, connector, sync_times).await?;
+            RunningNode::start(config, &bootstrap, store, founding, connector, disk_times).await?;
         app.set_node(running.node());
         let mode = tokio::select! {
             fatal = running.wait_for_fatal_error() => Err(fatal),

@@ -3,6 +3,7 @@
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use trimaran_limits::Limit;
 use trimaran_types::KafkaError;
 
 /// The JSON body of every error response.
@@ -24,6 +25,20 @@ pub struct ErrorBody {
     /// Structured details with which a program can correct its request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub details: Option<serde_json::Value>,
+    /// The limit that a parser has found exceeded. It does not leave the node.
+    #[serde(skip)]
+    pub limit: Option<Limit>,
+}
+
+impl ErrorBody {
+    /// Returns the limit that the request exceeded, which the sender of this response reports.
+    pub fn exceeded_limit(&self) -> Option<Limit> {
+        self.limit.or(match (self.error_code, self.kafka_error) {
+            (413, Some(_)) => Some(Limit::RecordSize),
+            (413, None) => Some(Limit::RequestSize),
+            _ => None,
+        })
+    }
 }
 
 /// An error response: its HTTP status and its body.
@@ -57,6 +72,7 @@ impl ApiError {
             kafka_error: None,
             retriable: false,
             details: None,
+            limit: None,
         };
         Self {
             status,
@@ -81,6 +97,13 @@ impl ApiError {
     #[must_use]
     pub fn with_details(mut self, details: serde_json::Value) -> Self {
         self.body.details = Some(details);
+        self
+    }
+
+    /// Names the limit that the request exceeded.
+    #[must_use]
+    pub fn with_limit(mut self, limit: Limit) -> Self {
+        self.body.limit = Some(limit);
         self
     }
 

@@ -25,6 +25,7 @@ pub mod replica;
 pub mod rest;
 #[cfg(feature = "rpc")]
 pub mod rpc;
+pub mod support;
 pub mod time_text;
 mod tree;
 
@@ -35,3 +36,4 @@ pub use outcome::{unknown_outcome, with_outcome, write_outcome};
 pub use parse_errors::{describe_json_error, describe_query_error};
 pub use probe::Probe;
 pub use tree::subtree;
+pub use trimaran_limits as limits;

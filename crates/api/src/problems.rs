@@ -2,6 +2,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use trimaran_disk_health::DiskStatus;
+use trimaran_limits::{Reached, Reporter};
 use trimaran_types::BrokerId;
 
 /// The values of [`Problem::kind`]. Later releases may add more.
@@ -20,7 +22,7 @@ pub mod kinds {
     pub const REPLICATION: &str = "replication";
     /// A log directory is full or has failed.
     pub const LOG_DIRECTORY: &str = "log-directory";
-    /// A broker or a disk is silent, or far slower than its peers.
+    /// A broker or a disk is silent, slow or failing.
     pub const STRAGGLER: &str = "straggler";
     /// A log directory is short of space, or will be soon.
     pub const DISK_SPACE: &str = "disk-space";
@@ -58,10 +60,16 @@ pub mod kinds {
     pub const RECURRING_LOG_LINE: &str = "recurring-log-line";
     /// The broker is in service but did not respond to the request for its problems.
     pub const UNREACHABLE: &str = "unreachable";
+    /// The broker is cut off from the rest of the cluster.
+    pub const ISOLATED: &str = "isolated";
     /// The configuration has settings without an effect.
     pub const IGNORED_SETTINGS: &str = "ignored-settings";
     /// A thread or task of the node has panicked, which is a bug in Trimaran.
     pub const PANIC: &str = "panic";
+    /// A limit has recently rejected or omitted something.
+    pub const LIMIT: &str = "limit";
+    /// A node's clock differs from those of the other nodes.
+    pub const CLOCK_SKEW: &str = "clock-skew";
     /// Replicas wait for a broker or a log directory that can take them.
     pub const PLACEMENT: &str = "placement";
     /// Partitions have their replicas in fewer racks than they could.
@@ -109,6 +117,57 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// Returns the problem of a directory with a fault. `noun` precedes its path, and `is_outlier` is the
+    /// active controller's verdict.
+    pub fn of_disk(noun: &str, status: &DiskStatus, is_outlier: bool) -> Option<Self> {
+        let fault = status.fault.as_ref()?;
+        let cause = if is_outlier {
+            format!("{fault}, while the disks of the other nodes work well")
+        } else {
+            fault.to_string()
+        };
+        let remedy = if fault.is_saturated {
+            "add disks or brokers, or limit the clients with `trimaran quota`"
+        } else {
+            "check the disk and its throughput limits, and replace it if the fault persists"
+        };
+        Some(Self {
+            kind: kinds::STRAGGLER.to_owned(),
+            severity: if is_outlier || fault.is_serious() {
+                Severity::Degraded
+            } else {
+                Severity::Note
+            },
+            summary: format!("{noun} {} is {}", status.path, fault.adjective()),
+            cause,
+            remedy: remedy.to_owned(),
+            partitions: 0,
+        })
+    }
+
+    /// Returns a problem for each limit that this process has reached recently.
+    pub fn of_limits(role: Reporter) -> Vec<Self> {
+        let describe = |reached: Reached| Self {
+            kind: kinds::LIMIT.to_owned(),
+            severity: if reached.degrades_health {
+                Severity::Degraded
+            } else {
+                Severity::Note
+            },
+            summary: format!(
+                "the limit `{}` was reached {} s ago: {}",
+                reached.limit.name(),
+                reached.age.as_secs(),
+                reached.limit.effect()
+            ),
+            cause: reached.cause,
+            remedy: reached.limit.remedy().to_owned(),
+            partitions: 0,
+        };
+        let reached = trimaran_limits::reached(role);
+        reached.into_iter().map(describe).collect()
+    }
+
     /// Returns the problem of a node whose panics `cause` describes.
     pub fn panic(cause: String) -> Self {
         Self {

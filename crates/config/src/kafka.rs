@@ -176,7 +176,7 @@ pub(crate) fn advice(key: &str, is_known: impl Fn(&str) -> bool) -> Option<Strin
         }
         Renamed(_) => None,
         BrokerOnly => Some(
-            "this setting belongs in the broker configuration; remove it from this file".to_owned(),
+            "this setting belongs in the broker configuration; remove it from this node".to_owned(),
         ),
         Alternative(explanation) => Some(format!("{explanation}; remove this key")),
         NoEquivalent => {

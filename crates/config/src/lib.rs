@@ -7,6 +7,7 @@
 //! equivalent of a Kafka setting. The values of passwords and private keys appear in no error.
 
 mod address;
+mod deployment;
 mod directory;
 mod error;
 mod flatten;
@@ -24,6 +25,7 @@ mod unlimited;
 mod values;
 
 pub use address::{Address, InvalidAddress, split_scheme};
+pub use deployment::Deployment;
 pub use directory::{
     DirectoryRole, IMPORT_MARKER, IMPORT_VARIABLE, UnusableDirectory, check_data_directory,
     directory_advice, sync_parents,

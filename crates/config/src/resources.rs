@@ -1,9 +1,13 @@
-//! [`Resources`]: the memory and processors that this process may use, which determine defaults.
+//! [`Resources`]: the memory, processors and descriptors that this process may use, which determine defaults.
 
 use std::path::{Path, PathBuf};
 
+use rustix::process::{Resource, getrlimit};
+
 /// With this much memory, every budget has its full default.
 const FULL_MEMORY_BYTES: u64 = 4 << 30;
+/// The memory of a waiting connection, rounded up: 25 KiB for a fetch, and 46 KiB for an HTTP stream.
+const CONNECTION_BYTES: u64 = 64 * 1024;
 
 /// The limits of the machine, or those of the process's cgroup if they are lower. The default value
 /// has no limit on memory and one processor.
@@ -13,6 +17,8 @@ pub struct Resources {
     pub memory_bytes: Option<u64>,
     /// The usable processors, which the affinity mask and the cgroup's CPU quota limit; at least 1.
     pub processors: usize,
+    /// The hard limit on open files, up to which a broker raises its soft limit; `None` if there is none.
+    pub open_files: Option<u64>,
 }
 
 impl Default for Resources {
@@ -20,6 +26,7 @@ impl Default for Resources {
         Self {
             memory_bytes: None,
             processors: 1,
+            open_files: None,
         }
     }
 }
@@ -35,7 +42,18 @@ impl Resources {
                 false => memory_bytes(&read),
             },
             processors: trimaran_runtime::parallelism(),
+            open_files: getrlimit(Resource::Nofile)
+                .maximum
+                .filter(|_| !trimaran_runtime::is_simulated()),
         }
+    }
+
+    /// Returns the default of `max.connections`, with which one listener can use a quarter of the memory
+    /// and half of the descriptors. Unknown memory counts as 1 GiB.
+    pub fn connections(&self) -> usize {
+        let by_memory = self.memory_bytes.unwrap_or(1 << 30) / 4 / CONNECTION_BYTES;
+        let by_descriptors = self.open_files.unwrap_or(u64::MAX) / 2;
+        usize::try_from(by_memory.max(1_024).min(by_descriptors)).unwrap_or(usize::MAX)
     }
 
     /// Returns the default of a memory budget: `full` with 4 GiB of memory or more, and proportionally

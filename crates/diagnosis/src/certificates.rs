@@ -49,8 +49,8 @@ fn expiry_problem(status: &CertificateStatus, now: Timestamp) -> Option<Problem>
         false => (
             "certificate",
             "clients and other nodes cannot connect to a node whose certificate has expired",
-            "replace the keystore file, for example with `trimaran certs create-node NAME --force`; \
-             no restart is needed",
+            "replace the keystore file, for example with `trimaran certs create-node NAME --force`, \
+             or renew the secret that it is mounted from; no restart is needed",
         ),
     };
     Some(Problem {
@@ -82,6 +82,7 @@ pub(crate) fn controller_problems(facts: &ClusterFacts) -> Vec<(String, Problem)
         let status = node.certificate.iter();
         let problems = status.flat_map(|status| certificate_problems(status, facts.now));
         let problems = problems.chain(node.panics.clone().map(Problem::panic));
+        let problems = problems.chain(node.limits.iter().cloned());
         Vec::from_iter(problems.map(|problem| (node.node.replacen('-', " ", 1), problem)))
     };
     let nodes = facts.features.iter().flat_map(|status| &status.nodes);

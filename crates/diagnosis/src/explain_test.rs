@@ -105,6 +105,27 @@ fn quorum_explanation_reports_fault_tolerance() {
 }
 
 #[test]
+fn commands_for_containers_name_the_pod_if_its_address_does() {
+    let healthy = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
+    let pod = "t-controller-3.t-controller.prod.svc.cluster.local:9093";
+    for (manager, address, expected) in [
+        ("docker", "c3:9093", "docker start CONTAINER "),
+        ("kubernetes", "10.0.0.3:9093", "kubectl describe pod POD "),
+        (
+            "kubernetes",
+            pod,
+            "kubectl describe pod t-controller-3 -n prod ",
+        ),
+    ] {
+        let mut facts = facts(&[], healthy, [Some(50), Some(9_000)]);
+        facts.process_manager = ProcessManager::from_name(manager).unwrap();
+        facts.quorum.as_mut().unwrap().voters[2].address = address.to_owned();
+        let commands = explain_quorum(&facts).commands;
+        assert!(commands[0].starts_with(expected), "{commands:?}");
+    }
+}
+
+#[test]
 fn unknown_subjects_are_rejected() {
     let facts = facts(&[], (Some(1), &[1], ChangeReason::Created), RECENT_CONTACTS);
     let mut partition = orders_0();

@@ -18,19 +18,30 @@ pub enum ProcessManager {
     Systemd,
     /// `trimaran dev`.
     Dev,
+    /// Docker or a compatible engine, with the image.
+    Docker,
+    /// Kubernetes, with the image.
+    Kubernetes,
 }
 
 impl ProcessManager {
     /// The name of the query parameter that selects the process manager.
     pub const PARAMETER: &str = "process_manager";
     /// Every process manager.
-    pub const ALL: [Self; 2] = [Self::Systemd, Self::Dev];
+    pub const ALL: [Self; 4] = [Self::Systemd, Self::Dev, Self::Docker, Self::Kubernetes];
+
+    /// Returns the process manager with this [name](Self::name).
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|manager| manager.name() == name)
+    }
 
     /// Returns the value of the query parameter.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Systemd => "systemd",
             Self::Dev => "dev",
+            Self::Docker => "docker",
+            Self::Kubernetes => "kubernetes",
         }
     }
 }
@@ -90,19 +101,55 @@ impl ClusterFacts {
 
     /// Returns the command that restarts a broker.
     pub(crate) fn restart_broker_command(&self, id: BrokerId) -> String {
-        if self.process_manager == ProcessManager::Dev {
-            format!("trimaran dev stop broker-{id} && trimaran dev start broker-{id}")
-        } else {
-            format!("systemctl restart trimaran-broker@{id}   (on the machine of broker {id})")
+        match self.process_manager {
+            ProcessManager::Dev => {
+                format!("trimaran dev stop broker-{id} && trimaran dev start broker-{id}")
+            }
+            ProcessManager::Systemd => {
+                format!("systemctl restart trimaran-broker@{id}   (on the machine of broker {id})")
+            }
+            ProcessManager::Docker => {
+                format!("docker restart CONTAINER   (the container of broker {id})")
+            }
+            ProcessManager::Kubernetes => {
+                let pod = self.pod("broker", &id.to_string());
+                format!("kubectl delete pod {pod}   (restarts broker {id})")
+            }
         }
     }
 
     /// Returns the command that starts a node.
     pub(crate) fn start_command(&self, kind: &str, id: &dyn std::fmt::Display) -> String {
-        if self.process_manager == ProcessManager::Dev {
-            format!("trimaran dev start {kind}-{id}")
+        match self.process_manager {
+            ProcessManager::Dev => format!("trimaran dev start {kind}-{id}"),
+            ProcessManager::Systemd => {
+                format!("systemctl start trimaran-{kind}@{id}   (on the machine of {kind} {id})")
+            }
+            ProcessManager::Docker => {
+                format!("docker start CONTAINER   (the container of {kind} {id})")
+            }
+            ProcessManager::Kubernetes => {
+                let pod = self.pod(kind, &id.to_string());
+                format!("kubectl describe pod {pod}   (shows why {kind} {id} is not running)")
+            }
+        }
+    }
+
+    /// Returns the arguments with which `kubectl` selects a node's pod, or a placeholder.
+    fn pod(&self, kind: &str, id: &str) -> String {
+        let address = if kind == "broker" {
+            let mut brokers = self.image.brokers.iter();
+            let broker = brokers.find(|broker| broker.broker_id.to_string() == id);
+            broker.map(|broker| broker.inter_node_address.as_str())
         } else {
-            format!("systemctl start trimaran-{kind}@{id}   (on the machine of {kind} {id})")
+            let mut voters = self.quorum.iter().flat_map(|status| &status.voters);
+            let voter = voters.find(|voter| voter.controller_id.to_string() == id);
+            voter.map(|voter| voter.address.as_str())
+        };
+        let labels: Vec<_> = address.unwrap_or_default().split(['.', ':']).collect();
+        match labels[..] {
+            [pod, _service, namespace, "svc", ..] => format!("{pod} -n {namespace}"),
+            _ => "POD".to_owned(),
         }
     }
 }

@@ -6,7 +6,9 @@
 //! `verdict.rs`.
 
 mod broker;
+pub mod can_stop;
 mod certificates;
+mod clocks;
 mod explanation;
 mod facts;
 mod features;

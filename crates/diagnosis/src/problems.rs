@@ -51,7 +51,7 @@ impl DiskReport {
             } else if dir.state == "lacks-room" {
                 explanation.add_command(format!(
                     "trimaran topic alter TOPIC --set retention.ms=1d   (to find the largest \
-                     logs, run on the broker's machine: du -s {}/logs/* | sort -n)",
+                     logs, run on the broker's machine or in its container: du -s {}/logs/* | sort -n)",
                     dir.path
                 ));
             }
@@ -72,11 +72,25 @@ pub(crate) fn reported_problems(
             .iter()
             .map(|problem| (report.broker_id, problem))
     });
-    all.filter(|(id, problem)| match problem.kind.as_str() {
-        kinds::LOG_DIRECTORY => !has_disk_trouble(facts, *id),
-        kinds::METADATA_FEED => metadata_problem(facts, *id).is_none(),
-        _ => true,
-    })
+    // A disk can block its broker, so the active controller's report takes precedence.
+    let of_controller = facts.brokers.iter().flat_map(|status| {
+        let problems = status.disk_problems.iter();
+        problems.map(|problem| (status.broker_id, problem))
+    });
+    let is_repeated = |id, problem: &Problem| {
+        let known = facts
+            .broker_status(id)
+            .map_or(&[][..], |status| &status.disk_problems);
+        known.iter().any(|known| known.summary == problem.summary)
+    };
+    let of_brokers = all.filter(move |(id, problem)| !is_repeated(*id, problem));
+    of_controller
+        .chain(of_brokers)
+        .filter(|(id, problem)| match problem.kind.as_str() {
+            kinds::LOG_DIRECTORY => !has_disk_trouble(facts, *id),
+            kinds::METADATA_FEED => metadata_problem(facts, *id).is_none(),
+            _ => true,
+        })
 }
 
 /// Returns whether broker `id` has a full or failed disk. A broker that has run out of file

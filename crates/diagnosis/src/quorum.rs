@@ -4,7 +4,7 @@ use trimaran_api::controller::{QuorumStatus, VoterStatus};
 use trimaran_types::ControllerId;
 
 use crate::text::age;
-use crate::{ClusterFacts, Explanation};
+use crate::{ClusterFacts, Explanation, ProcessManager};
 
 /// The effect of a lost quorum on clients.
 const NO_QUORUM_EFFECT: &str = "metadata cannot change: topics cannot be created and failed leaders are \
@@ -40,9 +40,10 @@ impl QuorumHealth {
             alive: 0,
             tolerated_failures: 0,
         };
-        let alive = status.voters.iter().filter(|it| health.is_alive(it));
-        health.alive = alive.count();
-        health.tolerated_failures = health.alive.saturating_sub(majority);
+        let alive = Vec::from_iter(status.voters.iter().filter(|voter| health.is_alive(voter)));
+        let reliable = alive.iter().filter(|voter| voter.disk_fault.is_none());
+        health.alive = alive.len();
+        health.tolerated_failures = reliable.count().saturating_sub(majority);
         health
     }
 
@@ -94,9 +95,15 @@ fn explain_status(facts: &ClusterFacts, status: &QuorumStatus) -> Explanation {
                 explanation.add_command(facts.start_command("controller", &voter.controller_id));
             }
         }
-        explanation.add_command(
-            "trimaran quorum recover DIR --dry-run   (only if their disks are permanently lost)",
-        );
+        let place = match facts.process_manager {
+            ProcessManager::Systemd | ProcessManager::Dev => "",
+            ProcessManager::Docker | ProcessManager::Kubernetes => {
+                "; in a container that mounts the volume of a stopped controller"
+            }
+        };
+        explanation.add_command(format!(
+            "trimaran quorum recover DIR --dry-run   (only if their disks are permanently lost{place})"
+        ));
         return explanation;
     };
     let mut explanation = Explanation::new(format!(
@@ -111,6 +118,14 @@ fn explain_status(facts: &ClusterFacts, status: &QuorumStatus) -> Explanation {
             age(voter.last_contact_ms)
         ));
         explanation.add_command(facts.start_command("controller", &id));
+    }
+    for voter in &status.voters {
+        if let Some(fault) = &voter.disk_fault {
+            let id = voter.controller_id;
+            explanation.add_cause(format!(
+                "the disk of controller {id} is unreliable: {fault}"
+            ));
+        }
     }
     explanation.add_effect(match health.tolerated_failures {
         0 if voters == 1 => {

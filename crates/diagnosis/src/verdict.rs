@@ -10,6 +10,7 @@ use trimaran_types::BrokerId;
 
 use crate::broker::{explain_broker, metadata_problem};
 use crate::certificates::controller_problems;
+use crate::clocks::clock_problems;
 use crate::features::release_notes;
 use crate::partition::explain_partition;
 use crate::problems::{explain_node_problem, explain_problem, has_disk_trouble, reported_problems};
@@ -77,9 +78,12 @@ impl Verdict {
         let timing_out = reported.iter().map(|(_, problem)| problem);
         let timing_out = timing_out.filter(|problem| problem.kind == kinds::WRITES_TIMING_OUT);
         partitions.timing_out = timing_out.map(|problem| problem.partitions).sum();
-        let of_controllers = controller_problems(facts);
+        let (node_notes, of_nodes): (Vec<_>, Vec<_>) = controller_problems(facts)
+            .into_iter()
+            .chain(clock_problems(facts))
+            .partition(|(_, problem)| problem.severity == Severity::Note);
         let all = reported.iter().map(|(_, problem)| *problem);
-        let mut all = all.chain(of_controllers.iter().map(|(_, problem)| problem));
+        let mut all = all.chain(of_nodes.iter().map(|(_, problem)| problem));
         let is_critical = all.any(|problem| problem.severity == Severity::Critical);
         let (informational, reported): (Vec<_>, Vec<_>) = reported
             .into_iter()
@@ -94,11 +98,12 @@ impl Verdict {
         let faulty = faulty.chain(&brokers.with_disk_trouble);
         problems.extend(faulty.filter_map(|id| explain_broker(facts, *id)));
         problems.extend(reported.iter().map(explain_reported));
-        let of_controllers = of_controllers.iter();
-        problems.extend(of_controllers.map(|(node, it)| explain_node_problem(node, it)));
+        let explain_node = |(node, problem): &(String, _)| explain_node_problem(node, problem);
+        problems.extend(of_nodes.iter().map(explain_node));
         problems.extend(unusable_partitions);
         let mut notes = release_notes(facts);
         notes.extend(informational.iter().map(explain_reported));
+        notes.extend(node_notes.iter().map(explain_node));
 
         let racks = rack_problem(&facts.image);
         let of_quorum = facts.active_quorum().into_iter();

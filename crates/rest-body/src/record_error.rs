@@ -1,6 +1,7 @@
 //! [`RecordError`]: validation errors for a single record.
 
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_records::TimestampOutOfBounds;
 use trimaran_types::limits::RECORD_HEADERS_MAX;
 use trimaran_types::schemas::SchemaId;
@@ -120,6 +121,9 @@ impl RecordError {
             Self::SchemaValidation(_) => Some(KafkaError::InvalidRecord),
             _ => None,
         };
+        if let Self::TooManyHeaders { .. } = self {
+            error = error.with_limit(Limit::RequestItems);
+        }
         if let Some(index) = index {
             error = error.with_details(serde_json::json!({ "record": index }));
         }

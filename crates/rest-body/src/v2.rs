@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde::de::{self, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_types::limits::REQUEST_RECORDS_MAX;
 use trimaran_types::schemas::{SchemaId, SchemaType};
 
@@ -156,7 +157,8 @@ fn parse_body(body: &[u8]) -> Result<Body<'_>, ApiError> {
         return Err(ApiError::new(
             422,
             format!("the request has {count} records, the limit is {REQUEST_RECORDS_MAX}"),
-        ));
+        )
+        .with_limit(Limit::RequestItems));
     }
     Ok(body)
 }

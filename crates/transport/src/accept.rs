@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use trimaran_limits::Limit;
 
 use crate::connection::Connection;
 use crate::{AddressLimits, Limits, Listener};
@@ -41,6 +42,8 @@ pub(crate) async fn accept<T, F>(
         reserve: Arc::new(Semaphore::new(
             limits.reserve.map_or(0, |reserve| reserve.connections),
         )),
+        connections_max: limits.connections_max,
+        is_reserve_for_nodes: limits.reserve.is_some_and(|reserve| reserve.is_for_nodes),
         per_address: limits.per_address.clone(),
         connections: TaskTracker::new(),
         close: CancellationToken::new(),
@@ -78,6 +81,8 @@ pub(crate) async fn accept<T, F>(
 struct OpenConnections<T> {
     permits: Arc<Semaphore>,
     reserve: Arc<Semaphore>,
+    connections_max: usize,
+    is_reserve_for_nodes: bool,
     per_address: Option<Arc<AddressLimits>>,
     connections: TaskTracker,
     /// Signals connections to close after their current response.
@@ -134,17 +139,33 @@ where
         if !lacks_descriptors && let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
             return Some(permit);
         }
+        let port = stream
+            .peer()
+            .local_address()
+            .map_or(0, |address| address.port());
+        let (limit, cause) = if lacks_descriptors {
+            (Limit::OpenFiles, "the limit on open files".to_owned())
+        } else {
+            (
+                Limit::Connections,
+                format!("max.connections, which is {}", self.connections_max),
+            )
+        };
+        limit.report(format_args!(
+            "the listener on port {port} has reached {cause}"
+        ));
         if let Some(rejected_count) = self.rejected_count.record(Instant::now()) {
-            let limit = match lacks_descriptors {
-                true => "limit on open files",
-                false => "max.connections limit",
-            };
+            // Recurring warnings with this module's target would degrade health a second time.
             tracing::warn!(
+                target: "trimaran_transport::limits",
                 rejected_count,
                 open = self.connections.len(),
-                listener = ?stream.peer().local_address(),
-                "rejected connections: the {limit} is reached"
+                port,
+                "rejected connections: the listener has reached {cause}"
             );
+        }
+        if lacks_descriptors && !self.is_reserve_for_nodes {
+            return None;
         }
         stream.mark_reserved();
         Arc::clone(&self.reserve).try_acquire_owned().ok()

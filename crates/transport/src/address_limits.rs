@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use trimaran_limits::Limit;
 
 /// The connection limit of each IP address. Listeners that share this value share the limits.
 #[derive(Debug)]
@@ -37,6 +38,9 @@ impl AddressLimits {
         let mut open = self.open.lock();
         if open.get(&ip).copied().unwrap_or(0) >= limit {
             drop(open);
+            Limit::AddressConnections.report(format_args!(
+                "{ip} has reached max.connections.per.ip, which is {limit}"
+            ));
             tracing::warn!(
                 address = %ip,
                 limit,

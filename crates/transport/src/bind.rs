@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
+use trimaran_config::Deployment;
 
 use crate::{Listener, simulated};
 
@@ -58,7 +59,16 @@ impl BindError {
 }
 
 fn advice(cause: &io::Error) -> &'static str {
+    let is_container = Deployment::detect() != Deployment::Machine;
     match cause.kind() {
+        ErrorKind::AddrInUse if is_container => {
+            ": another listener of this container, or a process that shares its network, listens \
+             there; use another port"
+        }
+        ErrorKind::AddrNotAvailable if is_container => {
+            ": this container does not have that address; listen on 0.0.0.0, and name the host's \
+             address only in advertised.listeners"
+        }
         ErrorKind::AddrInUse => {
             ": another process listens there ('ss -ltnp' shows which); stop it, or use another \
              port"

@@ -11,7 +11,7 @@ pub struct Limits {
     /// Maximum concurrent connections. Additional connections are closed, after a 503 response if
     /// the listener serves HTTP without TLS.
     pub connections_max: usize,
-    /// The further connections of a listener for other nodes. They also get the last file descriptors.
+    /// The further connections for other nodes or for health checks.
     pub reserve: Option<Reserve>,
     /// Timeout for receiving a request head, measured from its first byte or from the end of the
     /// previous response.

@@ -1,5 +1,5 @@
-//! [`Reserve`]: the connections that a node keeps for replication, heartbeats and the quorum, and the file
-//! descriptors that those need.
+//! [`Reserve`]: the connections that a node keeps for replication, heartbeats, the quorum and health
+//! checks, and the file descriptors that those need.
 
 use std::os::fd::AsRawFd as _;
 use std::time::Duration;
@@ -16,7 +16,10 @@ pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Reserve {
     /// The number of connections.
     pub connections: usize,
-    /// Returns whether the cluster itself depends on a request. Any other gets a 503 response.
+    /// Whether the connections are for other nodes. Only those get the last file descriptors, and stay open
+    /// after a response.
+    pub is_for_nodes: bool,
+    /// Returns whether the cluster or its monitoring depends on a request. Any other gets a 503 response.
     pub is_essential: fn(&Method, &Uri) -> bool,
 }
 

@@ -16,6 +16,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::sync::CancellationToken;
 use tower::Service;
+use trimaran_limits::Limit;
 
 use crate::accept::{ConnectionHandlers, accept};
 use crate::browser::Admission;
@@ -34,7 +35,7 @@ retry-after: 1\r\nconnection: close\r\ncontent-length: 91\r\n\r\n\
 {\"error_code\":503,\"message\":\"too many connections, try again in a moment\",\"retriable\":true}";
 
 /// The body of the response to a client's request on a reserved connection.
-const RESERVED: &str = "{\"error_code\":503,\"message\":\"too many connections between nodes, try again in \
+const RESERVED: &str = "{\"error_code\":503,\"message\":\"too many connections, try again in \
 a moment\",\"retriable\":true,\"details\":{\"outcome\":\"nothing-written\"}}";
 
 /// The complete response to a plaintext request at a TLS listener.
@@ -153,7 +154,11 @@ impl<R: Routes> RequestHandler<R> {
         if reserve
             .is_some_and(|reserve| uri.path() != LOGIN_PATH && !(reserve.is_essential)(method, uri))
         {
-            return Ok(final_response(StatusCode::SERVICE_UNAVAILABLE, RESERVED));
+            let mut response = final_response(StatusCode::SERVICE_UNAVAILABLE, RESERVED);
+            response
+                .headers_mut()
+                .insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+            return Ok(response);
         }
         let mut response = std::pin::pin!(self.handle(request));
         std::future::poll_fn(|context| {
@@ -225,6 +230,7 @@ async fn serve_connection(
         .max_headers(limits.headers_max)
         .max_buf_size(limits.header_bytes_max.max(8 * 1024))
         .half_close(limits.half_close)
+        .keep_alive(reserve.is_none_or(|reserve| reserve.is_for_nodes))
         .serve_connection(
             TokioIo::new(WriteTimeout::new(stream, limits.write_timeout)),
             service,
@@ -242,6 +248,12 @@ async fn serve_connection(
         }
     };
     if let Err(error) = result {
+        if error.is_parse_too_large() {
+            Limit::RequestHead.report(format_args!(
+                "a request head exceeds {} bytes or {} headers",
+                limits.header_bytes_max, limits.headers_max
+            ));
+        }
         if peer.sent_tls_to_plaintext_listener() {
             let cause = "the client started TLS at a plaintext listener; use http://, or configure \
                          TLS for this listener";

@@ -244,7 +244,7 @@ fn plaintext_on_all_addresses_is_rejected_except_in_a_container() -> Result<()> 
 
         server.set_variable("KAFKA_ALLOW__INSECURE", false);
         let output = server.run_until_exit(2).await?;
-        assert_contains(&output, &["allow_insecure"]);
+        assert_contains(&output, &["allow_insecure", "KAFKA_NODE_ID sets node.id"]);
         assert!(!output.contains(READY_LINE));
         Ok(())
     })

@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use trimaran_api::body::{self, BodyError};
+use trimaran_api::limits::Limit;
 use trimaran_api::replica::fetch_stream::FetchFrameError;
 use trimaran_api::replica::frame::{FrameTooLong, LENGTH_BYTES, split_frame};
 use trimaran_api::rest::WriteOutcome;
@@ -55,6 +56,7 @@ where
     }
     let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
         let message = "too many open broker streams; try again in a moment";
+        Limit::PeerStreams.report(message);
         return Err(reject(ApiError::new(503, message).retriable()));
     };
     let upgrade = hyper::upgrade::on(&mut request);

@@ -11,7 +11,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use trimaran_coordinator::GroupState;
-use trimaran_types::{Offset, TopicName, TopicPartition};
+use trimaran_types::{Offset, TopicPartition};
 
 use super::inspection::GroupSnapshot;
 
@@ -91,6 +91,17 @@ pub struct ConsumerLag {
     pub seconds: Option<f64>,
 }
 
+/// The finest level at which a group has series.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LagDetail {
+    /// Each partition has series, and each topic has totals.
+    Partitions,
+    /// Each topic has totals.
+    Topics,
+    /// The totals cover all topics, and their `topic` label is empty.
+    Group,
+}
+
 /// The group metrics of one scrape: the current groups and the counters.
 #[derive(Debug)]
 pub struct GroupMetrics {
@@ -101,6 +112,7 @@ pub struct GroupMetrics {
     lags: Family<PartitionLabels, Gauge>,
     ages: Family<PartitionLabels, Gauge<f64, AtomicU64>>,
     lag_sums: Family<TopicLabels, Gauge>,
+    max_ages: Family<TopicLabels, Gauge<f64, AtomicU64>>,
 }
 
 impl GroupMetrics {
@@ -114,6 +126,7 @@ impl GroupMetrics {
             lags: Family::default(),
             ages: Family::default(),
             lag_sums: Family::default(),
+            max_ages: Family::default(),
         }
     }
 
@@ -129,40 +142,53 @@ impl GroupMetrics {
     }
 
     /// Adds the metrics of a group. If `lag` returns `None` for a partition, that partition's lag
-    /// and its topic's sum are omitted.
+    /// and its topic's sum are omitted. The maximum age covers the other partitions.
     pub fn add_group(
         &self,
         group: &GroupSnapshot,
+        detail: LagDetail,
         lag: impl Fn(&TopicPartition, Offset) -> Option<ConsumerLag>,
     ) {
         let consumergroup = group.description.group_id.to_string();
-        let mut sums: BTreeMap<&TopicName, Option<i64>> = BTreeMap::new();
+        let mut totals: BTreeMap<&str, (Option<i64>, Option<f64>)> = BTreeMap::new();
         for (partition, committed) in &group.offsets {
-            let labels = PartitionLabels {
-                consumergroup: consumergroup.clone(),
-                topic: partition.topic.to_string(),
-                partition: partition.partition.0,
-            };
-            set(&self.offsets, &labels, committed.next_offset.0);
             let lag = lag(partition, committed.next_offset);
-            if let Some(lag) = lag {
-                set(&self.lags, &labels, lag.records);
-            }
-            if let Some(seconds) = lag.and_then(|lag| lag.seconds) {
-                self.ages.get_or_create(&labels).set(seconds);
-            }
-            let sum = sums.entry(&partition.topic).or_insert(Some(0));
+            let age = lag.and_then(|lag| lag.seconds);
+            let topic = match detail {
+                LagDetail::Partitions | LagDetail::Topics => partition.topic.as_str(),
+                LagDetail::Group => "",
+            };
+            let (sum, max_age) = totals.entry(topic).or_insert((Some(0), None));
             *sum = sum
                 .zip(lag)
                 .map(|(sum, lag)| sum.saturating_add(lag.records));
+            *max_age = age.into_iter().chain(*max_age).reduce(f64::max);
+            if detail != LagDetail::Partitions {
+                continue;
+            }
+            let labels = PartitionLabels {
+                consumergroup: consumergroup.clone(),
+                topic: topic.to_owned(),
+                partition: partition.partition.0,
+            };
+            set(&self.offsets, &labels, committed.next_offset.0);
+            if let Some(lag) = lag {
+                set(&self.lags, &labels, lag.records);
+            }
+            if let Some(seconds) = age {
+                self.ages.get_or_create(&labels).set(seconds);
+            }
         }
-        for (topic, sum) in sums {
+        for (topic, (sum, max_age)) in totals {
+            let labels = TopicLabels {
+                consumergroup: consumergroup.clone(),
+                topic: topic.to_owned(),
+            };
             if let Some(sum) = sum {
-                let labels = TopicLabels {
-                    consumergroup: consumergroup.clone(),
-                    topic: topic.to_string(),
-                };
                 set(&self.lag_sums, &labels, sum);
+            }
+            if let Some(seconds) = max_age {
+                self.max_ages.get_or_create(&labels).set(seconds);
             }
         }
         let members = to_gauge_value(group.description.members.len());
@@ -184,6 +210,8 @@ impl GroupMetrics {
         let help =
             "Records that the group has not consumed yet, summed over the topic's partitions";
         registry.register("kafka_consumergroup_lag_sum", help, self.lag_sums);
+        let help = "Age in seconds of the group's oldest unconsumed record in the topic";
+        registry.register("kafka_consumergroup_max_lag_seconds", help, self.max_ages);
         let broker_registry = registry.sub_registry_with_prefix("trimaran_broker");
         let help = "Groups that this broker coordinates, by state";
         broker_registry.register("consumer_groups", help, self.states);

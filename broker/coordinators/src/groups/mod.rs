@@ -42,7 +42,7 @@ pub use inspection::{
     SnapshotGroups, ensure_none_rejected,
 };
 pub use members::{ConsumerHeartbeat, HeartbeatSubscription};
-pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics};
+pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics, LagDetail};
 pub use offsets::{CommitOffsets, DeleteOffsets, FetchOffsets, StoredOffsets};
 pub use runtime::{CoordinationError, OFFSETS_TOPIC};
 pub use shard::Shard;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use trimaran_api::limits::Limit;
 use trimaran_coordinator::{GroupError, PollConflict, TransactionError, UnknownDeliveries};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::{KafkaError, TopicPartition};
@@ -159,6 +160,18 @@ impl CoordinationError {
     pub(super) fn damaged(error: &dyn std::error::Error) -> Self {
         Self::Damaged {
             cause: error.to_string(),
+        }
+    }
+
+    /// Returns the limit that has caused this error, if any.
+    pub const fn limit(&self) -> Option<Limit> {
+        match self {
+            Self::Group(GroupError::GroupFull { .. }) => Some(Limit::GroupMembers),
+            Self::TooLarge { .. } => Some(Limit::RecordSize),
+            Self::TooManyInstances { .. } => Some(Limit::HttpConsumers),
+            Self::TooManyQueues { .. } => Some(Limit::Queues),
+            Self::TooManyTransactions => Some(Limit::HttpTransactions),
+            _ => None,
         }
     }
 

@@ -1,6 +1,7 @@
 //! `CreatePartitions` (37): adds partitions to topics. Each topic succeeds or fails independently.
 
 use trimaran_api::controller::AddPartitionsRequest;
+use trimaran_api::limits::Limit;
 use trimaran_broker_ops::cluster::parse_broker_ids;
 use trimaran_broker_ops::fan_out::join_changes;
 use trimaran_broker_ops::{Ops, RequestContext};
@@ -36,7 +37,8 @@ pub(super) async fn handle(
             let message = format!(
                 "the request adds {total} partitions, and the limit is {NEW_PARTITIONS_MAX}; split it"
             );
-            Err(ResponseError::new(KafkaError::PolicyViolation, message))
+            Limit::TopicSize.report(&message);
+Err(ResponseError::new(KafkaError::PolicyViolation, message))
         } else if is_repeated {
             let message = "the request names this topic more than once";
             Err(ResponseError::new(KafkaError::InvalidRequest, message))

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, TopicStatus};
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::SettingData;
 use trimaran_broker_ops::fan_out::join_changes;
 use trimaran_broker_ops::{Ops, RequestContext};
@@ -75,6 +76,7 @@ fn check_request_size<'a>(
     let message = format!(
         "the request has {total} partitions; one request can create at most {TOPIC_PARTITIONS_MAX}"
     );
+    Limit::TopicSize.report(&message);
     Err(ResponseError::new(KafkaError::PolicyViolation, message))
 }
 

@@ -34,6 +34,8 @@ impl ClusterOps {
             metadata_version_max: MetadataVersion::LATEST,
             certificate: None,
             panics: None,
+            limits: Vec::new(),
+            clock: Some(crate::wall_clock::now()),
         }
     }
 

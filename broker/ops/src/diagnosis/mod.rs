@@ -6,7 +6,9 @@
 //! use up the time of the later steps.
 
 mod controller_views;
+mod membership;
 mod problems;
+pub mod support;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,6 +40,12 @@ use crate::{OpError, OpResult, Reason, RequestContext};
 const DISK_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for searching the whole retained metadata log.
 const LOG_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the program that probably runs this broker.
+pub fn local_process_manager() -> ProcessManager {
+    let deployment = trimaran_config::Deployment::detect();
+    ProcessManager::from_name(deployment.process_manager()).unwrap_or_default()
+}
 
 /// The diagnoses of the cluster's health.
 #[derive(Debug, Clone)]

@@ -73,7 +73,7 @@ async fn request_problems(ops: &DiagnosisOps, broker: &BrokerRegistration) -> Ve
             ),
             cause: error.to_string(),
             remedy: "check that the broker is running, that the two brokers can reach each other, \
-                 and that neither has run out of file descriptors (`ulimit -n`) or reached \
+                 and that neither has run out of file descriptors or reached \
                  max.connections"
                 .to_owned(),
             partitions: 0,

@@ -224,6 +224,10 @@ pub(super) fn may_forward(context: &RequestContext) -> bool {
 impl From<CoordinationError> for OpError {
     fn from(error: CoordinationError) -> Self {
         use CoordinationError as E;
+        // The errors of all coordinators pass through here, including those of delayed joins.
+        if let Some(limit) = error.limit() {
+            limit.report(&error);
+        }
         let reason = match &error {
             E::UnknownInstance { .. } => Some(Reason::UnknownConsumer),
             E::InstanceExists { .. } => Some(Reason::ConsumerExists),

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
-use tokio::time::{sleep, timeout};
+use rand::seq::SliceRandom as _;
+use tokio::time::{Instant, sleep, timeout};
+use trimaran_api::limits::Limit;
 use trimaran_api::replica::PartitionOffsets;
 use trimaran_broker_coordinators::groups::{
-    ConsumerLag, GroupMetrics, GroupSnapshot, SnapshotGroups,
+    ConsumerLag, GroupMetrics, GroupSnapshot, LagDetail, SnapshotGroups,
 };
 use trimaran_types::{BrokerId, Offset, TopicIdPartition, TopicPartition};
 
@@ -22,10 +24,12 @@ use super::unread::UnreadScan;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent queries to one leader.
 const CONCURRENCY_PER_LEADER: usize = 16;
-/// Maximum number of group partitions that are reported.
+/// Maximum number of group partitions that have their own series.
 const PARTITIONS_MAX: usize = 10_000;
-/// Each multiple of this length in a group's name makes its partitions count once more against
-/// `PARTITIONS_MAX`, because every metric line repeats the name.
+/// Maximum number of topics, summed over the other groups, that have their own totals.
+const TOPICS_MAX: usize = 50_000;
+/// Each multiple of this length in a group's name makes its series count once more against
+/// these limits, because every metric line repeats the name.
 const NAME_BYTES_PER_WEIGHT: usize = 256;
 
 /// The scans of the last scrape, by partition and position.
@@ -49,11 +53,11 @@ impl GroupOps {
             // A partial count would look as if the other groups had been deleted.
             metrics.count_by_state(&groups);
         }
-        limit_reported_groups(&mut groups);
+        let details = choose_details(&mut groups);
         let bounds = log_bounds(self, &groups).await;
         let scans = unread_scans(self, &groups, &bounds).await;
-        for group in &groups {
-            metrics.add_group(group, |partition, next| {
+        for (group, detail) in groups.iter().zip(details) {
+            metrics.add_group(group, detail, |partition, next| {
                 let bounds = bounds.get(partition)?;
                 let Some(first) = first_unconsumed_offset(bounds, next) else {
                     return Some(ConsumerLag {
@@ -74,17 +78,41 @@ impl GroupOps {
     }
 }
 
-/// Keeps the groups that fit into `PARTITIONS_MAX`, in name order, so that each scrape reports the
-/// same ones.
-fn limit_reported_groups(groups: &mut Vec<GroupSnapshot>) {
+/// Sorts the groups by name, so that each scrape has the same series, and returns the detail of each.
+fn choose_details(groups: &mut [GroupSnapshot]) -> Vec<LagDetail> {
     groups.sort_by(|a, b| a.description.group_id.cmp(&b.description.group_id));
-    let mut capacity = PARTITIONS_MAX;
-    groups.retain(|group| {
+    let mut partitions_left = PARTITIONS_MAX;
+    let mut topics_left = TOPICS_MAX;
+    let choose = |group: &GroupSnapshot| {
         let weight = 1 + group.description.group_id.as_str().len() / NAME_BYTES_PER_WEIGHT;
-        let remaining = capacity.checked_sub(weight * group.offsets.len().max(1));
-        capacity = remaining.unwrap_or(capacity);
-        remaining.is_some()
-    });
+        if let Some(left) = partitions_left.checked_sub(weight * group.offsets.len()) {
+            partitions_left = left;
+            return LagDetail::Partitions;
+        }
+        let topics: BTreeSet<_> = group
+            .offsets
+            .keys()
+            .map(|partition| &partition.topic)
+            .collect();
+        if let Some(left) = topics_left.checked_sub(weight * topics.len()) {
+            topics_left = left;
+            return LagDetail::Topics;
+        }
+        LagDetail::Group
+    };
+    let details: Vec<_> = groups.iter().map(choose).collect();
+    let reduced = details
+        .iter()
+        .filter(|detail| **detail != LagDetail::Partitions)
+        .count();
+    if reduced > 0 {
+        Limit::MetricSeries.report(format_args!(
+            "groups need series for more than {PARTITIONS_MAX} partitions, so {reduced} of {} \
+             groups have only their total lag",
+            groups.len()
+        ));
+    }
+    details
 }
 
 /// Returns the offset bounds of the partitions that these groups consume, omitting those whose
@@ -102,7 +130,13 @@ async fn log_bounds(
         .cloned()
         .map(|partition| (partition, ()));
     let query = |id, ()| async move { ops.router.offsets(id, None).await.ok() };
+    let started = Instant::now();
     let responses = query_leaders(ops, requests, query).await;
+    if started.elapsed() >= TIMEOUT {
+        Limit::MetricSeries.report(
+            "the lag of some partitions is unknown: their leaders did not respond within 1 s",
+        );
+    }
     responses
         .into_iter()
         .map(|((partition, ()), bounds)| (partition, bounds))
@@ -129,9 +163,14 @@ async fn unread_scans(
                 .get(&key.0)
                 .is_some_and(|it| scan.is_current(it.high_watermark))
     });
-    let missing = required.into_iter().filter(|key| !cached.contains_key(key));
+    let mut missing: Vec<_> = required
+        .into_iter()
+        .filter(|key| !cached.contains_key(key))
+        .collect();
+    // If the time does not suffice for all scans, a fixed order would always omit the same groups.
+    missing.shuffle(&mut rand::rng());
     let query = |id, offset| ops.scan_unread(id, offset);
-    let responses = query_leaders(ops, missing.collect::<Vec<_>>(), query).await;
+    let responses = query_leaders(ops, missing, query).await;
     cached.extend(responses);
     ops.unread_scans.lock().clone_from(&cached);
     cached

@@ -9,6 +9,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::queues::{QueueCounts, QueueDescription, QueueProblem};
 use trimaran_broker_coordinators::groups::queues::QueueSnapshot;
 
@@ -127,12 +128,19 @@ impl QueueOps {
 fn limit_reported_queues(queues: &mut Vec<QueueSnapshot>) {
     queues.sort_by(|a, b| a.description.group.cmp(&b.description.group));
     let mut capacity = PARTITIONS_MAX;
+    let count = queues.len();
     queues.retain(|queue| {
         let weight = 1 + queue.description.group.as_str().len() / NAME_BYTES_PER_WEIGHT;
         let remaining = capacity.checked_sub(weight * queue.description.partitions.len().max(1));
         capacity = remaining.unwrap_or(capacity);
         remaining.is_some()
     });
+    let omitted = count - queues.len();
+    if omitted > 0 {
+        Limit::MetricSeries.report(format_args!(
+            "queues have more than {PARTITIONS_MAX} partitions, so {omitted} queues have no series"
+        ));
+    }
 }
 
 impl QueueMetrics {

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::json;
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::queues::{
     AppliedReceipts, FailedReceipt, FailedReceipts, QUEUE_RECORDS_MAX, ReceiptFailure,
 };
@@ -142,9 +143,9 @@ fn decode_distinct<'a>(texts: &'a [String], group: &GroupId) -> OpResult<Vec<(&'
     let invalid = |message| OpError::new(KafkaError::InvalidRequest, message);
     if texts.len() > QUEUE_RECORDS_MAX as usize {
         let count = texts.len();
-        return Err(invalid(format!(
-            "the request has {count} receipts, the limit is {QUEUE_RECORDS_MAX}"
-        )));
+        let message = format!("the request has {count} receipts, the limit is {QUEUE_RECORDS_MAX}");
+        Limit::RequestItems.report(&message);
+        return Err(invalid(message));
     }
     let (mut seen, mut receipts) = (BTreeSet::new(), Vec::new());
     for (index, text) in texts.iter().enumerate() {

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use trimaran_api::limits::Limit;
 use trimaran_coordinator::{GroupId, Holder};
 use trimaran_types::{KafkaError, TopicId};
 
@@ -94,6 +95,7 @@ impl ShareSessions {
                 "this broker has {} share sessions, the limit in group.share.max.share.sessions",
                 self.sessions_max
             );
+            Limit::ShareSessions.report(&message);
             return Err(OpError::new(KafkaError::ShareSessionLimitReached, message));
         }
         let others = self.partition_count - previous.map_or(0, |it| it.partitions.len());
@@ -174,6 +176,12 @@ fn check_partition_limits(count: usize, others: usize) -> OpResult<()> {
         "a share session may have {SESSION_PARTITIONS_MAX} partitions, and all sessions of a broker \
          {TOTAL_PARTITIONS_MAX}; this one would have {count}, and the others have {others}"
     );
+    let limit = if count > SESSION_PARTITIONS_MAX {
+        Limit::RequestItems
+    } else {
+        Limit::ShareSessions
+    };
+    limit.report(&message);
     Err(OpError::new(KafkaError::ShareSessionLimitReached, message))
 }
 

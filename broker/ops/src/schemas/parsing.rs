@@ -6,6 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_metadata::{SchemasImage, StoredSchema};
 use trimaran_schemas::contract::{Contract, ContractPart};
@@ -63,7 +64,7 @@ impl Candidate {
         let parts = definition.metadata.iter().chain(&definition.rule_set);
         if parts.map(|text| text.len()).sum::<usize>() > SCHEMA_BYTES_MAX {
             let message = format!("metadata and ruleSet exceed {SCHEMA_BYTES_MAX} bytes together");
-            return Err(registry_error(error_codes::SCHEMA_TOO_LARGE, message));
+            return Err(too_large(message));
         }
         Ok(())
     }
@@ -260,15 +261,19 @@ fn add_dependencies<'a>(
 fn too_many_dependencies() -> OpError {
     let message =
         format!("the schema has more than {DEPENDENCIES_MAX} direct and indirect references");
-    registry_error(error_codes::SCHEMA_TOO_LARGE, message)
+    too_large(message)
 }
 
 pub(super) fn parse_error(error: SchemaError) -> OpError {
-    let error_code = match error {
-        SchemaError::Invalid(_) => error_codes::INVALID_SCHEMA,
-        SchemaError::TooLarge(_) => error_codes::SCHEMA_TOO_LARGE,
-    };
-    registry_error(error_code, error.to_string())
+    match error {
+        SchemaError::Invalid(_) => registry_error(error_codes::INVALID_SCHEMA, error.to_string()),
+        SchemaError::TooLarge(_) => too_large(error.to_string()),
+    }
+}
+
+fn too_large(message: String) -> OpError {
+    Limit::SchemaSize.report(&message);
+    registry_error(error_codes::SCHEMA_TOO_LARGE, message)
 }
 
 /// A cache of parsed schemas, with a bound on their estimated memory.

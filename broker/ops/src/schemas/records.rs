@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use trimaran_api::limits::Limit;
 use trimaran_metadata::settings::{FieldValidation, SchemaValidation};
 use trimaran_metadata::{MetadataImage, StoredSchema};
 use trimaran_records::RecordView;
@@ -208,6 +209,7 @@ impl RecordSchemas {
              a simpler schema",
             RUN_TIME_MAX.as_secs()
         );
+        Limit::SchemaTime.report(&message);
         Err(OpError::new(KafkaError::RequestTimedOut, message))
     }
 

@@ -16,6 +16,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use tokio::time::Instant;
+use trimaran_api::limits::Limit;
 use trimaran_security::quota::{QuotaKind, Rate};
 
 use super::SecurityOps;
@@ -238,6 +239,7 @@ impl SecurityOps {
             return true;
         }
         allowance.spend(-1.0, SHORT_WAIT_MAX);
+        Limit::Quota.report(format_args!("{address} exceeds its {kind} quota"));
         tracing::warn!(%address, "rejected a connection: the address exceeds its {kind} quota");
         false
     }

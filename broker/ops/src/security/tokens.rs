@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use serde_json::json;
 use trimaran_api::controller::{SecurityChanges, TokenChange};
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::tokens::{IssueTokenBody, TokenData, TokenPermission};
 use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::MetadataVersion;
@@ -208,6 +209,9 @@ fn to_grant(context: &RequestContext, request: IssueTokenBody) -> OpResult<Token
     };
     let lifetime_ms = request.expires_in_ms.unwrap_or(LIFETIME_MS_DEFAULT);
     if !(1..=LIFETIME_MS_MAX).contains(&lifetime_ms) {
+        if lifetime_ms > 0 {
+            Limit::ValueSize.report("a token was requested for more than ten years");
+        }
         return invalid("`expires_in_ms` must be positive, and at most ten years");
     }
     if request

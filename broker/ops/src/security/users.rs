@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 use trimaran_api::controller::{SecurityChanges, UserChange};
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::security::{CredentialData, SetUserBody, UserData};
 use trimaran_security::Principal;
 use trimaran_security::acl::{Operation, Resource};
@@ -138,6 +139,9 @@ impl SecurityOps {
         let password = request.password.0;
         if password.is_empty() || password.len() > SECRET_BYTES_MAX {
             let message = format!("a password must have 1 to {SECRET_BYTES_MAX} bytes");
+            if !password.is_empty() {
+                Limit::ValueSize.report(&message);
+            }
             return Err(unacceptable(message));
         }
         let iterations = request.iterations.unwrap_or(ITERATIONS_DEFAULT.into());
@@ -334,6 +338,9 @@ fn user_data<'a>(
 fn validate_name(name: &str) -> OpResult<()> {
     if name.is_empty() {
         return Err(unacceptable("Username must not be empty"));
+    }
+    if name.len() > NAME_BYTES_MAX {
+        Limit::ValueSize.report(format_args!("a user name exceeds {NAME_BYTES_MAX} bytes"));
     }
     if name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
         return Err(unacceptable(format!(

@@ -134,7 +134,7 @@ impl TopicOps {
             return Ok(());
         }
         let message = format!(
-            "topic deletion is disabled: delete.topic.enable is false in the configuration file of \
+            "topic deletion is disabled: delete.topic.enable is false in the configuration of \
              broker {}",
             self.metadata.broker_id()
         );

@@ -1,5 +1,6 @@
 //! Applies `controller_mutation_rate`, the quota on the partitions that a client creates or deletes.
 
+use trimaran_api::limits::Limit;
 use trimaran_security::quota::QuotaKind;
 use trimaran_types::KafkaError;
 
@@ -14,13 +15,19 @@ impl TopicOps {
     pub(super) fn check_mutation_quota(&self, context: &RequestContext) -> OpResult<()> {
         let wait = self.mutation_allowance(context).map(|it| it.wait());
         match wait.filter(|it| context.is_quota_strict && !it.is_zero()) {
-            Some(wait) => Err(OpError::new(
-                KafkaError::ThrottlingQuotaExceeded,
-                format!(
-                    "the {KIND} quota is exceeded; retry in {} ms",
-                    wait.as_millis()
-                ),
-            )),
+            Some(wait) => {
+                Limit::Quota.report(format_args!(
+                    "{} exceeds its {KIND} quota",
+                    context.principal
+                ));
+                Err(OpError::new(
+                    KafkaError::ThrottlingQuotaExceeded,
+                    format!(
+                        "the {KIND} quota is exceeded; retry in {} ms",
+                        wait.as_millis()
+                    ),
+                ))
+            }
             None => Ok(()),
         }
     }

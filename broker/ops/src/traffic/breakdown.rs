@@ -12,6 +12,7 @@ use std::time::Duration;
 use prometheus_client::metrics::{counter::Counter, family::Family};
 use prometheus_client::registry::Registry;
 use tokio::time::Instant;
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::top::TopEntry;
 use trimaran_metadata::MetadataImage;
 use trimaran_security::Principal;
@@ -241,6 +242,12 @@ fn register_series(
     mut all: Vec<(String, Series)>,
     count_max: usize,
 ) {
+    if all.len() > count_max {
+        Limit::MetricSeries.report(format_args!(
+            "only the {count_max} busiest of {} {label}s have traffic series",
+            all.len()
+        ));
+    }
     all.sort_by_key(|(_, it)| Reverse(it.recent_bytes));
     let families: [Family<[(&str, String); 1], Counter>; 4] = Default::default();
     for (name, Series { totals, .. }) in all.into_iter().take(count_max) {

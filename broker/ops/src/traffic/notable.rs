@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::top::NotableRequest;
 use trimaran_broker_cluster::wall_clock;
-use trimaran_types::BrokerId;
+use trimaran_types::{BrokerId, KafkaError};
 
 use super::breakdown::ClientName;
 use crate::{OpError, RequestContext};
@@ -83,6 +84,12 @@ impl NotableRequests {
         topic: &str,
         error: &OpError,
     ) {
+        if let KafkaError::MessageTooLarge | KafkaError::RecordListTooLarge = error.code {
+            Limit::RecordSize.report(format_args!(
+                "{} wrote to {topic}: {error}",
+                caller.principal
+            ));
+        }
         self.record(
             Some(caller),
             "Produce",

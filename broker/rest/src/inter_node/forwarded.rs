@@ -13,6 +13,7 @@ use axum::routing::post;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use trimaran_api::forwarding::group_operation_path;
+use trimaran_api::limits::Limit;
 use trimaran_api::{ApiError, body, headers};
 use trimaran_broker_ops::backup::RestoreQueueOffsets;
 use trimaran_broker_ops::consumers::{
@@ -172,6 +173,7 @@ impl<T: DeserializeOwned> FromRequest<Arc<App>> for ForwardedRequest<T> {
         let mut share = app.memory.bodies.share();
         if !share.grow_within_or_alone(length) {
             let message = "request bodies fill queued.max.request.bytes; try again in a moment";
+            Limit::RequestMemory.report(message);
             return Err(ApiError::throttled(message).into());
         }
         let bytes = read_body(request.into_body(), length).await?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::schemas::{ContextIdData, SubjectVersionData, error_codes};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::schemas::{SchemaKey, SchemaSearch};
@@ -52,6 +53,7 @@ pub(super) async fn search(
         let message = format!(
             "the schemas have {bytes} bytes, and a response may have {SEARCH_BYTES_MAX}; request fewer with 'offset' and 'limit'"
         );
+        Limit::RequestItems.report(&message);
         return Err(ApiError::new(error_codes::SCHEMA_TOO_LARGE, message).into());
     }
     // The texts are copied, and then escaped.

@@ -1,7 +1,7 @@
 //! [`ListenersConfig`]: the broker's listeners and advertised addresses, and the controller
 //! addresses. Host names are not resolved until they are used.
 
-use trimaran_config::{Address, ConfigError, InvalidAddress, Settings, split_scheme};
+use trimaran_config::{Address, ConfigError, InvalidAddress, Resources, Settings, split_scheme};
 use trimaran_security::SecurityProtocol;
 use trimaran_transport::{AllowedHost, AllowedOrigin};
 
@@ -34,7 +34,7 @@ pub struct ListenersConfig {
     pub node_security: NodeSecurityConfig,
     /// Whether `listener.security.protocol.map` is set.
     pub has_protocol_map: bool,
-    /// `max.connections`: the connection limit of each listener; default 4,096.
+    /// `max.connections`: the connection limit of each listener. The default follows the resources.
     pub connections_max: usize,
     /// The limits on the connections of one address to all client listeners, if there are any.
     pub per_address: Option<AddressLimitsConfig>,
@@ -88,6 +88,7 @@ pub struct AddressLimitsConfig {
 impl ListenersConfig {
     pub(super) fn from_settings(
         settings: &mut Settings,
+        resources: Resources,
         unused: &mut UnusedSettings,
     ) -> Result<Self, ConfigError> {
         let map = ProtocolMap::from_settings(settings)?;
@@ -128,7 +129,12 @@ impl ListenersConfig {
             inter_node: inter_node_addresses(settings, inter_node)?,
             node_security: NodeSecurityConfig::from_settings(settings, &map)?,
             has_protocol_map: !map.is_empty(),
-            connections_max: settings.limit("max.connections", 4_096, 1, CONNECTIONS_MAX)?,
+            connections_max: settings.limit(
+                "max.connections",
+                resources.connections(),
+                1,
+                CONNECTIONS_MAX,
+            )?,
             per_address: address_limits(settings)?,
             allow_insecure: settings.or("allow_insecure", false)?,
             allowed_origins: settings.list("http.allowed.origins")?,

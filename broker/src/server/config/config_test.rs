@@ -291,6 +291,27 @@ fn replica_selector_accepts_only_kafkas_own_classes() {
 }
 
 #[test]
+fn default_connection_limit_follows_memory_and_descriptors() {
+    for (memory_mib, open_files, setting, expected) in [
+        (16_384, 1 << 20, "", 65_536),
+        (16_384, 10_000, "", 5_000),
+        (1_024, 1 << 20, "", 4_096),
+        (128, 1 << 20, "", 1_024),
+        (128, 1_024, "", 512),
+        (128, 1_024, "max.connections = 9000", 9_000),
+    ] {
+        let settings = Settings::parse(&format!("{MINIMAL_CONFIG}{setting}"), &[]).unwrap();
+        let resources = Resources {
+            memory_bytes: Some(memory_mib << 20),
+            open_files: Some(open_files),
+            ..Resources::default()
+        };
+        let config = BrokerConfig::parse(settings, resources, UnusedSettings::Reject).unwrap();
+        assert_eq!(config.listeners.connections_max, expected);
+    }
+}
+
+#[test]
 fn only_the_default_budgets_follow_the_memory_limit() {
     let budgets_mib = |memory_mib: u64, extra_settings: &str| {
         let settings = Settings::parse(&format!("{MINIMAL_CONFIG}{extra_settings}"), &[]).unwrap();

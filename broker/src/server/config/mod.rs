@@ -174,7 +174,7 @@ impl BrokerConfig {
         kafka::translate(&mut settings)?;
         let lists = [listener_names::LISTENERS, listener_names::ADVERTISED]
             .map(|key| Some((key.to_owned(), settings.peek(key)?.to_owned())));
-        let listeners = ListenersConfig::from_settings(&mut settings, &mut unused)?;
+        let listeners = ListenersConfig::from_settings(&mut settings, resources, &mut unused)?;
         let request_timeout =
             duration_setting(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
         let cluster_id: Option<String> = settings.optional("cluster.id")?;

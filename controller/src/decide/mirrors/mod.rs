@@ -11,6 +11,7 @@ mod mirrors_test;
 use std::collections::BTreeSet;
 
 use trimaran_api::controller::{MirrorChange, MirrorChangeRequest};
+use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{
     AccessControlEntry, Mirror, MirrorAcl, MirrorPhase, RemoveAccessControlEntry, RemoveMirror,
 };
@@ -67,7 +68,7 @@ pub(crate) fn change_mirror(
     let mut budget = RecordBudget::full_entry();
     if !records.iter().all(|record| budget.try_reserve(record)) {
         let message = "the change does not fit into one metadata log entry; select fewer topics";
-        return Err(DecisionError::new(KafkaError::PolicyViolation, message));
+        return Err(DecisionError::over_limit(Limit::MetadataChange, message));
     }
     standby::check(&view_with(view, &records)?)?;
     Ok(Decision {
@@ -172,9 +173,10 @@ pub(super) fn check_downgrade(view: &MetadataImage) -> Result<(), String> {
 
 fn create(view: &MetadataImage, mirror: &Mirror) -> Records {
     if view.mirrors.iter().count() >= MIRRORS_MAX {
-        return Err(conflict(format!(
-            "a cluster can have {MIRRORS_MAX} mirrors at most"
-        )));
+        return Err(
+            conflict(format!("a cluster can have {MIRRORS_MAX} mirrors at most"))
+                .with_limit(Limit::Mirrors),
+        );
     }
     let mut mirror = mirror.clone();
     mirror.credentials.get_or_insert_default();

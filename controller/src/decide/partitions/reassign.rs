@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use trimaran_api::controller::{
     ReassignRequest, ReassignResponse, ReassignedPartition, Reassignment,
 };
+use trimaran_api::limits::Limit;
 use trimaran_metadata::placement::check_broker;
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{
@@ -80,7 +81,7 @@ pub(crate) fn reassign(
             let message = format!(
                 "{count} partitions are too many for one request; move them in smaller batches"
             );
-            return Err(DecisionError::new(KafkaError::PolicyViolation, message));
+            return Err(DecisionError::over_limit(Limit::MetadataChange, message));
         }
         records.push(record);
     }

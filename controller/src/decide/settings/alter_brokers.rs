@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use trimaran_api::controller::{AlterBrokerConfigsRequest, BrokerConfigs};
+use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{Config, ConfigResourceType};
 use trimaran_metadata::settings::CORDONED;
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
@@ -130,8 +131,8 @@ fn check_size(records: &[MetadataRecord]) -> Result<(), DecisionError> {
     if records.iter().all(|record| budget.try_reserve(record)) {
         return Ok(());
     }
-    Err(DecisionError::new(
-        KafkaError::PolicyViolation,
+    Err(DecisionError::over_limit(
+        Limit::MetadataChange,
         "the change affects too many partitions with missing in-sync replicas to fit into one \
          metadata log entry; start their brokers first",
     ))

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use trimaran_api::controller::{AlterGroupConfigsRequest, GroupConfigs};
+use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{Config, ConfigResourceType};
 use trimaran_metadata::settings::{group_setting, is_consumer_setting, validate_group_id};
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
@@ -91,7 +92,7 @@ fn check_group_count(view: &MetadataImage) -> Result<(), DecisionError> {
         "{CONFIGURED_GROUPS_MAX} groups have settings, which is the limit; unset the settings of \
          groups that are no longer used"
     );
-    Err(DecisionError::new(KafkaError::PolicyViolation, message))
+    Err(DecisionError::over_limit(Limit::ConfiguredGroups, message))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Validates the name, scope and value of settings, and suggests a name for an unknown setting.
 
 use trimaran_api::controller::ConfigEntry;
+use trimaran_api::limits::Limit;
 use trimaran_metadata::settings;
 use trimaran_metadata::settings::{
     BrokerSetting, DELETION_PROTECTION, GROUP_SETTINGS, InvalidValue, STATIC_BROKER_SETTINGS,
@@ -81,13 +82,13 @@ pub(super) fn validate_broker_configs(
                 let name = shorten(name);
                 return invalid(format!(
                     "Cannot update these configs dynamically: [{name}]; set it in the broker's \
-                     configuration file and restart the broker"
+                     variables or configuration file and restart the broker"
                 ));
             }
             if settings::CONTROLLER_SETTINGS.contains(&name) {
                 return invalid(format!(
                     "{name} is a controller setting and cannot be changed at runtime: set it in \
-                     the controllers' configuration files and restart them one at a time"
+                     the controllers' variables or configuration files and restart them one at a time"
                 ));
             }
             unknown_broker_setting(name)
@@ -137,7 +138,8 @@ fn validate_entries(
         if bytes > VALUE_BYTES_MAX {
             return Err(invalid(format!(
                 "the value of {name} has {bytes} bytes; the limit is {VALUE_BYTES_MAX}"
-            )));
+            ))
+            .with_limit(Limit::ValueSize));
         }
         if changes.iter().any(|earlier| earlier.name == name) {
             return Err(invalid(format!("setting '{name}' is given twice")));

@@ -1,6 +1,7 @@
 //! [`add_partitions`]: increases a topic's partition count. The count never decreases, because that would lose records.
 
 use trimaran_api::controller::{AddPartitionsRequest, TopicStatus};
+use trimaran_api::limits::Limit;
 use trimaran_metadata::record::TopicGrowth;
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
@@ -86,17 +87,17 @@ pub(in crate::decide) fn extend_topic(
 /// Validates the requested partition count.
 fn check_count(name: &TopicName, current: u32, requested: i64) -> Result<u32, DecisionError> {
     let reject = |message| Err(DecisionError::new(KafkaError::InvalidPartitions, message));
+    if requested > i64::from(TOPIC_PARTITIONS_MAX) {
+        let message = format!("{requested} partitions, expected at most {TOPIC_PARTITIONS_MAX}");
+        return Err(
+            DecisionError::new(KafkaError::InvalidPartitions, message).with_limit(Limit::TopicSize)
+        );
+    }
     match u32::try_from(requested) {
-        Ok(requested) if requested > TOPIC_PARTITIONS_MAX => reject(format!(
-            "{requested} partitions, expected at most {TOPIC_PARTITIONS_MAX}"
-        )),
         Ok(requested) if requested > current => Ok(requested),
         Ok(requested) if requested == current => {
             reject(format!("topic '{name}' has {current} partitions already"))
         }
-        _ if requested > i64::from(current) => reject(format!(
-            "{requested} partitions, expected at most {TOPIC_PARTITIONS_MAX}"
-        )),
         _ => reject(format!(
             "topic '{name}' has {current} partitions and cannot have {requested}: partitions can be added, \
              not removed"

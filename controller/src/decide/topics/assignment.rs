@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use trimaran_api::controller::CreateTopicRequest;
+use trimaran_api::limits::Limit;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::placement::brokers_for_new_partitions;
 use trimaran_metadata::settings::default_replication_factor;
@@ -61,6 +62,7 @@ fn assign_automatically(
         .ok_or_else(|| {
             let expected = format!("expected 1 to {REPLICATION_FACTOR_MAX}");
             invalid_factor(format!("replication factor {replicas}, {expected}"))
+                .with_limit((replicas > 0).then_some(Limit::TopicSize))
         })?;
     let partitions = non_default(request.partitions)
         .unwrap_or_else(|| cluster_default(view, "num.partitions", PARTITIONS_DEFAULT));
@@ -73,6 +75,7 @@ fn assign_automatically(
                 KafkaError::InvalidPartitions,
                 format!("{partitions} partitions, {expected}"),
             )
+            .with_limit((partitions > 0).then_some(Limit::TopicSize))
         })?;
     place_replicas(view, partitions, usize::from(replicas), seed)
 }
@@ -139,7 +142,8 @@ fn validate_explicit_assignments(
         return Err(DecisionError::new(
             KafkaError::InvalidPartitions,
             format!("{count} assignments, expected 1 to {TOPIC_PARTITIONS_MAX}"),
-        ));
+        )
+        .with_limit((count > 0).then_some(Limit::TopicSize)));
     }
     let mut factor = None;
     for (expected, (partition, replicas)) in (0..).zip(assignments) {
@@ -199,7 +203,8 @@ fn check_replicas(
         let count = replicas.len();
         return Err(invalid_assignment(format!(
             "partition {partition} has {count} replicas, expected 1 to {REPLICATION_FACTOR_MAX}"
-        )));
+        ))
+        .with_limit((count > 0).then_some(Limit::TopicSize)));
     }
     for (index, replica) in replicas.iter().enumerate() {
         if replicas

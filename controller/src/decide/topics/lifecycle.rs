@@ -1,6 +1,7 @@
 //! Creates a topic, with its partitions and settings, in a single metadata log entry.
 
 use trimaran_api::controller::{CreateTopicRequest, CreateTopicResponse};
+use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{Config, ConfigResourceType, Partition, ReplicaHistory, Topic};
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::{BrokerId, DirectoryId, KafkaError, PartitionIndex, TopicId, TopicName};
@@ -144,8 +145,8 @@ pub(super) fn check_size(
     if records.iter().all(|record| budget.try_reserve(record)) {
         return Ok(());
     }
-    Err(DecisionError::new(
-        KafkaError::PolicyViolation,
+    Err(DecisionError::over_limit(
+        Limit::MetadataChange,
         format!("topic '{name}' has too many replicas to fit into one metadata log entry"),
     ))
 }

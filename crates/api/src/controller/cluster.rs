@@ -24,6 +24,12 @@ pub struct ClusterStatus {
     /// A description of a controller's panics, if it has had any. A broker lists its own as a problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panics: Option<String>,
+    /// The limits that a controller has reached recently. A broker lists its own as problems.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub limits: Vec<crate::problems::Problem>,
+    /// The time on the node's clock. Earlier releases do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock: Option<Timestamp>,
 }
 
 /// The certificate of a node that expires first, and whether the node can reload its certificates.

@@ -4,6 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::MetadataVersion;
+use trimaran_types::Timestamp;
 
 use super::CertificateStatus;
 
@@ -38,6 +39,32 @@ pub struct NodeFeatures {
     /// A description of a controller's panics, if it has had any. A broker lists its own as a problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panics: Option<String>,
+    /// The limits that a controller has reached recently. A broker lists its own as problems.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub limits: Vec<crate::problems::Problem>,
+    /// How far the node's clock is ahead of the active controller's, if the node reported its time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_offset: Option<ClockOffset>,
+}
+
+/// The bounds of the difference between two clocks. A slow response widens them, but they stay true.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ClockOffset {
+    /// The lower bound, in milliseconds.
+    pub min_ms: i64,
+    /// The upper bound, in milliseconds.
+    pub max_ms: i64,
+}
+
+impl ClockOffset {
+    /// Returns the offset of a clock that showed `remote` between the local times `sent` and `received`.
+    pub fn measure(sent: Timestamp, remote: Timestamp, received: Timestamp) -> Self {
+        // The local clock may have been set back meanwhile.
+        Self {
+            min_ms: remote.0.saturating_sub(sent.0.max(received.0)),
+            max_ms: remote.0.saturating_sub(sent.0.min(received.0)),
+        }
+    }
 }
 
 /// Body of `POST /v1/features`.

@@ -25,15 +25,18 @@ pub use alter_partition::{
 };
 pub use bootstrap::{BootstrapRequest, BootstrapStatus, BootstrapVoter};
 pub use brokers::{
-    BrokerState, BrokerStatus, BrokersResponse, DamageCause, DamagedReplica, HeartbeatRequest,
-    HeartbeatResponse, REPLICAS_REPORTED_MAX, RegisterBrokerRequest, RegisterBrokerResponse,
-    RemoveBrokerRequest, RemoveBrokerResponse, SessionLease, WRITTEN_REPORTED_MAX,
+    BrokerState, BrokerStatus, BrokersResponse, DamageCause, DamagedReplica, DiskVerdict,
+    HeartbeatRequest, HeartbeatResponse, REPLICAS_REPORTED_MAX, RegisterBrokerRequest,
+    RegisterBrokerResponse, RemoveBrokerRequest, RemoveBrokerResponse, SessionLease,
+    WRITTEN_REPORTED_MAX,
 };
 pub use cluster::{CertificateStatus, ClusterStatus};
 pub use configs::{
     AlterBrokerConfigsRequest, AlterGroupConfigsRequest, BrokerConfigs, GroupConfigs,
 };
-pub use features::{FeaturesStatus, NodeFeatures, UpdateFeaturesRequest, UpdateFeaturesResponse};
+pub use features::{
+    ClockOffset, FeaturesStatus, NodeFeatures, UpdateFeaturesRequest, UpdateFeaturesResponse,
+};
 pub use feed::{
     FeedEntry, MetadataLogPage, MetadataLogQuery, MetadataSnapshot, MetadataSnapshotQuery,
     RelayedViews, SnapshotPointer,

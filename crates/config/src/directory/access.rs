@@ -10,6 +10,7 @@ use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
 
 use super::{DirectoryRole, UnusableDirectory, belongs_to_volume, is_partition_name};
+use crate::Deployment;
 
 /// Returns the top-level entries that a node modifies. It ignores all others, including the
 /// subdirectory `controller` of a combined node.
@@ -101,17 +102,32 @@ pub fn directory_advice(path: &Path, error: &Error) -> Option<String> {
 fn advice(directory: &Path, path: &Path, error: &Error) -> Option<String> {
     let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
     let existing = nearest_existing(path);
-    let remedy = match error.kind() {
-        ErrorKind::NotADirectory => {
+    let directory = directory.display();
+    let remedy = match (error.kind(), Deployment::detect()) {
+        (ErrorKind::NotADirectory, _) => {
             return Some("a component of the path is a file, not a directory".to_owned());
         }
-        ErrorKind::ReadOnlyFilesystem => "It is mounted read-only for this process: mount the \
-             volume without ':ro' (Kubernetes: without readOnly), or choose a directory on a \
-             writable volume. A systemd unit with ProtectSystem=strict may write only to the paths \
-             in ReadWritePaths=: add the directory there ('systemctl edit' creates a drop-in for it)"
-            .to_owned(),
-        ErrorKind::PermissionDenied => {
-            let directory = directory.display();
+        (ErrorKind::ReadOnlyFilesystem, deployment) => {
+            let remedy = match deployment {
+                // The process may also run in an image that the operator has built.
+                Deployment::Machine => {
+                    "without ':ro'. A systemd unit with ProtectSystem=strict may write only to the \
+                     paths in ReadWritePaths=: add the directory there ('systemctl edit' creates a \
+                     drop-in for it)"
+                }
+                Deployment::Container => "without ':ro'",
+                Deployment::Kubernetes => "without readOnly",
+            };
+            format!(
+                "It is mounted read-only for this process: choose a directory on a writable \
+                 volume, or mount the volume {remedy}"
+            )
+        }
+        (ErrorKind::PermissionDenied, Deployment::Kubernetes) => format!(
+            "Mount a volume there, and set the pod's securityContext.fsGroup to {gid}. If the volume \
+             ignores that, run chown -R {uid}:{gid} on its source"
+        ),
+        (ErrorKind::PermissionDenied, _) => {
             let first = match existing == path {
                 true => "Give this user ownership and write permission",
                 false => "Create it, let this user enter its parents, and give this user ownership",

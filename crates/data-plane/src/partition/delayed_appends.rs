@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tokio::time::Instant;
+use trimaran_limits::Limit;
 use trimaran_replication::leader::{Leader, Outcome};
 use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{KafkaError, MonotonicTime};
@@ -108,10 +109,12 @@ impl DelayedAppends {
     }
 
     pub(super) fn expire_waiting_for_disk(&mut self, name: &Arc<str>) {
-        self.for_disk
-            .reject_expired(|| PartitionError::DiskIsBehind {
+        self.for_disk.reject_expired(|| {
+            PartitionError::DiskIsBehind {
                 partition: Arc::clone(name),
-            });
+            }
+            .reported_as(Limit::UnflushedBytes)
+        });
     }
 
     pub(super) fn is_throttling(&self) -> bool {
@@ -129,8 +132,11 @@ impl DelayedAppends {
     }
 
     pub(super) fn expire_throttled(&mut self, name: &Arc<str>) {
-        self.throttled.reject_expired(|| PartitionError::Throttled {
-            partition: Arc::clone(name),
+        self.throttled.reject_expired(|| {
+            PartitionError::Throttled {
+                partition: Arc::clone(name),
+            }
+            .reported_as(Limit::ReplicaLag)
         });
     }
 

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use trimaran_limits::Limit;
 use trimaran_replication::leader::Outcome;
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
@@ -37,7 +38,7 @@ pub enum PartitionError {
     },
     /// The disk is full and the log is unchanged. Retries fail until space is freed.
     #[error(
-        "{partition}: the leader's disk is full, or the process has no file descriptor left; nothing was written: shorten retention, delete records or raise `ulimit -n`"
+        "{partition}: the leader's disk is full, or the process has no file descriptor left; nothing was written: shorten retention, delete records or raise the limit on open files"
     )]
     NoSpace {
         /// The partition.
@@ -248,6 +249,12 @@ pub enum PartitionError {
 }
 
 impl PartitionError {
+    /// Reports that `limit` has caused this error.
+    pub(crate) fn reported_as(self, limit: Limit) -> Self {
+        limit.report(&self);
+        self
+    }
+
     /// Returns the Kafka error code.
     pub const fn kafka_error(&self) -> KafkaError {
         match self {

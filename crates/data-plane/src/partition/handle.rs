@@ -10,6 +10,7 @@ use trimaran_commit_log::{
     CleanedSegment, DeletedSegments, EvictableProducer, Log, LogReader, ProducerAccount,
     ProducerPosition, ReplaceError, ReplacedFiles, RetentionOutcome, SnapshotProducer,
 };
+use trimaran_limits::Limit;
 use trimaran_metadata::settings::RemoteMode;
 use trimaran_records::RecordBatch;
 use trimaran_replication::Durability;
@@ -318,9 +319,12 @@ impl PartitionHandle {
         deadline: Instant,
     ) -> Result<[ByteShare; 2], PartitionError> {
         let [broker, partition] = &self.0.budgets;
-        let overloaded = |budget: &ByteBudget| PartitionError::Overloaded {
-            partition: Arc::clone(&self.0.name),
-            used_bytes: budget.used_bytes(),
+        let overloaded = |budget: &ByteBudget| {
+            PartitionError::Overloaded {
+                partition: Arc::clone(&self.0.name),
+                used_bytes: budget.used_bytes(),
+            }
+            .reported_as(Limit::PartitionQueue)
         };
         let (mut partition_share, mut broker_share) = (partition.share(), broker.share());
         if bytes > BATCH_BYTES_DEFAULT {

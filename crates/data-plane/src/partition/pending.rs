@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_commit_log::Log;
+use trimaran_limits::Limit;
 use trimaran_records::BatchProducer;
 use trimaran_replication::leader::{Outcome, WaiterId};
 use trimaran_types::replica::{AppendResponse, RequiredAcks};
@@ -243,7 +244,8 @@ impl PendingDeletions {
             return Err(PartitionError::TooManyDeletions {
                 partition: Arc::clone(name),
                 waiting_max: DELETIONS_MAX,
-            });
+            }
+            .reported_as(Limit::PartitionQueue));
         }
         Ok(())
     }

@@ -19,6 +19,7 @@ use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
+use trimaran_limits::Limit;
 use trimaran_types::{BrokerId, LeaderEpoch, TopicIdPartition};
 
 use crate::context::BrokerContext;
@@ -253,6 +254,11 @@ impl<T: Clone, K: Copy + Eq + Hash> SingleFlight<T, K> {
             return Some(result.clone());
         }
         let permit = tokio::time::timeout(timeout, self.permits.acquire()).await;
+        if permit.is_err() {
+            Limit::LeaderConfirmations.report(format_args!(
+                "{IN_FLIGHT_MAX} confirmations wait for other nodes"
+            ));
+        }
         let _permit = permit.ok()?.ok()?;
         let number = guard.state.started.fetch_add(1, Ordering::SeqCst) + 1;
         let result = query.await;

@@ -69,7 +69,7 @@ impl DataDirStatus {
         let path = self.path.display();
         Some(if self.lacks_space() {
             format!(
-                "{path} is full, or the process has no file descriptor left: {summary}; shorten retention, delete records or raise `ulimit -n`"
+                "{path} is full, or the process has no file descriptor left: {summary}; shorten retention, delete records or raise the limit on open files"
             )
         } else {
             format!("{path}: {summary}")

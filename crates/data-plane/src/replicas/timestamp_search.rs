@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use trimaran_commit_log::{LogReader, ReadError};
+use trimaran_limits::Limit;
 use trimaran_types::replica::{OffsetAndTimestamp, PartitionOffsets, TimestampQuery};
 use trimaran_types::{DirectoryId, KafkaError, Offset, TopicIdPartition};
 
@@ -174,7 +175,8 @@ impl SearchLimiter {
             Ok(permit) => permit.map_err(blocking::task_error)?,
             Err(_) => {
                 let running_max = RUNNING_MAX;
-                return Err(PartitionError::TooManySearches { running_max });
+                return Err(PartitionError::TooManySearches { running_max }
+                    .reported_as(Limit::TimeSearches));
             }
         };
         Ok(blocking::run_with_permit(permit, search).await?)

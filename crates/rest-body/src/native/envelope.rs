@@ -6,6 +6,7 @@ use std::fmt;
 use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::native::{FieldFormat, TransactionConsumer};
 use trimaran_api::{ApiError, describe_json_error};
 use trimaran_types::limits::{RECORD_HEADERS_MAX, REQUEST_RECORDS_MAX};
@@ -185,7 +186,8 @@ pub(super) fn check_count(count: usize) -> Result<(), ApiError> {
     Err(ApiError::new(
         413,
         format!("the request has more than {REQUEST_RECORDS_MAX} records; split it"),
-    ))
+    )
+    .with_limit(Limit::RequestItems))
 }
 
 /// Parses a struct, which serde would also accept as an array of its fields.

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use http::{HeaderMap, HeaderName, header};
 use serde::Deserialize;
+use trimaran_api::limits::Limit;
 use trimaran_api::rest::native::FieldFormat;
 use trimaran_api::{ApiError, describe_json_error};
 use trimaran_security::tokens::hide_tokens;
@@ -240,7 +241,8 @@ impl PostOptions {
         if self.common.headers.len() == RECORD_HEADERS_MAX {
             return Err(invalid(format!(
                 "a record may have at most {RECORD_HEADERS_MAX} headers"
-            )));
+            ))
+            .with_limit(Limit::RequestItems));
         }
         self.common.headers.push(DraftHeader {
             name: name.to_owned().into(),

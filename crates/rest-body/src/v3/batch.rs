@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 
 use super::record::{Entry, ParsedRecord, parse_entry};
 use crate::RecordError;
@@ -57,7 +58,7 @@ pub fn parse_batch(body: &[u8]) -> Result<Entries<'_>, ApiError> {
     if count > ENTRIES_MAX {
         let message =
             format!("Too many entries in batch: it has {count}, the limit is {ENTRIES_MAX}");
-        return Err(bad_batch(message));
+        return Err(bad_batch(message).with_limit(Limit::RequestItems));
     }
     let mut seen_ids = HashSet::with_capacity(count);
     let mut entries = Entries {

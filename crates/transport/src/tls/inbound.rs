@@ -11,6 +11,7 @@ use rustls::ServerConnection;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use trimaran_limits::Limit;
 
 use super::failure::to_io_error;
 use super::{HANDSHAKE_RECORD, Tls, TlsSession};
@@ -113,6 +114,7 @@ async fn handshake(connection: &mut Connection, tls: &Tls, limit: Duration) -> i
     let result = timeout(limit, session.handshake(&mut *socket)).await;
     let result = result.unwrap_or_else(|_| {
         let cause = format!("the peer did not complete the handshake within {limit:?}");
+        Limit::LoginTime.report(&cause);
         Err(io::Error::new(io::ErrorKind::TimedOut, cause))
     });
     match result.and_then(|()| session.peer_certificate()) {

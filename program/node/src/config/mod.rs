@@ -32,15 +32,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use trimaran_broker::server::config::{BrokerConfig, LoggingConfig};
-use trimaran_config::ConfigError;
+use trimaran_config::{ConfigError, Deployment};
 use trimaran_controller::ControllerConfig;
 use trimaran_kafka_import::ImportRequest;
 
 use host::{Host, ThisMachine};
 use values::{Source, Values};
 
-/// The variable that the container image sets to `true`.
-const CONTAINER_VARIABLE: &str = "TRIMARAN_CONTAINER";
 /// The file that the apache/kafka image reads if it is mounted.
 const CONTAINER_FILE: &str = "/mnt/shared/config/server.properties";
 
@@ -69,6 +67,12 @@ pub struct Sources {
     pub overrides: Vec<(String, String)>,
 }
 
+impl Sources {
+    fn deployment(&self) -> Deployment {
+        Deployment::from_variables(|name| self.variables.get(name).cloned())
+    }
+}
+
 /// The surroundings of a node, on which its defaults depend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Platform {
@@ -80,9 +84,8 @@ enum Platform {
 
 impl Platform {
     fn detect(sources: &Sources) -> Self {
-        let marker = sources.variables.get(CONTAINER_VARIABLE);
         let mut names = sources.variables.keys();
-        if !marker.is_some_and(|it| matches!(it.trim(), "true" | "1")) {
+        if sources.deployment() == Deployment::Machine {
             Self::Machine
         } else if names.any(|name| name.starts_with("KAFKA_CFG_")) {
             Self::BitnamiContainer
@@ -125,7 +128,12 @@ impl NodeConfig {
     /// # Errors
     /// Fails if a setting is unknown, invalid, or asks for something that Trimaran does not do.
     pub fn load(sources: &Sources) -> Result<Self, InvalidConfig> {
-        Self::load_on(sources, &ThisMachine)
+        Self::load_on(sources, &ThisMachine).map_err(|error| {
+            match sources.deployment().settings_advice() {
+                Some(advice) => InvalidConfig(format!("{error}\n{advice}")),
+                None => error,
+            }
+        })
     }
 
     fn load_on(sources: &Sources, host: &dyn Host) -> Result<Self, InvalidConfig> {

@@ -16,6 +16,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use http_body_util::BodyExt as _;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_api::replica::AppendQuery;
 use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame, PROTOCOL};
 use trimaran_data_plane::replicas::Replicas;
@@ -117,6 +118,7 @@ async fn read_body(
         if !charge(chunk.len()) {
             let message = "queued.max.request.bytes is exhausted by other requests; \
                            try again in a moment";
+            Limit::RequestMemory.report(message);
             return Err(ApiError::throttled(message));
         }
         buffer.extend_from_slice(&chunk);

@@ -12,6 +12,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use trimaran_api::limits::Limit;
 use trimaran_api::replica::Isolation;
 use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 use trimaran_metadata::MetadataImage;
@@ -200,7 +201,14 @@ impl FetchSession {
             };
             name + TOPIC_BYTES + cached_partitions.len() * PARTITION_BYTES
         });
-        self.memory.resize(bytes.sum())
+        let bytes = bytes.sum();
+        let fits = self.memory.resize(bytes);
+        if !fits {
+            Limit::FetchSessions.report(format_args!(
+                "the memory for fetch sessions has no room for one of {bytes} bytes"
+            ));
+        }
+        fits
     }
 
     fn mark_changed_as_due(&mut self) {

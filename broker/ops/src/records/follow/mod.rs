@@ -14,6 +14,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use sha2::{Digest as _, Sha256};
+use trimaran_api::limits::Limit;
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::native::FieldFormat;
 use trimaran_api::rest::search::SearchFilter;
@@ -186,9 +187,11 @@ impl RecordOps {
         let mut cursor = self.earliest_cursor(topic, selection);
         let count = cursor.positions.len();
         if count > PARTITIONS_MAX {
-            return Err(invalid_request(format!(
+            let message = format!(
                 "one reader can follow {PARTITIONS_MAX} partitions, not {count}; divide them with 'partition', as in partition=0-499"
-            )));
+            );
+            Limit::RequestItems.report(&message);
+            return Err(invalid_request(message));
         }
         if count > 1 && matches!(start, ReadStart::At(_)) {
             return Err(invalid_request(

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
+use trimaran_api::limits::Limit;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_broker_cluster::wall_clock;
@@ -229,6 +230,7 @@ impl RecordOps {
         Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
             let message =
                 "too many streams of records are open on this broker; try again in a moment";
+            Limit::ProduceStreams.report(message);
             OpError::new(KafkaError::ThrottlingQuotaExceeded, message)
         })
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use ring::hmac;
 use tokio::sync::Semaphore;
+use trimaran_api::limits::Limit;
 use trimaran_security::Secret;
 
 use super::{Login, LoginError};
@@ -72,7 +73,12 @@ impl Verifier {
             return Ok(login);
         }
         let admitted = self.admitted.try_acquire();
-        let _admitted = admitted.map_err(|_| LoginError::Overloaded)?;
+        let _admitted = admitted.map_err(|_| {
+            Limit::PendingLogins.report(format_args!(
+                "{ADMITTED_MAX} logins of a listener wait for password hashing"
+            ));
+            LoginError::Overloaded
+        })?;
         let running = Arc::clone(&self.running).acquire_owned().await;
         // Many connections of one client often arrive together, and the first has filled the cache.
         if let Some(login) = cached() {

@@ -9,6 +9,7 @@ use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
+use trimaran_api::limits::Limit;
 use trimaran_data_plane::replicas::Replicas;
 use trimaran_types::TopicName;
 
@@ -72,6 +73,12 @@ fn register_sizes(registry: &mut Registry, replicas: &Replicas) {
         *by_topic.entry(name.topic.clone()).or_default() += bytes;
     }
     let mut by_topic = Vec::from_iter(by_topic);
+    if by_topic.len() > SIZE_SERIES_MAX {
+        Limit::MetricSeries.report(format_args!(
+            "only the {SIZE_SERIES_MAX} largest of {} topics have size series",
+            by_topic.len()
+        ));
+    }
     by_topic.sort_by_key(|(_, bytes)| Reverse(*bytes));
     sizes.sort_by(|a, b| (b.1, &a.0).cmp(&(a.1, &b.0)));
     let (topics, partitions) = (Gauges::default(), Gauges::default());

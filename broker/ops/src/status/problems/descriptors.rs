@@ -3,6 +3,7 @@
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_config::Deployment;
 
 /// The share of the limit, in percent, from which the usage is reported. Partition logs stop opening files
 /// at 94% or more, because the rest is reserved for connections.
@@ -40,10 +41,10 @@ fn assess(open: u64, limit: u64) -> Option<Problem> {
         cause: "each active log and each connection needs a descriptor; with too many open files, \
                 replicas cannot be created and appends fail"
             .to_owned(),
-        remedy:
-            "raise the limit on open files (`ulimit -n`, or LimitNOFILE in the systemd unit) and \
-                 restart the broker, or delete topics"
-                .to_owned(),
+        remedy: format!(
+            "raise the limit on open files ({}) and restart the broker, or delete topics",
+            Deployment::detect().open_files_setting()
+        ),
         partitions: 0,
     })
 }

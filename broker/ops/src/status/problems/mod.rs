@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use tokio::sync::watch;
+use trimaran_api::limits::Reporter;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_data_plane::replicas::Replicas;
 
@@ -46,7 +47,11 @@ impl Default for Problems {
     /// Starts with the sources that concern the whole process.
     fn default() -> Self {
         let panics = || Vec::from_iter(trimaran_logging::describe_panics().map(Problem::panic));
-        let sources: Vec<Source> = vec![Box::new(descriptors::problems), Box::new(panics)];
+        let sources: Vec<Source> = vec![
+            Box::new(descriptors::problems),
+            Box::new(panics),
+            Box::new(|| Problem::of_limits(Reporter::Broker)),
+        ];
         Self {
             sources: RwLock::new(sources),
         }

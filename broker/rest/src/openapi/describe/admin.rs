@@ -11,6 +11,7 @@ use trimaran_api::controller::{
 };
 use trimaran_api::problems::{ClusterProblemsResponse, ProblemsResponse};
 use trimaran_api::{Probe, headers, paths};
+use trimaran_diagnosis::can_stop::{StopReport, StoppingNodes};
 use trimaran_diagnosis::{Diagnosis, Explanation, LagReport, ProcessManager, Verdict};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
@@ -178,7 +179,7 @@ fn diagnosis_operations() -> Vec<Operation> {
         get(path, summary).query(
             ProcessManager::PARAMETER,
             json!({ "enum": ProcessManager::ALL.map(ProcessManager::name) }),
-            "The program that runs the nodes, for the suggested commands. Defaults to `systemd`.",
+            "The program that runs the nodes, for the suggested commands. Defaults to that of this broker.",
         )
     };
     let explain = |path, summary| diagnose(path, summary).response::<Diagnosis<Explanation>>(200);
@@ -192,6 +193,7 @@ fn diagnosis_operations() -> Vec<Operation> {
                  it knows and sets `is_partial`.",
         )
         .response::<Diagnosis<Verdict>>(200),
+        can_stop_operation(),
         explain(
             paths::EXPLAIN_QUORUM,
             "Whether the controllers have a quorum, and how many more may fail",
@@ -226,6 +228,16 @@ fn diagnosis_operations() -> Vec<Operation> {
     ]
 }
 
+fn can_stop_operation() -> Operation {
+    let ids = json!({ "type": "string", "pattern": "^[0-9]+(,[0-9]+)*$", "examples": ["1"] });
+    let summary = "Whether nodes can stop together without harm to partitions or the quorum";
+    Operation::new(&DIAGNOSIS, Method::GET, paths::CAN_STOP, summary)
+        .text("The query must name at least one node. The status is 200 whatever the `state` is.")
+        .query(StoppingNodes::BROKERS, ids.clone(), "The brokers' ids.")
+        .query(StoppingNodes::CONTROLLERS, ids, "The controllers' ids.")
+        .response::<StopReport>(200)
+}
+
 static BROKER: ApiGroup = ApiGroup {
     name: "broker",
     description: "Health, metrics and documentation of this broker, available as soon as it starts.",
@@ -249,9 +261,10 @@ fn broker_operations() -> Vec<Operation> {
         )
         .query(
             Probe::PARAMETER,
-            json!({ "enum": [Probe::ROLLOUT] }),
+            json!({ "enum": [Probe::ROLLOUT, Probe::STOP] }),
             "`rollout` selects the check for rolling updates. It fails until the broker's replicas \
-             have been in sync once since its start, and then succeeds until the broker stops.",
+             are in sync, and while it is fenced or cut off. `stop` fails while stopping this node \
+             would do harm that waiting can prevent.",
         )
         .response::<Value>(200)
         .response::<Value>(503),

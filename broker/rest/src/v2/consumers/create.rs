@@ -7,6 +7,7 @@ use axum::http::HeaderMap;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{CreateConsumerBody, CreatedConsumer, EmbeddedFormat};
 use trimaran_broker_ops::consumers::{
@@ -110,7 +111,7 @@ fn instance_path(group: &str, instance: &str) -> Result<String, ApiError> {
             "the consumer's path would have {} bytes, the limit is {PATH_BYTES_MAX}: choose shorter names",
             path.len()
         );
-        return Err(ApiError::new(422, message));
+        return Err(ApiError::new(422, message).with_limit(Limit::ValueSize));
     }
     Ok(path)
 }

@@ -7,6 +7,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::records::produce::RequestKey;
 use trimaran_rest_body::v3::Splitter;
@@ -56,7 +57,7 @@ fn split_objects(body: &[u8]) -> Result<Vec<Bytes>, ApiError> {
             let message = format!(
                 "a request with an Idempotency-Key may have at most {REQUEST_RECORDS_MAX} records"
             );
-            return Err(ApiError::new(413, message));
+            return Err(ApiError::new(413, message).with_limit(Limit::RequestItems));
         }
         objects.push(object);
     }

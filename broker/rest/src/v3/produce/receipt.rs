@@ -108,6 +108,10 @@ impl ReceiptBuilder {
 /// that does not match its schema have code 400 in a receipt, but status 422 when they fail a whole body.
 pub(super) fn rejected_record_error(error: &RecordError) -> ApiError {
     let api_error = error.to_api_error(None);
+    // A receipt is part of a successful response, whose errors are not reported otherwise.
+    if let Some(limit) = api_error.body.exceeded_limit() {
+        limit.report(error);
+    }
     match error {
         RecordError::UnknownField { .. } | RecordError::SchemaMismatch { .. } => {
             api_error.with_code(400)

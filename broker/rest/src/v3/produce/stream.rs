@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use http_body_util::BodyExt as _;
 use tokio::sync::mpsc;
 use trimaran_api::ApiError;
+use trimaran_api::limits::Limit;
 use trimaran_broker_ops::{App, ByteShare};
 use trimaran_rest_body::v3::{SplitError, Splitter};
 
@@ -178,6 +179,7 @@ impl StreamInput {
                 Ok(_) => {
                     let message = "queued.max.request.bytes is exhausted by other requests; try again in a \
                          moment";
+                    Limit::RequestMemory.report(message);
                     Some(ApiError::throttled(message))
                 }
                 // Ignore trailers.
@@ -223,7 +225,10 @@ impl StreamInput {
 
 pub(super) fn split_error_to_api_error(error: SplitError) -> ApiError {
     let code = match error {
-        SplitError::TooLong { .. } => 413,
+        SplitError::TooLong { .. } => {
+            Limit::RequestSize.report(error);
+            413
+        }
         SplitError::NoObject { .. } | SplitError::Truncated => 400,
     };
     ApiError::new(code, error.to_string())

@@ -273,7 +273,7 @@ impl Owner {
                      retention or delete records");
             } else {
                 tracing::error!(partition = %self.context.name, %cause, "appends fail because a system resource is exhausted; if there are too many \
-                     open files, raise the limit (ulimit -n)");
+                     open files, raise their limit");
             }
             self.publish();
             self.context.dir.retention.report_disk_full();
