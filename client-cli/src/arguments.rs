@@ -34,6 +34,7 @@ use crate::quota::QuotaArguments;
 use crate::reassign::ReassignArguments;
 use crate::rebalance::RebalanceArguments;
 use crate::schema::SchemaCommand;
+use crate::support_bundle::SupportBundleArguments;
 use crate::token::TokenArguments;
 use crate::top::TopArguments;
 use crate::topic::TopicCommand;
@@ -106,6 +107,8 @@ pub(crate) enum Command {
     Config(ConfigCommand),
     /// Show or change the log levels of a node while it runs.
     LogLevel(LogLevelArguments),
+    /// Write the health, metadata, settings, metrics and logs of all nodes into one archive.
+    SupportBundle(SupportBundleArguments),
     /// Create, list, describe, change, delete and restore topics.
     #[command(subcommand)]
     Topic(TopicCommand),

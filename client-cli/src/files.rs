@@ -40,7 +40,8 @@ pub(crate) fn read_value_from(input: impl Read) -> io::Result<String> {
 /// Creates or replaces a file atomically, so that a reader sees either the old or the new text.
 pub(crate) fn replace(path: &Path, text: &str, readers: Readers) -> Result {
     let temporary = temporary_path(path);
-    let written = write_new(&temporary, text, readers).and_then(|()| fs::rename(&temporary, path));
+    let written =
+        write_new(&temporary, text.as_bytes(), readers).and_then(|()| fs::rename(&temporary, path));
     if written.is_err() {
         // The temporary file may not have been created.
         let _ = fs::remove_file(&temporary);
@@ -50,10 +51,15 @@ pub(crate) fn replace(path: &Path, text: &str, readers: Readers) -> Result {
 
 /// Creates a file, and fails if it exists.
 pub(crate) fn create(path: &Path, text: &str, readers: Readers) -> Result {
-    write_new(path, text, readers).map_err(|error| write_failure(path, &error))
+    create_binary(path, text.as_bytes(), readers)
 }
 
-fn write_new(path: &Path, text: &str, readers: Readers) -> io::Result<()> {
+/// Creates a file that need not hold text, and fails if it exists.
+pub(crate) fn create_binary(path: &Path, bytes: &[u8], readers: Readers) -> Result {
+    write_new(path, bytes, readers).map_err(|error| write_failure(path, &error))
+}
+
+fn write_new(path: &Path, bytes: &[u8], readers: Readers) -> io::Result<()> {
     if let Some(directory) = path.parent() {
         fs::create_dir_all(directory)?;
     }
@@ -63,8 +69,9 @@ fn write_new(path: &Path, text: &str, readers: Readers) -> io::Result<()> {
     };
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(mode).open(path)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+    // A truncated file could be taken for a complete one.
+    written.inspect_err(|_| drop(fs::remove_file(path)))
 }
 
 fn temporary_path(path: &Path) -> PathBuf {

@@ -21,6 +21,7 @@ const TASKS: [(&str, &[&str]); 7] = [
             "metadata",
             "log",
             "log-level",
+            "support-bundle",
         ],
     ),
     (
@@ -58,7 +59,7 @@ pub(crate) fn command_line() -> Command {
         for name in names {
             let about = root.find_subcommand(name).and_then(Command::get_about);
             let about = about.cloned().unwrap_or_default();
-            template += &format!("  {literal}{name:<11}{literal:#}  {about}\n");
+            template += &format!("  {literal}{name:<14}{literal:#}  {about}\n");
         }
     }
     template += &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}");

@@ -50,6 +50,7 @@ mod record_json;
 mod schema;
 mod scripts;
 mod steps;
+mod support_bundle;
 mod token;
 mod top;
 mod topic;
@@ -113,6 +114,9 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Quota(quota) => quota.run(options, printer).await,
             Command::Top(top) => top.run(&options.connect()?, printer).await,
             Command::LogLevel(level) => level.run(&options.connect()?, printer).await,
+            Command::SupportBundle(bundle) => {
+                Box::pin(bundle.run(&options.connect()?, printer)).await
+            }
             Command::Whoami => whoami::run(&options.connect()?, printer).await,
             Command::Clients(clients) => clients.run(&options.connect()?, printer).await,
             Command::Quorum(quorum) => quorum.run(&options.connect()?, printer).await,

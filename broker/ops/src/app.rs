@@ -7,6 +7,7 @@ use trimaran_metadata::MetadataVersion;
 use trimaran_security::tokens::TokenId;
 use trimaran_types::KafkaError;
 
+use crate::diagnosis::support::{SupportConfig, SupportOps};
 use crate::memory::MemoryBudgets;
 use crate::readiness::Readiness;
 use crate::security::authentication::{LoginContext, LoginError};
@@ -22,6 +23,8 @@ pub struct App {
     pub readiness: Arc<Readiness>,
     /// The operations on this broker's problems and metrics.
     pub status: Arc<StatusOps>,
+    /// The reports of all nodes, for a support bundle.
+    pub support: SupportOps,
     /// The memory budgets of requests and responses.
     pub memory: Arc<MemoryBudgets>,
     /// What the listeners need to verify logins.
@@ -45,11 +48,19 @@ impl App {
             Arc::clone(&memory.responses),
             move || not_ready_error(&state, mode).into(),
         );
+        let status = Arc::new(StatusOps::new(
+            Arc::clone(&readiness),
+            Arc::clone(&security),
+        ));
         Self {
-            status: Arc::new(StatusOps::new(
-                Arc::clone(&readiness),
-                Arc::clone(&security),
-            )),
+            support: SupportOps {
+                status: Arc::clone(&status),
+                readiness: Arc::clone(&readiness),
+                security: Arc::clone(&security),
+                config: OnceLock::new(),
+                started: OnceLock::new(),
+            },
+            status,
             memory,
             peer_server,
             logins: LoginContext::new(Arc::clone(&readiness), Arc::clone(&security)),
@@ -71,6 +82,8 @@ impl App {
             if self.security.mode() == AuthorizerMode::Enforce {
                 parts.groups.enforce_acls(&self.security.policy);
             }
+            self.readiness
+                .enable_stop_probe(parts.broker_id, Arc::clone(&parts.controllers));
             let replicas = Arc::clone(parts.router.local());
             // The peer server starts first, because it checks the caller's cluster id for the operations too.
             self.peer_server.start(LocalBroker {
@@ -80,7 +93,15 @@ impl App {
                 partitions: Arc::clone(&replicas),
                 codecs: parts.codecs.clone(),
             });
+            self.support.configure(SupportConfig {
+                broker_id: parts.broker_id,
+                file_settings: parts.file_settings.clone(),
+                default_settings: parts.default_settings.clone(),
+                controllers: Arc::clone(&parts.controllers),
+            });
             let ops = Ops::new(parts, &self.security, &self.memory, &self.status);
+            let diagnosis = Arc::clone(&ops.diagnosis);
+            self.support.started.get_or_init(|| diagnosis);
             self.logins.start(Arc::clone(&ops.metadata));
             self.status.start(StatusSources {
                 authorizer: Arc::clone(&ops.authorizer),

@@ -1,4 +1,4 @@
-//! The routes for deleted topics, hanging transactions, log levels and log directories.
+//! The routes for deleted topics, hanging transactions, log levels, log directories and support bundles.
 
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -9,13 +9,13 @@ use trimaran_api::rest::transactions::EndHangingTransaction;
 use trimaran_api::{ApiError, paths};
 use trimaran_broker_ops::Ops;
 use trimaran_broker_ops::cluster::NodeId;
-use trimaran_types::{BrokerId, ControllerId};
+use trimaran_types::BrokerId;
 
 use crate::cluster_changes::json_response;
 use crate::openapi::DocumentedRoutes;
 use crate::params::{PathParams, QueryArgs, bad_request, topic_name};
 use crate::v3::strict_body::{OptionalStrictBody, StrictBody};
-use crate::{Caller, HttpResult};
+use crate::{Caller, HttpResult, support};
 
 pub(super) fn routes() -> DocumentedRoutes {
     DocumentedRoutes::new()
@@ -25,6 +25,8 @@ pub(super) fn routes() -> DocumentedRoutes {
         .route(paths::END_HANGING_TRANSACTION, post(end_transaction))
         .route(paths::LOG_LEVELS, get(log_levels).post(change_log_levels))
         .route(paths::LOG_DIRS, get(log_dirs).post(move_replica))
+        .route(paths::SUPPORT_NODES, get(support::nodes))
+        .route(paths::SUPPORT_REPORT, get(support::report))
 }
 
 async fn deleted_topics(Caller { ops, context, .. }: Caller) -> HttpResult {
@@ -106,14 +108,5 @@ fn node(ops: &Ops, query: &QueryArgs) -> Result<NodeId, ApiError> {
     let Some(name) = query.text("node") else {
         return Ok(NodeId::Broker(ops.metadata.broker_id()));
     };
-    let node = match name.split_once('-') {
-        Some(("broker", id)) => id.parse().ok().map(BrokerId).map(NodeId::Broker),
-        Some(("controller", id)) => id.parse().ok().map(ControllerId).map(NodeId::Controller),
-        _ => None,
-    };
-    node.ok_or_else(|| {
-        bad_request(format!(
-            "'{name:.64}' is not a node; expected a name such as broker-1 or controller-2"
-        ))
-    })
+    name.parse::<NodeId>().map_err(bad_request)
 }

@@ -15,6 +15,7 @@ use trimaran_broker_cluster::session::{
     BrokerIdentity, DamageReport, LeaderLease, Session, SessionIntent, SessionStart, SessionState,
     register,
 };
+use trimaran_broker_ops::diagnosis::support::SupportConfig;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
 use trimaran_broker_rest::inter_node::NodeLinks;
 use trimaran_commit_log::{Disk, LogDir, TAILS_BYTES_DEFAULT};
@@ -112,6 +113,8 @@ pub(super) async fn join(
         offline_directories: reported,
         damage: damage_reported,
         config: config.session.clone(),
+        disks: Arc::clone(&locked_dirs.disks),
+        allows_bypass: config.replication.detects_stragglers,
         lag_time_max: config.replication.lag_time_max,
         stop: stop.clone(),
     });
@@ -187,6 +190,17 @@ fn session_client(controllers: &Arc<ControllerClient>, links: &NodeLinks) -> Arc
             .following_active()
             .share_active_controller_with(Arc::clone(controllers)),
     )
+}
+
+/// Returns what a broker needs to serve a support bundle while it cannot join the cluster.
+pub(super) fn support_config(config: &BrokerConfig, links: &NodeLinks) -> SupportConfig {
+    let connector = connector(links, NodeRole::Controller);
+    SupportConfig {
+        broker_id: config.broker_id,
+        file_settings: config.explicit_settings.clone(),
+        default_settings: config.defaults.clone(),
+        controllers: Arc::new(ControllerClient::new(connector, config.controllers.clone())),
+    }
 }
 
 /// Fails the readiness check once the quorum has adopted a different metadata history.

@@ -116,6 +116,12 @@ impl Connection {
         })
     }
 
+    /// Returns one connection for each server, in the order of [`Connection::addresses`].
+    pub(crate) fn to_each_server(&self) -> impl Iterator<Item = Self> {
+        let addresses = self.addresses().iter();
+        addresses.map(|address| self.with_addresses(vec![address.clone()]))
+    }
+
     fn with_addresses(&self, addresses: Vec<ServerAddress>) -> Self {
         Self {
             servers: self.servers.with_addresses(addresses),

@@ -1,5 +1,6 @@
 //! [`ControllerConfig`]: every setting of a controller, with its default and its bounds.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -87,6 +88,8 @@ pub struct ControllerConfig {
     /// Whether the process also runs a broker. The controller then waits instead of exiting if its
     /// disk was replaced.
     pub shares_process: bool,
+    /// The configured or default value of each setting. Sensitive values are placeholders.
+    pub effective_settings: BTreeMap<String, String>,
 }
 
 impl ControllerConfig {
@@ -116,7 +119,7 @@ impl ControllerConfig {
             50,
             300_000,
         )?;
-        let config = Self {
+        let mut config = Self {
             node_id,
             voters,
             dynamic_quorum: None,
@@ -156,14 +159,11 @@ impl ControllerConfig {
                 0,
                 10_000_000,
             )?,
-            feed_cache_bytes_max: settings.bounded(
-                "metadata.feed.cache.bytes",
-                Resources::detect().budget(32 * 1024 * 1024, 1024 * 1024),
-                64 * 1024,
-                1024 * 1024 * 1024,
-            )?,
+            feed_cache_bytes_max: feed_cache_bytes(&settings)?,
+            // This field is last, because reading a setting records its default.
+            effective_settings: settings.defaults(),
         };
-        settings.finish()?;
+        config.effective_settings.extend(settings.finish()?);
         config.check()?;
         Ok(config)
     }
@@ -187,6 +187,11 @@ impl ControllerConfig {
     pub fn own_address(&self) -> &str {
         own_address(self.node_id, &self.voters).unwrap_or_default()
     }
+}
+
+fn feed_cache_bytes(settings: &Settings) -> Result<usize, ConfigError> {
+    let default = Resources::detect().budget(32 << 20, 1 << 20);
+    settings.bounded("metadata.feed.cache.bytes", default, 64 << 10, 1 << 30)
 }
 
 fn cluster_id(settings: &Settings) -> Result<Option<ClusterId>, ConfigError> {

@@ -19,8 +19,8 @@ use super::access::{self, Rule};
 use super::app::App;
 use super::codec::{HttpError, decode_body};
 use super::{
-    brokers, features, groups, identity, metadata, mirrors, partitions, quorum, raft, remote,
-    schemas, security, status, topics,
+    brokers, can_stop, features, groups, identity, metadata, mirrors, partitions, quorum, raft,
+    remote, schemas, security, status, support, topics,
 };
 use crate::config::{broker_name, controller_name};
 
@@ -44,6 +44,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
         (paths::CLUSTER, get(status::cluster), View),
         (paths::QUORUM, get(quorum::status), View),
         (paths::BROKERS, get(brokers::list), View),
+        (paths::CAN_STOP, get(can_stop::check), View),
         (paths::TOPICS, get(topics::list), View),
         (paths::TOPIC, get(topics::describe), View),
         (paths::REBALANCE, post(partitions::plan), View),
@@ -53,6 +54,8 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
         (paths::METADATA_SNAPSHOT, get(metadata::snapshot), View),
         (paths::METADATA_TREE, get(metadata::tree), View),
         (paths::METADATA_GET, get(metadata::subtree), View),
+        (paths::SUPPORT_NODES, get(support::nodes), View),
+        (paths::SUPPORT_REPORT, get(support::report), View),
 
         (paths::QUORUM_TRANSFER, post(quorum::transfer), Change),
         (paths::QUORUM_ADD, post(quorum::add), Change),

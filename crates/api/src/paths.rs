@@ -123,6 +123,8 @@ pub const FILE_SETTINGS: &str = "/v1/file-settings";
 pub const DIAGNOSIS_QUORUM: &str = "/v1/diagnosis/quorum";
 /// `POST` returns the controllers' views to a broker that cannot reach an active controller itself.
 pub const DIAGNOSIS_VIEWS: &str = "/v1/diagnosis/views";
+/// `GET`: the brokers that are fenced in the metadata of the responding broker.
+pub const FENCED_BROKERS: &str = "/v1/reports/fenced-brokers";
 
 /// `POST` reports what a mirror of a cluster would copy.
 pub const MIRROR_CHECK: &str = "/v1/mirror-check";
@@ -166,6 +168,8 @@ pub const MIRROR_REPORT: &str = "/v1/reports/mirrors";
 
 /// `GET` returns the health of the cluster. The client listener serves it.
 pub const HEALTH: &str = "/v1/health";
+/// `GET`: whether the brokers and controllers that the query names can stop together now.
+pub const CAN_STOP: &str = "/v1/can-stop";
 /// `GET` explains the state of the quorum.
 pub const EXPLAIN_QUORUM: &str = "/v1/explain/quorum";
 /// `GET` explains the state of a broker.
@@ -194,6 +198,10 @@ pub const DELETED_TOPICS: &str = "/v1/deleted-topics";
 pub const DELETED_TOPIC: &str = "/v1/deleted-topics/{topic}";
 /// Restores a deleted topic.
 pub const UNDELETE_TOPIC: &str = "/v1/deleted-topics/{topic}/undelete";
+/// `GET` lists the nodes whose reports a broker or a controller can collect.
+pub const SUPPORT_NODES: &str = "/v1/support/nodes";
+/// `GET` returns one report of any node. On the inter-node listener, it returns the broker's own.
+pub const SUPPORT_REPORT: &str = "/v1/support/report";
 /// The log levels of a node.
 pub const LOG_LEVELS: &str = "/v1/log-levels";
 /// A broker's log directories. `POST` moves a replica between them.

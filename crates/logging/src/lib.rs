@@ -1,4 +1,4 @@
-//! The rate limit on log lines and the audit log, shared by the broker and the controller.
+//! The rate limit on log lines, the buffer of recent lines and the audit log, shared by the broker and the controller.
 //!
 //! A failure that repeats must not fill the disk or hide other lines. Each log statement has a quota
 //! (`quota`), and a summary reports how many of its lines were suppressed. `debug` and `trace` lines are never
@@ -8,6 +8,7 @@ mod audit;
 pub mod levels;
 mod panics;
 mod quota;
+mod recent;
 
 use std::fmt::{Debug, Write as _};
 use std::sync::Arc;
@@ -24,6 +25,8 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 pub use audit::{AuditDestination, AuditLog};
 pub use panics::describe_panics;
 use quota::{Quotas, Summary};
+use recent::RecentLines;
+pub use recent::recent_lines;
 
 /// The target of the summaries, which are exempt from the limit.
 const SUMMARY_TARGET: &str = "trimaran_logging";
@@ -47,6 +50,7 @@ pub fn with_summaries(filter: EnvFilter) -> EnvFilter {
 /// The process already has a subscriber.
 pub fn init(subscriber: impl Subscriber + Send + Sync, observer: fn(&Event<'_>)) {
     panics::install_hook();
+    let subscriber = subscriber.with(RecentLines);
     let limit = RateLimit::new(observer);
     let reporter = limit.clone();
     let thread = std::thread::Builder::new().name("log-summaries".to_owned());

@@ -16,6 +16,7 @@ use trimaran_tests::cluster::{
 use trimaran_tests::until;
 
 use crate::access::secrets::search::Secrets;
+use crate::scenarios::support_bundle::Bundle;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const BROKER: NodeName = NodeName::Broker(1);
@@ -59,6 +60,9 @@ async fn run(source: &mut Cluster, standby: &mut Cluster) -> Result<()> {
     .await?;
     Box::pin(reject_invalid_options(&cli, source, standby)).await?;
     Box::pin(create(&cli, source, standby)).await?;
+    let bundle = Bundle::collect(standby, BROKER).await?;
+    bundle.expect("metadata.json", &source.bootstrap_servers())?;
+    cli.check_for_secrets(&bundle.files.into_values().collect::<String>())?;
     Box::pin(promote(&cli, source, standby)).await?;
     Box::pin(fail_over_and_reverse(&cli, source, standby)).await?;
     Box::pin(switch_back(&cli, source, standby)).await?;

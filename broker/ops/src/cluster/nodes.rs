@@ -3,29 +3,21 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::rest::nodes::{LogDirList, LogLevelChanges, LogLevels, MoveReplicaRequest};
 use trimaran_api::rpc::{BufferedResponse, CallError, Request};
+pub use trimaran_api::support::NodeId;
 use trimaran_logging::levels;
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::{BrokerId, ControllerId, KafkaError};
+use trimaran_types::{BrokerId, KafkaError};
 
 use super::ClusterOps;
 use crate::controllers::decode_view;
 use crate::{OpError, OpResult, Reason, RequestContext};
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A broker or a controller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum NodeId {
-    Broker(BrokerId),
-    Controller(ControllerId),
-}
 
 /// Changes the log levels of this process for a caller that has the permission, and returns all
 /// levels.

@@ -22,6 +22,7 @@ use crate::{OpError, OpResult, Reason};
 pub use alter::{SettingEdit, SettingOperation};
 pub use describe::InheritedFrom;
 pub use values::UNLIMITED;
+pub(crate) use values::describe_broker;
 
 /// The operations on dynamic settings.
 #[derive(Debug, Clone)]

@@ -82,7 +82,7 @@ fn synonym(name: &str, value: Option<&str>, source: ConfigSource) -> ConfigSynon
 
 /// Describes every setting of a broker, sorted by name. `file` holds the values from its
 /// configuration file and `defaults` the defaults of broker-only settings.
-pub(super) fn describe_broker(
+pub(crate) fn describe_broker(
     image: &MetadataImage,
     broker: BrokerId,
     file: &BTreeMap<String, String>,

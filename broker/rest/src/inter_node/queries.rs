@@ -8,7 +8,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use trimaran_api::controller::{ClusterStatus, LoadReport, PartitionSize};
 use trimaran_api::paths;
-use trimaran_api::replica::ReplicaSize;
+use trimaran_api::replica::{FencedBrokers, ReplicaSize};
 use trimaran_api::rest::clients::ClientList;
 use trimaran_api::rest::nodes::{LogDirList, LogLevelChanges, LogLevels, MoveReplicaRequest};
 use trimaran_broker_ops::cluster::change_local_log_levels;
@@ -36,6 +36,8 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route(paths::LOAD_REPORT, get(load_report))
         .route(paths::LOG_LEVELS, get(log_levels).post(change_log_levels))
         .route(paths::LOG_DIRS, get(log_dirs).post(move_replica))
+        .route(paths::SUPPORT_REPORT, get(crate::support::local_report))
+        .route(paths::FENCED_BROKERS, get(fenced_brokers))
         .route(paths::DIAGNOSIS_QUORUM, post(reaches_quorum))
         .route(paths::DIAGNOSIS_VIEWS, post(controller_views))
 }
@@ -63,6 +65,11 @@ async fn largest_replicas(StartedOps(ops): StartedOps) -> Json<Vec<PartitionSize
 /// Returns this broker's static settings by name, as written in its configuration file.
 async fn file_settings(StartedOps(ops): StartedOps) -> Json<BTreeMap<String, String>> {
     Json(ops.settings.local_file_settings())
+}
+
+/// Returns the brokers that are fenced in this broker's metadata.
+async fn fenced_brokers(StartedOps(ops): StartedOps) -> Json<FencedBrokers> {
+    Json(ops.diagnosis.fenced_brokers())
 }
 
 /// Lists this broker's clients.

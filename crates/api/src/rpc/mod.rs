@@ -7,6 +7,7 @@ mod buffered;
 mod error;
 mod request;
 pub(crate) mod response;
+pub mod support;
 
 pub use buffered::BufferedResponse;
 pub use error::CallError;

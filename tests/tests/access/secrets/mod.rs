@@ -1,9 +1,11 @@
 //! No log, error, metric or response of a run contains a secret of that run.
 //!
 //! `clients`, `scoped_tokens` and `programs` use the secrets in valid and invalid ways, `views` reads
-//! everything that the nodes show, and `search` looks through the collected output. A planted value,
-//! which is used where no secret belongs, must be found in every kind of output.
+//! everything that the nodes show, `bundle` unpacks a support bundle, and `search` looks through the
+//! collected output. A planted value, which is used where no secret belongs,
+//! must be found in every kind of output.
 
+mod bundle;
 mod clients;
 mod programs;
 mod scoped_tokens;
@@ -38,6 +40,7 @@ enum Source {
     KafkaResponse,
     CommandLine,
     StartUp,
+    SupportBundle,
 }
 
 /// The secrets of a run and its output.
@@ -142,6 +145,7 @@ fn no_output_of_a_run_contains_a_secret() -> Result<()> {
         damage_keystore(cluster).await?;
         views::read_everything(cluster, &mut run).await?;
         views::check_that_brokers_receive_credentials(cluster, &run).await?;
+        Box::pin(bundle::search_bundle(cluster, &mut run)).await?;
 
         cluster.stop_all().await?;
         for name in cluster.names() {

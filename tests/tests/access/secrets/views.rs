@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
+use trimaran_api::support::ReportKind;
 use trimaran_api::{headers, paths};
 use trimaran_security::users::ScramMechanism;
 use trimaran_tests::client::Login;
@@ -79,6 +80,8 @@ async fn client_paths(cluster: &Cluster, cluster_id: &str, planted: &str) -> Res
         ),
         "/topics/__consumer_offsets/partitions/0/records?offset=0".to_owned(),
     ];
+    let files = ReportKind::ALL.map(ReportKind::file_name);
+    filled.extend(files.map(|file| format!("{}?file={file}", paths::SUPPORT_REPORT)));
     let user = format!("users/{SCRAM_USER}/SCRAM-SHA-256");
     let parameters: [(&str, &[&str]); 8] = [
         ("{cluster}", &[cluster_id]),

@@ -1,4 +1,5 @@
-//! Describes the routes for deleted topics, hanging transactions, log levels and log directories.
+//! Describes the routes for deleted topics, hanging transactions, log levels, log directories and
+//! support bundles.
 
 use axum::http::Method;
 use serde_json::json;
@@ -6,12 +7,13 @@ use trimaran_api::controller::{DeletedTopics, RestoredTopic, UndeleteTopicReques
 use trimaran_api::paths;
 use trimaran_api::rest::nodes::{LogDirList, LogLevelChanges, LogLevels, MoveReplicaRequest};
 use trimaran_api::rest::transactions::{EndHangingTransaction, EndedTransaction};
+use trimaran_api::support::{KnownNodes, ReportKind};
 
 use super::{ApiGroup, JSON, Operation};
 
 static MAINTENANCE: ApiGroup = ApiGroup {
     name: "maintenance",
-    description: "Deleted topics, hanging transactions, and the log levels and log directories of single nodes.",
+    description: "Deleted topics, hanging transactions, and the log levels, log directories and support reports of single nodes.",
     media: &[JSON],
     error_media: &[JSON],
     error_statuses: &[400, 404, 409, 500, 503],
@@ -20,13 +22,7 @@ static MAINTENANCE: ApiGroup = ApiGroup {
 pub(super) fn operations() -> Vec<Operation> {
     let operation = |method, path, summary| Operation::new(&MAINTENANCE, method, path, summary);
     let log_levels = |method, summary| {
-        operation(method, paths::LOG_LEVELS, summary)
-            .query(
-                "node",
-                json!({ "type": "string", "pattern": "^(broker|controller)-[0-9]+$" }),
-                "The node. The default is the broker that receives the request.",
-            )
-            .response::<LogLevels>(200)
+        with_node(operation(method, paths::LOG_LEVELS, summary)).response::<LogLevels>(200)
     };
     vec![
         operation(
@@ -77,5 +73,35 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .body::<MoveReplicaRequest>(json!({ "topic": "orders", "partition": 0, "path": "/data/2" }))
         .empty_response(204),
+        operation(
+            Method::GET,
+            paths::SUPPORT_NODES,
+            "The nodes of a support bundle",
+        )
+        .response::<KnownNodes>(200),
+        support_report(),
     ]
+}
+
+fn support_report() -> Operation {
+    let summary = "One file of a node for a support bundle";
+    let operation = Operation::new(&MAINTENANCE, Method::GET, paths::SUPPORT_REPORT, summary);
+    let names = ReportKind::ALL.map(ReportKind::file_name);
+    with_node(operation)
+        .text("To share the files, use `trimaran support-bundle`, which redacts them further.")
+        .query(
+            "file",
+            json!({ "type": "string", "enum": names }),
+            "The file.",
+        )
+        .required(&["file"])
+        .response_as::<String>(200, &["text/plain"])
+}
+
+fn with_node(operation: Operation) -> Operation {
+    operation.query(
+        "node",
+        json!({ "type": "string", "pattern": "^(broker|controller)-[0-9]+$" }),
+        "The node. The default is the broker that receives the request.",
+    )
 }
