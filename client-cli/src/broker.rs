@@ -1,5 +1,6 @@
-//! `trimaran broker`: lists, drains and unregisters brokers.
+//! `trimaran broker`: lists, drains and unregisters brokers, and checks whether nodes can stop.
 
+mod can_stop;
 mod drain;
 mod log_dirs;
 
@@ -22,6 +23,8 @@ pub(crate) enum BrokerCommand {
     /// List every registered broker with its state and the reason for it.
     #[command(visible_alias = "ls")]
     List,
+    /// Check whether brokers and controllers can stop without harm to partitions or the quorum.
+    CanStop(can_stop::CanStopArguments),
     /// Move all replicas off a broker and stop assigning new ones, so that it can be removed.
     Drain {
         /// The broker's id.
@@ -76,6 +79,7 @@ impl BrokerCommand {
                     )
                 })
             }
+            Self::CanStop(arguments) => arguments.run(connection, printer).await,
             Self::Dirs(dirs) => dirs.run(connection, printer).await,
             Self::Move(arguments) => arguments.run(connection, printer).await,
             Self::Remove { broker } => {

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
 use trimaran_server::{HEALTH_SOCKET_VARIABLE, NodeConfig, Sources};
 
 use crate::key_and_value;
+
+const CAN_STOP_INTERVAL: Duration = Duration::from_millis(500);
 
 const AFTER_HELP: &str = "Without any configuration, one node serves Kafka clients at localhost:9092 and \
      HTTP at localhost:8082,\nand stores its data in ./trimaran-data.\n\nSettings come from the file, \
@@ -47,6 +50,15 @@ struct Arguments {
     /// The Unix socket at which the server answers 'trimaran-server health'.
     #[arg(long, value_name = "PATH", env = HEALTH_SOCKET_VARIABLE)]
     health_socket: Option<PathBuf>,
+    /// Waits until the server that runs with this --health-socket can stop, and exits with status 0,
+    /// or with 1 after SECONDS. It does not wait because of harm that is unavoidable.
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        requires = "health_socket",
+        conflicts_with = "check_config"
+    )]
+    can_stop: Option<u64>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -63,6 +75,9 @@ pub(crate) fn main() -> ExitCode {
     let arguments = Arguments::parse();
     if let Some(Command::Health { socket }) = &arguments.command {
         return print_health(socket);
+    }
+    if let (Some(seconds), Some(socket)) = (arguments.can_stop, &arguments.health_socket) {
+        return wait_until_stoppable(socket, Duration::from_secs(seconds));
     }
     match start(arguments) {
         Ok(()) => ExitCode::SUCCESS,
@@ -112,4 +127,22 @@ fn print_health(socket: &Path) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn wait_until_stoppable(socket: &Path, timeout: Duration) -> ExitCode {
+    let started = Instant::now();
+    let mut printed = String::new();
+    while let Err(reason) = trimaran_server::query_can_stop(socket) {
+        if started.elapsed() >= timeout {
+            println!("cannot stop: {reason}");
+            return ExitCode::FAILURE;
+        }
+        if reason != printed {
+            println!("waiting: {reason}");
+            printed = reason;
+        }
+        std::thread::sleep(CAN_STOP_INTERVAL);
+    }
+    println!("can stop: no partition and no quorum would gain from waiting");
+    ExitCode::SUCCESS
 }

@@ -113,10 +113,13 @@ async fn readyz(
     let Query(query) = Query::<Vec<_>>::try_from_uri(request.uri()).unwrap_or_default();
     let probe = Probe::from_query(&query)?;
     let identity = request.extensions().get::<Identity>();
-    let report = match identity.is_some_and(Identity::lacks_login) {
+    let mut report = match identity.is_some_and(Identity::lacks_login) {
         true => app.status.readiness_report_without_details(probe),
         false => app.status.readiness_report_for(&context, probe),
     };
+    if probe == Probe::Stop {
+        report.reasons = app.readiness.stop_reasons().await;
+    }
     let status = if report.is_ready() {
         StatusCode::OK
     } else {

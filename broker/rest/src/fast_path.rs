@@ -21,6 +21,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use tower::Service as TowerService;
+use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{headers, paths};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::security::ListenerSecurity;
@@ -30,7 +31,7 @@ use trimaran_security::tokens::TokenId;
 use super::authentication::{Authenticator, Identity, abort_stream_at, is_open};
 use super::content_type::set_v2_error_content_type;
 use super::memory::{self, ResponseKind};
-use super::{RestCompat, console, native, request_body, scoped_tokens, usage, v2};
+use super::{RestCompat, console, native, release, request_body, scoped_tokens, usage, v2};
 use crate::content_type::accepted_format;
 use crate::metrics::RequestTimer;
 
@@ -41,6 +42,8 @@ pub(super) const TOPIC: &str = "/topics/{topic}";
 const UNAUTHENTICATED: &str = "unauthenticated";
 /// The route under which requests of clients that are over a quota are counted.
 const THROTTLED: &str = "throttled";
+/// The route under which requests are counted that arrive while the broker releases its clients.
+const RELEASED: &str = "released";
 
 type ResponseFuture = BoxFuture<'static, Result<Response, Infallible>>;
 
@@ -155,6 +158,15 @@ impl ClientRoutes {
 
     /// Passes a request to its handler. A streamed response ends at `expires_at`.
     fn route(&mut self, request: Request<Body>, expires_at: Option<Instant>) -> ResponseFuture {
+        if let Some(reason) = self.listener.app.readiness.release_reason()
+            && release::applies_to(&request)
+        {
+            let (head, body) = request.into_parts();
+            request_body::discard(body);
+            let response = release::rejection(reason, WriteOutcome::NothingWritten);
+            RequestTimer::start(&head).finish(&self.listener.app, RELEASED, &response);
+            return Box::pin(std::future::ready(Ok(response)));
+        }
         let listener = Arc::clone(&self.listener);
         let principal = request
             .extensions()
@@ -165,6 +177,7 @@ impl ClientRoutes {
         if self.is_fast_path(&request) {
             return Box::pin(async move {
                 let response = pin!(produce(&listener, request));
+                let response = pin!(release::serve(&listener.app.readiness, response));
                 Ok(memory::serve(&listener.app, principal, ResponseKind::Outcome, response).await)
             });
         }
@@ -173,6 +186,7 @@ impl ClientRoutes {
         {
             return Box::pin(async move {
                 let response = pin!(post(&listener.app, request));
+                let response = pin!(release::serve(&listener.app.readiness, response));
                 Ok(memory::serve(&listener.app, principal, ResponseKind::Outcome, response).await)
             });
         }
@@ -181,9 +195,15 @@ impl ClientRoutes {
             _ if request.method().is_safe() => ResponseKind::Repeatable,
             _ => ResponseKind::Outcome,
         };
+        let ends_on_release = release::applies_to(&request);
         let response = self.router.call(request).map(|Ok(response)| response);
         Box::pin(async move {
-            let response = memory::serve(&listener.app, principal, kind, response).await;
+            let response = pin!(memory::serve(&listener.app, principal, kind, response));
+            let response = if ends_on_release {
+                release::serve(&listener.app.readiness, response).await
+            } else {
+                response.await
+            };
             Ok(match expires_at {
                 Some(expires_at) => response.map(|body| abort_stream_at(expires_at, body)),
                 None => response,

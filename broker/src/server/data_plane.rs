@@ -73,6 +73,7 @@ pub(super) async fn open(
             broker_id: config.broker_id,
             log: config.logs.log_defaults(),
         }),
+        disks: Arc::clone(&member.locked_dirs.disks),
         failures: Arc::default(),
         follower_reads: Arc::default(),
     };
@@ -135,7 +136,7 @@ pub(super) fn open_store(remote: &RemoteConfig) -> Result<Arc<dyn Store>, Fatal>
     Ok(Arc::new(client))
 }
 
-fn start_directories(LogDirs { dirs, unusable }: LogDirs) -> Result<DataDirs, Fatal> {
+fn start_directories(LogDirs { dirs, unusable, .. }: LogDirs) -> Result<DataDirs, Fatal> {
     DataDirs::new(dirs, unusable).map_err(|cause| Fatal::System {
         what: "threads for the flushers",
         cause,
@@ -213,7 +214,7 @@ fn watch_catch_up(
     let (broker, image) = (context.broker_id, context.image.clone());
     let readiness = Arc::clone(readiness);
     tasks.run_forever("catch-up", stop, async move {
-        rollout::wait_until_caught_up(broker, image, state, &readiness).await;
+        rollout::watch_blockers(broker, image, state, &readiness).await;
         std::future::pending::<()>().await;
     });
 }

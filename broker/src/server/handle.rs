@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::runtime::{Builder, Runtime};
 use tokio_util::sync::CancellationToken;
 use trimaran_broker_ops::readiness::Readiness;
@@ -23,6 +23,11 @@ impl ReadinessProbe {
     /// Returns the reasons why the broker is not ready. The list is empty if it is ready.
     pub fn reasons(&self) -> Vec<String> {
         self.0.reasons()
+    }
+
+    /// Returns the reasons why the node should not stop now, as `/readyz?probe=stop` does.
+    pub fn stop_reasons(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(self.0.stop_reasons())
     }
 
     pub(super) fn readiness(&self) -> Arc<Readiness> {

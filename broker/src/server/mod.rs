@@ -15,6 +15,7 @@
 //! - `topic_defaults` writes the configured defaults of topics to the cluster metadata.
 //! - `data_plane` opens the logs and starts replication.
 //! - `observations` connects the running components to the metrics.
+//! - `isolation` detects that the broker is cut off from the cluster.
 //! - `controlled_shutdown` hands over the leaderships.
 //!
 //! `handle` is the interface for the programs that run a broker. `config` reads the settings,
@@ -28,6 +29,7 @@ mod data_plane;
 mod directory;
 mod fatal;
 mod handle;
+mod isolation;
 mod listeners;
 pub mod logging;
 mod membership;

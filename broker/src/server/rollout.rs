@@ -1,4 +1,4 @@
-//! Watches a starting broker until it has caught up, for `/readyz?probe=rollout`.
+//! Watches a broker until it has caught up after its start or after fencing, for `/readyz?probe=rollout`.
 //!
 //! A task does this instead of the request handler, so that the result does not depend on when the
 //! requests arrive.
@@ -20,20 +20,45 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// the restart of another broker.
 const LEADER_WAIT: Duration = Duration::from_secs(60);
 
-/// Publishes the broker's blockers in `readiness`, and returns once there are none.
-pub(super) async fn wait_until_caught_up(
+/// Waits for the broker to catch up, and again whenever it has been fenced, which removes it from the
+/// ISRs. Returns when the metadata follower has ended.
+pub(super) async fn watch_blockers(
     broker: BrokerId,
-    image: watch::Receiver<Arc<MetadataImage>>,
+    mut image: watch::Receiver<Arc<MetadataImage>>,
     state: watch::Receiver<SessionState>,
     readiness: &Readiness,
 ) {
-    let mut leader_wait = LeaderWait::default();
+    // After a network partition, one image may bring both the fencing and its end.
+    let last_change = |image: &MetadataImage| image.brokers.get(broker).map(|own| own.last_change);
     loop {
+        let checked = wait_until_caught_up(broker, &image, &state, readiness).await;
+        let caught_up_at = last_change(&checked);
+        drop(checked);
+        if image
+            .wait_for(|image| last_change(image) != caught_up_at)
+            .await
+            .is_err()
+        {
+            return;
+        }
+        readiness.set_rollout_blockers(vec![Blocker::stale_metadata()]);
+    }
+}
+
+/// Publishes the broker's blockers in `readiness`, and returns the first image in which there are none.
+async fn wait_until_caught_up(
+    broker: BrokerId,
+    image: &watch::Receiver<Arc<MetadataImage>>,
+    state: &watch::Receiver<SessionState>,
+    readiness: &Readiness,
+) -> Arc<MetadataImage> {
+    let mut leader_wait = LeaderWait::default();
+    let checked = loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let report = readiness.report();
+        let image = Arc::clone(&image.borrow());
         let blockers = if report.is_ready() {
             let epoch = state.borrow().broker_epoch;
-            let image = Arc::clone(&image.borrow());
             find_blockers(broker, epoch, &image, &report)
         } else {
             vec![Blocker::stale_metadata()]
@@ -46,15 +71,16 @@ pub(super) async fn wait_until_caught_up(
                 "reporting this broker as caught up although some of its partitions have no \
                  leader; run `trimaran health` for the cause"
             );
-            break;
+            break image;
         }
         if blockers.is_empty() {
             tracing::info!("all replicas are in sync");
-            break;
+            break image;
         }
         readiness.set_rollout_blockers(blockers);
-    }
+    };
     readiness.set_rollout_blockers(Vec::new());
+    checked
 }
 
 /// Measures how long missing leaders have been the only blocker.

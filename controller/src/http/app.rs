@@ -7,10 +7,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use trimaran_api::ApiError;
-use trimaran_api::problems::Problem;
+use trimaran_api::controller::QuorumStatus;
+use trimaran_api::problems::{Problem, Severity};
 use trimaran_api::rpc::Connector;
+use trimaran_disk_health::DiskJudge;
 use trimaran_metadata::MetadataVersion;
-use trimaran_types::MetadataOffset;
+use trimaran_types::{ControllerId, MetadataOffset};
 
 use super::access::AccessControl;
 use super::page_cache::PageCache;
@@ -18,8 +20,8 @@ use super::rollout::CatchUp;
 use crate::bootstrap::BootstrapState;
 use crate::config::ControllerConfig;
 use crate::proposer::{Proposer, UncleanElections};
-use crate::raft::{RaftNode, SyncTimes};
-use crate::sessions::BrokerSessions;
+use crate::raft::{DiskTimes, RaftNode, quorum_status};
+use crate::sessions::{BrokerSessions, disk_problem};
 
 /// The time that a peer's request waits for a starting node. Rejecting a vote request would cost
 /// the candidate a full election timeout.
@@ -35,6 +37,8 @@ pub(crate) struct App {
     started: Notify,
     catch_up: Arc<CatchUp>,
     feed_pages: PageCache,
+    /// Held during a stop probe, which needs no credentials but causes requests to every node.
+    pub(super) stop_probe: tokio::sync::Mutex<()>,
 }
 
 impl App {
@@ -49,6 +53,7 @@ impl App {
             started: Notify::new(),
             catch_up: Arc::default(),
             feed_pages: PageCache::default(),
+            stop_probe: tokio::sync::Mutex::default(),
         }
     }
 
@@ -118,7 +123,9 @@ pub(crate) struct Node {
     pub(crate) proposer: Proposer,
     pub(crate) sessions: Arc<BrokerSessions>,
     pub(crate) connector: Connector,
-    pub(crate) sync_times: SyncTimes,
+    pub(crate) disk_times: DiskTimes,
+    /// The disks of all voters, while this controller is active.
+    pub(crate) voter_disks: Mutex<DiskJudge<ControllerId>>,
     pub(crate) unclean_elections: UncleanElections,
     /// The metadata version with which the cluster was formed.
     pub(crate) initial_version: MetadataVersion,
@@ -127,6 +134,25 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// Returns this controller's view of the quorum, with the state of the disks and its other findings.
+    pub(crate) fn describe_quorum(&self) -> QuorumStatus {
+        let mut status = quorum_status(&self.raft);
+        status.problems = self.problems.lock().clone();
+        status.disk = Some(self.disk_times.monitor.status());
+        let now = self.raft.clock().now();
+        let judge = self.voter_disks.lock();
+        for voter in &mut status.voters {
+            let noun = format!("controller {}'s metadata directory", voter.controller_id);
+            let disk = judge.disks_of(voter.controller_id).first();
+            if let Some(problem) = disk.and_then(|disk| disk_problem(&noun, disk, now)) {
+                let is_serious = problem.severity > Severity::Note;
+                voter.disk_fault = is_serious.then(|| problem.cause.clone());
+                status.problems.push(problem);
+            }
+        }
+        status
+    }
+
     /// Returns whether this controller is active and its image has the cluster's metadata version.
     /// A new cluster's image is at version 1 until the record of its initial version is applied.
     pub(crate) fn is_active(&self) -> bool {

@@ -10,9 +10,11 @@ const QUOTED_CHARS_MAX: usize = 64;
 pub enum Probe {
     /// Whether the node can serve requests now. This is the default.
     Serving,
-    /// Whether the node has caught up once since its start, so that a rolling update may restart
-    /// the next one. Later failures, such as the loss of the quorum, do not change the result.
+    /// Whether the node has caught up and is in service, so that a rolling update may restart the
+    /// next one. The loss of the quorum does not change the result.
     Rollout,
+    /// Whether the node can stop now without harm that waiting could prevent.
+    Stop,
 }
 
 impl Probe {
@@ -20,6 +22,8 @@ impl Probe {
     pub const PARAMETER: &'static str = "probe";
     /// The value that selects [`Self::Rollout`].
     pub const ROLLOUT: &'static str = "rollout";
+    /// The value that selects [`Self::Stop`].
+    pub const STOP: &'static str = "stop";
 
     /// Reads the probe from the decoded query parameters. Other parameters are ignored.
     ///
@@ -29,14 +33,17 @@ impl Probe {
     pub fn from_query(parameters: &[(String, String)]) -> Result<Self, ApiError> {
         let mut probe = Self::Serving;
         for (_, value) in parameters.iter().filter(|it| it.0 == Self::PARAMETER) {
-            if value != Self::ROLLOUT {
-                let value: String = value.chars().take(QUOTED_CHARS_MAX).collect();
-                let message = format!(
-                    "invalid value '{value}' for 'probe': use probe=rollout, or omit the parameter"
-                );
-                return Err(ApiError::new(40002, message));
-            }
-            probe = Self::Rollout;
+            probe = match value.as_str() {
+                Self::ROLLOUT => Self::Rollout,
+                Self::STOP => Self::Stop,
+                _ => {
+                    let value: String = value.chars().take(QUOTED_CHARS_MAX).collect();
+                    let message = format!(
+                        "invalid value '{value}' for 'probe': use probe=rollout or probe=stop, or omit the parameter"
+                    );
+                    return Err(ApiError::new(40002, message));
+                }
+            };
         }
         Ok(probe)
     }

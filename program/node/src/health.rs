@@ -2,11 +2,12 @@
 //!
 //! A container's health check cannot use `/readyz`: it knows neither the port nor the protocol, which
 //! depend on the configuration. The server writes one line to each connection and reads nothing.
+//! A second socket beside the first answers `trimaran-server --can-stop` in the same way.
 
 use std::io::{self, Read as _};
 use std::os::unix::fs::FileTypeExt as _;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt as _;
@@ -19,6 +20,23 @@ const READY: &str = "ready";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a failed `accept`, which would otherwise be retried in a busy loop.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The question that a socket answers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum SocketKind {
+    Health,
+    CanStop,
+}
+
+impl SocketKind {
+    pub(crate) fn path(self, health_socket: &Path) -> PathBuf {
+        let mut path = health_socket.as_os_str().to_owned();
+        if matches!(self, Self::CanStop) {
+            path.push(".stop");
+        }
+        path.into()
+    }
+}
 
 /// The readiness probes of the roles that this process runs.
 #[derive(Clone)]
@@ -41,6 +59,19 @@ impl Probes {
         let broker = broker.map(|reason| format!("broker: {reason}"));
         controller.chain(broker).collect()
     }
+
+    /// Returns the reasons why the node should not stop now. The probe of either role covers both.
+    async fn stop_reasons(&self) -> Vec<String> {
+        let controller = self.controller.as_ref();
+        match (
+            controller.filter(|probe| !probe.awaits_replacement()),
+            &self.broker,
+        ) {
+            (Some(controller), _) => controller.stop_reasons().await,
+            (None, Some(broker)) => broker.stop_reasons().await,
+            (None, None) => Vec::new(),
+        }
+    }
 }
 
 /// Binds the socket, replacing one that an earlier process left behind.
@@ -52,14 +83,17 @@ pub(crate) fn bind(path: &Path) -> io::Result<UnixListener> {
     UnixListener::bind(path)
 }
 
-/// Answers every connection with the node's readiness.
-pub(crate) async fn serve(listener: UnixListener, probes: Probes) {
+/// Answers every connection with the result of the probe that `kind` selects.
+pub(crate) async fn serve(listener: UnixListener, probes: Probes, kind: SocketKind) {
     loop {
         let Ok((mut stream, _)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let reasons = probes.reasons();
+        let reasons = match kind {
+            SocketKind::Health => probes.reasons(),
+            SocketKind::CanStop => probes.stop_reasons().await,
+        };
         let response = match reasons.is_empty() {
             true => READY.to_owned(),
             false => reasons.join("; "),
@@ -89,6 +123,14 @@ pub fn query_health(socket: &Path) -> Result<(), String> {
             socket.display()
         )),
     }
+}
+
+/// Asks the server whose health socket is `socket` whether it can stop now.
+///
+/// # Errors
+/// Returns the reasons why it should wait, or why it did not respond.
+pub fn query_can_stop(socket: &Path) -> Result<(), String> {
+    query_health(&SocketKind::CanStop.path(socket))
 }
 
 #[cfg(test)]
@@ -123,7 +165,7 @@ mod tests {
             controller: None,
             broker: Some(trimaran_broker::server::ReadinessProbe::default()),
         };
-        tokio::spawn(serve(bind(&path).unwrap(), probes));
+        tokio::spawn(serve(bind(&path).unwrap(), probes, SocketKind::Health));
         let response = tokio::task::spawn_blocking(move || query_health(&path));
         let reasons = response.await.unwrap().unwrap_err();
         assert_eq!(

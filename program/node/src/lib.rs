@@ -10,5 +10,5 @@ mod import;
 mod run;
 
 pub use config::{InvalidConfig, NodeConfig, Sources};
-pub use health::{HEALTH_SOCKET_VARIABLE, query_health};
+pub use health::{HEALTH_SOCKET_VARIABLE, query_can_stop, query_health};
 pub use run::{check, exit_status, run};

@@ -17,7 +17,7 @@ use trimaran_controller::{self as controller, Controller, EXIT_NEEDS_OPERATOR};
 use trimaran_kafka_import::ImportError;
 
 use crate::config::{InvalidConfig, NodeConfig};
-use crate::health::{self, Probes};
+use crate::health::{self, Probes, SocketKind};
 
 /// The target of the line that announces readiness. No log level hides it.
 const READY_TARGET: &str = "trimaran_server::ready";
@@ -182,13 +182,16 @@ async fn wait_for_exit(controller: Option<&mut Controller>) -> anyhow::Result<()
 
 /// Serves the health socket, and logs one line when the node is ready for the first time.
 fn report_readiness(probes: Probes, health_socket: Option<&Path>) {
-    if let Some(path) = health_socket {
-        match health::bind(path) {
-            Ok(listener) => drop(tokio::spawn(health::serve(listener, probes.clone()))),
+    for kind in [SocketKind::Health, SocketKind::CanStop] {
+        let Some(path) = health_socket.map(|socket| kind.path(socket)) else {
+            break;
+        };
+        match health::bind(&path) {
+            Ok(listener) => drop(tokio::spawn(health::serve(listener, probes.clone(), kind))),
             Err(error) => tracing::warn!(
                 path = %path.display(),
                 %error,
-                "cannot open the health socket, so 'trimaran-server health' will fail; set {} to \
+                "cannot open the health socket, so 'trimaran-server health' or --can-stop will fail; set {} to \
                  an unused path in a writable directory",
                 health::HEALTH_SOCKET_VARIABLE
             ),

@@ -38,6 +38,7 @@ const LINES: &[&str] = &[
     "trimaran token revoke 0123456789abcdef0123456789abcdef",
     "trimaran broker list",
     "trimaran broker ls",
+    "trimaran broker can-stop 1 2 --controller 3 --wait --timeout 5m",
     "trimaran broker drain 3",
     "trimaran broker drain 3 --cancel",
     "trimaran broker remove 3",

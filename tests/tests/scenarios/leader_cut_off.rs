@@ -41,6 +41,8 @@ fn leader_partitioned_from_followers_stops_acknowledging() {
 #[test]
 fn deposed_coordinator_never_returns_a_stale_offset() {
     let spec = ClusterSpec::three_and_three().short_sessions().with_links();
+    // With this timeout, the old coordinator has 20 s to respond before it releases its clients.
+    let spec = spec.broker_setting("broker.session.timeout.ms", 60_000);
     scenario(&spec, old_coordinator);
 }
 

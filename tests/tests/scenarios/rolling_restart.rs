@@ -1,5 +1,5 @@
-//! Sends SIGTERM to each node in turn. Leadership moves first, no records are lost, and every node
-//! exits cleanly.
+//! Sends SIGTERM to each node as soon as `can-stop` allows it. Leadership moves first, no records are
+//! lost, and every node exits cleanly.
 
 use std::time::Duration;
 
@@ -50,16 +50,23 @@ async fn restart_brokers_and_check_outcomes(cluster: &mut Cluster) -> Result<()>
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new("rolling")).await?;
-    let admin = workload.admin();
     for name in cluster.names() {
+        let node = match name {
+            NodeName::Broker(id) => id.to_string(),
+            NodeName::Controller(id) => format!("--controller={id}"),
+        };
+        cluster
+            .trimaran(&["broker", "can-stop", &node, "--wait"])
+            .await?;
         let status = cluster.node_mut(name)?.terminate(TIMEOUT).await?;
         ensure!(status.success(), "{name} exited with {status} on SIGTERM");
         workload.wait_for_progress(10).await?;
         cluster.restart(name).await?;
-        if matches!(name, NodeName::Broker(_)) {
-            admin.wait_for_full_isr(workload.topic(), TIMEOUT).await?;
-        }
     }
+    workload
+        .admin()
+        .wait_for_full_isr(workload.topic(), TIMEOUT)
+        .await?;
     workload.finish().await?;
     let batches = cluster.compare_replicas("rolling", 4, &[1, 2, 3].map(NodeName::Broker))?;
     ensure!(batches > 0, "no batch was compared");

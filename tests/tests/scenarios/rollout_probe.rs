@@ -1,11 +1,11 @@
-//! `/readyz?probe=rollout` holds a rolling update until the restarted node has caught up, and ignores
-//! a later loss of the quorum.
+//! `/readyz?probe=rollout` holds a rolling update while a node is behind or cut off, and ignores the
+//! loss of the quorum. `/readyz?probe=stop` and `can-stop` hold the stop of a node that is needed.
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
-use trimaran_tests::client::Login;
+use trimaran_tests::client::{KafkaConnection, Login, Rest, write_one};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, configured_scenario, scenario};
 use trimaran_tests::until;
 use trimaran_tests::workload::{Workload, WorkloadPlan};
@@ -13,6 +13,7 @@ use trimaran_tests::workload::{Workload, WorkloadPlan};
 const TIMEOUT: Duration = Duration::from_secs(60);
 const PLAIN: &str = "/readyz";
 const ROLLOUT: &str = "/readyz?probe=rollout";
+const STOP: &str = "/readyz?probe=stop";
 const TOPIC: &str = "orders";
 
 /// Sends requests as an orchestrator's probe does: without credentials, to an IP address.
@@ -152,6 +153,7 @@ fn anonymous_probes_work_with_tls_and_reveal_no_topic() {
             let prober = Prober::new(cluster)?;
             for node in [controller, broker] {
                 prober.wait_for(cluster, node, ROLLOUT, 200, "").await?;
+                prober.wait_for(cluster, node, STOP, 200, "").await?;
                 for path in ["/readyz?probe=rolout", "/readyz?probe="] {
                     let (status, body) = prober.get(cluster, node, path).await?;
                     ensure!(status == 400 && body.contains("probe=rollout"), "{body}");
@@ -190,4 +192,110 @@ fn anonymous_probes_work_with_tls_and_reveal_no_topic() {
             Ok(())
         },
     );
+}
+
+#[test]
+fn cut_off_broker_releases_its_clients_until_the_cut_heals() {
+    scenario(
+        &ClusterSpec::new(1, 3).with_links().short_sessions(),
+        async |cluster| {
+            let prober = Prober::new(cluster)?;
+            let (_, admin) = cluster.clients()?;
+            admin.create_topic(TOPIC, 1, 3, &[]).await?;
+            let (id, mut connection) =
+                KafkaConnection::to_leader(&cluster.bootstrap_servers(), TOPIC, 0).await?;
+            let leader = NodeName::Broker(id);
+            let followers = [id % 3 + 1, (id + 1) % 3 + 1].map(NodeName::Broker);
+            let controller = [NodeName::Controller(1)];
+            prober.wait_for(cluster, leader, ROLLOUT, 200, "").await?;
+
+            cluster.cut(&[leader], &controller)?;
+            cluster.cut(&[leader], &followers)?;
+            let offsets = format!("/topics/{TOPIC}/partitions/0/offsets");
+            for (path, status) in [
+                (ROLLOUT, 503),
+                (PLAIN, 503),
+                (offsets.as_str(), 503),
+                ("/v1/problems", 200),
+            ] {
+                prober
+                    .wait_for(cluster, leader, path, status, "reaches no other node")
+                    .await?;
+            }
+            connection.wait_for_close().await?;
+
+            // Only the other brokers can tell the broker that it is fenced.
+            cluster.heal(&[leader], &followers)?;
+            prober
+                .wait_for(cluster, leader, ROLLOUT, 503, "is fenced")
+                .await?;
+
+            // The broker is unfenced, but cannot catch up.
+            cluster.cut(&[leader], &followers)?;
+            cluster.heal(&[leader], &controller)?;
+            prober
+                .wait_for(cluster, leader, ROLLOUT, 503, "not in sync")
+                .await?;
+
+            cluster.heal(&[leader], &followers)?;
+            prober.wait_for(cluster, leader, ROLLOUT, 200, "").await?;
+            let node = cluster.node(leader)?;
+            KafkaConnection::to_leader(node.kafka_address(), TOPIC, 0).await?;
+            let rest = Rest::new(cluster.http().clone(), vec![node.address().to_owned()], 1)?;
+            until("a write", TIMEOUT, async || {
+                write_one(&rest, TOPIC, 0).await.map(Some)
+            })
+            .await?;
+            Ok(())
+        },
+    );
+}
+
+/// Runs `trimaran broker can-stop` once through broker 1, and checks its exit code and its output.
+async fn expect_can_stop(cluster: &Cluster, arguments: &str, code: i32, part: &str) -> Result<()> {
+    let server = cluster.node(NodeName::Broker(1))?.address().to_owned();
+    let words: Vec<&str> = ["broker", "can-stop"]
+        .into_iter()
+        .chain(arguments.split(' '))
+        .collect();
+    let output = cluster.run(&[server], &words).await?;
+    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+    ensure!(
+        output.status.code() == Some(code) && text.contains(part),
+        "{arguments}: {}: {text}",
+        output.status
+    );
+    Ok(())
+}
+
+#[test]
+fn can_stop_relies_on_neither_a_paused_broker_nor_a_lost_quorum() {
+    // The paused broker is never fenced.
+    let spec = ClusterSpec::new(1, 3).controller_setting("broker.session.timeout.ms", 600_000);
+    scenario(&spec, async |cluster| {
+        let prober = Prober::new(cluster)?;
+        let broker = NodeName::Broker(1);
+        let (_, admin) = cluster.clients()?;
+        admin.create_topic(TOPIC, 1, 3, &[]).await?;
+        expect_can_stop(cluster, "1 --wait", 0, "SAFE: broker 1 can stop").await?;
+        expect_can_stop(cluster, "1 2 --wait --json", 4, "below-min-isr").await?;
+        expect_can_stop(cluster, "--controller 1 --wait", 4, "quorum would be lost").await?;
+        expect_can_stop(cluster, "7 --wait", 2, "no broker 7").await?;
+
+        cluster.node_mut(NodeName::Broker(3))?.pause()?;
+        expect_can_stop(cluster, "1", 1, "orders-0").await?;
+        let body = prober
+            .wait_for(cluster, broker, STOP, 503, "1 partition would")
+            .await?;
+        ensure!(!body.contains(TOPIC), "{body}");
+        cluster.node_mut(NodeName::Broker(3))?.resume()?;
+        expect_can_stop(cluster, "1 --wait", 0, "can stop").await?;
+        prober.wait_for(cluster, broker, STOP, 200, "").await?;
+
+        cluster.kill(NodeName::Controller(1))?;
+        expect_can_stop(cluster, "1 --wait --timeout 1s", 3, "UNKNOWN").await?;
+        ensure!(prober.get(cluster, broker, STOP).await?.0 == 503);
+        ensure!(prober.get(cluster, broker, ROLLOUT).await?.0 == 200);
+        Ok(())
+    });
 }

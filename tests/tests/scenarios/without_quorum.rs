@@ -68,6 +68,8 @@ fn new_consumers_start_without_a_quorum() {
 #[test]
 fn a_replaced_leader_that_reaches_no_controller_reports_no_stale_end() {
     let spec = ClusterSpec::new(1, 3).with_links().short_sessions();
+    // With this timeout, the old leader does not release its clients during the test.
+    let spec = spec.broker_setting("broker.session.timeout.ms", 600_000);
     scenario(&spec, async |cluster| {
         let (leader, mut connection) = create_and_fill(cluster).await?;
         let others = (1..=3).filter(|broker| *broker != leader);

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
-use trimaran_tests::cluster::{Server, block_on, in_namespace, local_address, shell_in};
+use trimaran_tests::cluster::{
+    Server, block_on, find_binary, in_namespace, local_address, shell_in,
+};
 use trimaran_tests::until;
 
 use crate::server::support::client::{
@@ -60,12 +62,27 @@ pub(super) fn trimaran(server: &Server, arguments: &str) -> Result<String> {
 async fn start_three_combined_nodes() -> Result<Vec<Server>> {
     let node = |id| {
         let listeners = format!("PLAINTEXT://localhost:1{id}092,CONTROLLER://localhost:1{id}093");
-        kafka_style_node(id, "broker,controller", &listeners, VOTERS)
+        let mut server = kafka_style_node(id, "broker,controller", &listeners, VOTERS)?;
+        server.set_variable(
+            "TRIMARAN_HEALTH_SOCKET",
+            server.path("health.sock").display(),
+        );
+        anyhow::Ok(server)
     };
     let mut servers = (1..=3).map(node).collect::<Result<Vec<_>>>()?;
     start_all(&mut servers).await?;
     create_topic(SERVERS, "orders", 3).await?;
     Ok(servers)
+}
+
+/// Runs the command of a preStop hook, and returns its exit code and its output.
+async fn can_stop(server: &Server, seconds: &str) -> Result<(Option<i32>, String)> {
+    let output = tokio::process::Command::new(find_binary("trimaran-server")?)
+        .args(["server.properties", "--can-stop", seconds])
+        .env("TRIMARAN_HEALTH_SOCKET", server.path("health.sock"))
+        .output()
+        .await?;
+    Ok((output.status.code(), String::from_utf8(output.stdout)?))
 }
 
 #[test]
@@ -74,12 +91,25 @@ fn rolling_restart_of_combined_nodes_loses_no_record() -> Result<()> {
         let mut servers = start_three_combined_nodes().await?;
         let is_finished = Cell::new(false);
         let restarting = async {
-            for server in &mut servers {
-                server.stop().await?;
-                produce(SERVERS, "probe", &server.address).await?;
-                server.start().await?;
-                wait_until_in_sync(&server.address, "orders").await?;
-                wait_until_in_sync(&server.address, "probe").await?;
+            for (index, next) in [(0, 1), (1, 2), (2, 0)] {
+                let (code, text) = can_stop(&servers[index], "60").await?;
+                ensure!(code == Some(0), "{text}");
+                servers[index].stop().await?;
+                produce(SERVERS, "probe", &servers[index].address).await?;
+                until(
+                    "both roles to be needed",
+                    Duration::from_secs(60),
+                    async || {
+                        let (code, text) = can_stop(&servers[next], "0").await?;
+                        ensure!(
+                            code == Some(1) && text.contains("replicas and the quorum"),
+                            "{text}"
+                        );
+                        Ok(Some(()))
+                    },
+                )
+                .await?;
+                servers[index].start().await?;
             }
             is_finished.set(true);
             anyhow::Ok(())

@@ -1,6 +1,8 @@
 //! [`Readiness`]: whether the broker is ready for requests, and if not, why.
 
+pub mod isolation;
 pub mod rollout;
+pub(crate) mod stop;
 
 use std::sync::OnceLock;
 
@@ -10,7 +12,9 @@ pub use trimaran_data_plane::replicas::DataDirStatus;
 use trimaran_diagnosis::{DiskReport, LogDirReport};
 use trimaran_types::KafkaError;
 
+use self::isolation::NetworkIsolation;
 use self::rollout::Blocker;
+use self::stop::StopProbe;
 use crate::OpError;
 
 /// The phase of the broker's start-up or shutdown.
@@ -81,6 +85,8 @@ impl ReadinessReport {
 pub struct Readiness {
     phase: watch::Sender<Phase>,
     is_fenced: watch::Sender<bool>,
+    isolation: watch::Sender<Option<NetworkIsolation>>,
+    stop_probe: OnceLock<StopProbe>,
     failure: OnceLock<String>,
     replicas: OnceLock<ReplicaStatusProbe>,
     dirs: OnceLock<DirStatusProbe>,
@@ -136,6 +142,8 @@ impl Default for Readiness {
         Self {
             phase: watch::Sender::new(Phase::Metadata { problem: None }),
             is_fenced: watch::Sender::new(true),
+            isolation: watch::Sender::new(None),
+            stop_probe: OnceLock::new(),
             failure: OnceLock::new(),
             replicas: OnceLock::new(),
             dirs: OnceLock::new(),
@@ -204,14 +212,17 @@ impl Readiness {
         self.rollout_blockers.send_replace(blockers);
     }
 
-    /// Returns the reasons why a rolling update must wait for this broker. The list is empty from
-    /// the time when the broker has caught up until it begins to stop.
+    /// Returns the reasons why a rolling update must wait for this broker. The list is empty if it
+    /// has caught up, and is not fenced, cut off or stopping.
     pub(crate) fn rollout_reasons(&self, with_details: bool) -> Vec<String> {
         if self.missing_keys.get().is_some_and(|probe| probe.0()) {
             return vec!["the identity provider's keys have not been fetched".to_owned()];
         }
+        if let Some(isolation) = self.isolation() {
+            return vec![isolation.reason().to_owned()];
+        }
         let blockers = self.rollout_blockers.borrow().clone();
-        if blockers.is_empty() && *self.phase.borrow() != Phase::Stopping {
+        if blockers.is_empty() && !self.is_fenced() && *self.phase.borrow() != Phase::Stopping {
             return Vec::new();
         }
         let reasons = match with_details {
@@ -274,7 +285,7 @@ impl Readiness {
             Phase::Serving if self.is_fenced() => {
                 "the controllers have fenced this broker".to_owned()
             }
-            Phase::Serving => return None,
+            Phase::Serving => self.release_reason()?.to_owned(),
         })
     }
 

@@ -103,7 +103,7 @@ impl StatusOps {
     pub fn readiness_report_without_details(&self, probe: Probe) -> ReadinessReport {
         ReadinessReport {
             reasons: match probe {
-                Probe::Serving => self.readiness.reasons_without_details(),
+                Probe::Serving | Probe::Stop => self.readiness.reasons_without_details(),
                 Probe::Rollout => self.readiness.rollout_reasons(false),
             },
             out_of_service: OutOfService::default(),

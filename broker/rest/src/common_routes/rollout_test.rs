@@ -116,13 +116,15 @@ async fn probe_names_partitions_only_with_describe_on_the_cluster() {
 }
 
 #[tokio::test]
-async fn probe_survives_fencing_but_not_shutdown() {
+async fn probe_fails_while_the_broker_is_fenced_or_stopping() {
     let broker = TestBroker::serving().await;
     let readiness = &broker.app.readiness;
     assert_eq!(broker.get(PROBE).await.status, 503);
     readiness.set_rollout_blockers(Vec::new());
     readiness.set_fenced(true);
     assert_eq!(broker.get("/readyz").await.status, 503);
+    assert_eq!(broker.get(PROBE).await.status, 503);
+    readiness.set_fenced(false);
     assert_eq!(broker.get(PROBE).await.status, 200);
     readiness.set_phase(Phase::Stopping);
     assert_eq!(broker.get(PROBE).await.status, 503);

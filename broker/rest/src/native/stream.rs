@@ -214,10 +214,16 @@ pub(crate) fn error_as_event(response: Response) -> Response {
         Some(error)
             if error.retriable || status.is_server_error() || status == StatusCode::GONE =>
         {
-            records_response(
+            let mut event = records_response(
                 StreamFormat::Events.content_type(),
                 encode_error(StreamFormat::Events, error).into(),
-            )
+            );
+            if let Some(close) = response.headers().get(header::CONNECTION) {
+                event
+                    .headers_mut()
+                    .insert(header::CONNECTION, close.clone());
+            }
+            event
         }
         _ => response,
     }

@@ -1,6 +1,7 @@
 //! The messages that brokers exchange on the inter-node listener.
 
 pub mod append_stream;
+mod fenced;
 pub mod fetch_stream;
 pub mod frame;
 mod leaderships;
@@ -8,6 +9,7 @@ mod queries;
 pub mod read_stream;
 mod transaction;
 
+pub use fenced::FencedBrokers;
 pub use leaderships::{LeadershipsQuery, LeadershipsResponse};
 pub use queries::{
     ABORTED, AppendQuery, DeleteRecordsQuery, DeleteRecordsResponse, HIGH_WATERMARK, LAST_STABLE,
