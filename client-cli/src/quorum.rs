@@ -238,7 +238,15 @@ fn verdict(status: &QuorumStatus) -> String {
              view"
         );
     }
-    let condition = if alive == voters {
+    let disk_faults = status.voters.iter().filter_map(|voter| {
+        let fault = voter.disk_fault.as_ref()?;
+        Some(format!(
+            "\nDisk fault:     controller-{}: {fault}",
+            voter.controller_id
+        ))
+    });
+    let disk_faults: String = disk_faults.collect();
+    let condition = if alive == voters && disk_faults.is_empty() {
         "HEALTHY"
     } else {
         "DEGRADED"
@@ -246,7 +254,7 @@ fn verdict(status: &QuorumStatus) -> String {
     let s = if tolerated_failures == 1 { "" } else { "s" };
     format!(
         "Verdict:        {condition}: {alive} of {voters} voters reachable, tolerates {tolerated_failures} \
-         more failure{s}"
+         more failure{s}{disk_faults}"
     )
 }
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::storage::RaftLogReader;
+use trimaran_disk_health::DiskCall;
 
 use crate::app_codec::AppCodec;
 use crate::fault::{StoreFault, WriteError};
@@ -151,9 +152,10 @@ impl<C: StoredTypes, K: AppCodec<C>> LogReader<C, K> {
         bytes_max: usize,
     ) -> Result<(Vec<StoredEntry<C>>, usize), io::Error> {
         let database = self.shared.database.get().ok_or(WriteError::Closed)?;
+        let monitor = Arc::clone(&self.shared.options.monitor);
         trimaran_runtime::spawn_blocking(move || {
-            let chunk = database
-                .read_log(from, to, bytes_max)
+            let chunk = monitor
+                .time(DiskCall::Read, || database.read_log(from, to, bytes_max))
                 .map_err(|error| io::Error::other(format!("cannot read the log: {error}")))?;
             drop(database);
             let mut entries = Vec::with_capacity(chunk.entries.len());

@@ -1,8 +1,11 @@
 //! [`StoreOptions`]: the store's memory limits and hooks.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+
+use trimaran_disk_health::DiskMonitor;
 
 /// A point in the writer's cycle at which a test can inject a failure or crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +30,8 @@ pub struct StoreOptions {
     pub pending_bytes_max: usize,
     /// Maximum bytes that one read for replication returns. The first entry is always returned.
     pub read_bytes_max: usize,
+    /// Times the reads, writes and syncs of the log.
+    pub monitor: Arc<DiskMonitor>,
     /// Called with the duration of each sync.
     pub on_sync: Option<Arc<dyn Fn(Duration) + Send + Sync>>,
     /// Called by the writer between steps. An error is treated as a disk failure.
@@ -39,6 +44,7 @@ impl Default for StoreOptions {
             recent_entries_bytes_max: 8 * 1024 * 1024,
             pending_bytes_max: 64 * 1024 * 1024,
             read_bytes_max: 4 * 1024 * 1024,
+            monitor: DiskMonitor::new(Path::new("")),
             on_sync: None,
             on_step: None,
         }

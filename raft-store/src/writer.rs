@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
+use trimaran_disk_health::DiskCall;
 
 use crate::batch::Batch;
 use crate::database::{Database, DatabaseHandle, Family};
@@ -169,9 +170,8 @@ impl Writer {
             }
         }
         if !batch.is_empty() {
-            batch
-                .write()
-                .map_err(|error| StoreFault::new("write", error))?;
+            let result = self.options.monitor.time(DiskCall::Write, || batch.write());
+            result.map_err(|error| StoreFault::new("write", error))?;
         }
         self.progress.set_written(written);
         self.end = end;
@@ -188,7 +188,10 @@ impl Writer {
 
     fn sync(&mut self, database: &Database) -> Result<(), StoreFault> {
         let start = Instant::now();
-        let synced = database.sync();
+        let synced = self
+            .options
+            .monitor
+            .time(DiskCall::Sync, || database.sync());
         self.synced_sequence = synced.map_err(|error| StoreFault::new("sync", error))?;
         if let Some(on_sync) = &self.options.on_sync {
             on_sync(start.elapsed());

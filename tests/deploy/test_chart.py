@@ -94,7 +94,8 @@ def test_existing_service_account_is_used_but_not_created() -> None:
         (r"config.broker.num\.partitions=6", ["broker"]),
         (r"config.controller.logging\.level=debug", ["controller"]),
         (",".join(BUCKET), ["broker"]),
-        ("tls.extraAuthorities=PEM", ["broker", "controller"]),
+        ("tls.extraAuthorities=PEM", []),
+        ("brokers.replicas=1", []),
     ],
 )
 def test_change_restarts_only_the_pods_that_it_affects(change: str, restarted: list[str]) -> None:
@@ -108,6 +109,20 @@ def test_change_restarts_only_the_pods_that_it_affects(change: str, restarted: l
 @pytest.mark.parametrize("name", ["own-secrets", "ready-made"])
 def test_rendering_is_reproducible_with_own_secrets(name: str) -> None:
     assert render(*VALUE_SETS[name]) == render(*VALUE_SETS[name])
+
+
+@pytest.mark.parametrize(("wait", "period"), [("600", 650), ("0", 50), ("null", 350)])
+def test_waiting_to_stop_does_not_shorten_the_shutdown(wait: str, period: int) -> None:
+    objects = render(*PLAINTEXT, f"brokers.stopWaitSeconds={wait}", "brokers.terminationGracePeriodSeconds=50")
+    pod = objects["StatefulSet/trimaran-broker"]["spec"]["template"]["spec"]
+    assert pod["terminationGracePeriodSeconds"] == period
+    assert ("lifecycle" in pod["containers"][0]) == (wait != "0")
+
+
+def test_only_the_bootstrap_service_depends_on_readiness() -> None:
+    objects = render(*PLAINTEXT, "external.enabled=true")
+    services = {name: item["spec"] for name, item in objects.items() if item["kind"] == "Service"}
+    assert [name for name, spec in services.items() if not spec.get("publishNotReadyAddresses")] == ["Service/trimaran"]
 
 
 def test_kubelet_imitation_rejects_unknown_fields() -> None:

@@ -5,6 +5,7 @@ import contextlib
 import http.client
 import json
 import shlex
+import signal
 import socket
 import ssl
 import sys
@@ -12,9 +13,10 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 from launcher import program
 
-from kubernetes.control_plane import ControlPlane, Json, control_plane
+from kubernetes.control_plane import CHART, ControlPlane, Json, control_plane
 from kubernetes.kubelet import Kubelet, Pod
 from kubernetes.values import LOAD_BALANCERS, PLAINTEXT, SINGLE, VALUE_SETS
 from support.programs import REPOSITORY, background, run
@@ -22,7 +24,13 @@ from support.wait import wait_until
 
 # Without minReadySeconds, only the readiness probe holds back a rolling update.
 NO_PAUSE = ("brokers.minReadySeconds=0", "controllers.minReadySeconds=0")
-PRODUCTION = (*NO_PAUSE, *LOAD_BALANCERS, "rackAwareness.enabled=true", "monitoring.enabled=true")
+PRODUCTION = (
+    *NO_PAUSE,
+    *LOAD_BALANCERS,
+    "rackAwareness.enabled=true",
+    "monitoring.enabled=true",
+    "controllers.stopWaitSeconds=15",
+)
 BROKERS = [f"trimaran-broker-{ordinal}" for ordinal in range(3)]
 CONTROLLERS = [f"trimaran-controller-{ordinal}" for ordinal in range(3)]
 MIN_ISR = 2
@@ -55,6 +63,35 @@ def wait_for_rollout(kubelet: Kubelet) -> None:
         )
 
     kubelet.wait_until("all pods are updated and ready", is_complete)
+
+
+def evict(kubelet: Kubelet, name: str, expect: int) -> None:
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+    kubelet.request("POST", f"pods/{name}/eviction", eviction, expect=(expect,))
+
+
+def can_stop(pod: Pod) -> bool:
+    probe = pod.manifest["spec"]["containers"][0]["readinessProbe"]
+    return pod.probe(probe | {"httpGet": probe["httpGet"] | {"path": "/readyz?probe=stop"}})
+
+
+def wait_for_probes(kubelet: Kubelet, pod: Pod, count: int) -> None:
+    total = len(pod.readiness_results) + count
+    kubelet.wait_until(f"{pod.host.name} was probed", lambda: len(pod.readiness_results) >= total)
+
+
+def passes_hook_without_lookup(kubelet: Kubelet, *values: str) -> bool:
+    """Runs the hook as Argo CD does before every sync: from `helm template`, before it applies any other object."""
+    text = run("helm", "template", "-n", kubelet.namespace, "trimaran", CHART, *(f"--set={value}" for value in values))
+    objects = filter(None, yaml.safe_load_all(text))
+    (job,) = (item for item in objects if "pre-upgrade" in item["metadata"].get("annotations", {}).get("helm.sh/hook", ""))
+    name = job["metadata"]["name"] = f"sync-{len(kubelet.job_outputs)}"
+    path = f"/apis/batch/v1/namespaces/{kubelet.namespace}/jobs"
+    kubelet.plane.request("POST", path, job)
+    counters = kubelet.wait_until(
+        "the hook has ended", lambda: {"succeeded", "failed"} & set(kubelet.plane.request("GET", f"{path}/{name}")["status"])
+    )
+    return counters == {"succeeded"}
 
 
 def run_notes(kubelet: Kubelet, helm_output: str) -> None:
@@ -113,7 +150,7 @@ def test_upgrade_rejects_changes_that_damage_the_cluster(plane: ControlPlane) ->
     ]:
         with pytest.raises(AssertionError, match=message):
             plane.apply_chart("guards", *values)
-    plane.apply_chart("guards", "brokers.replicas=2", "brokers.allowScaleDown=true")
+    plane.apply_chart("guards", "brokers.replicas=2", "brokers.allowScaleDown=true", "skipScaleDownCheck=true")
 
 
 @contextlib.contextmanager
@@ -249,10 +286,15 @@ class TestRunningCluster:
                 pod.readiness_results.clear()
             for name, status in zip(CONTROLLERS[1:], (201, 429), strict=True):
                 # The disruption budget permits only the first eviction.
-                eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
-                kubelet.request("POST", f"pods/{name}/eviction", eviction, expect=(status,))
+                evict(kubelet, name, expect=status)
+            kubelet.wait_until("one controller is down", lambda: CONTROLLERS[1] not in kubelet.pods)
+            needed = kubelet.pods[CONTROLLERS[2]]
+            kubelet.wait_until("the second one is needed", lambda: not can_stop(needed))
             kubelet.request("DELETE", f"pods/{CONTROLLERS[2]}")
             kubelet.wait_until("two controllers are down", lambda: not kubelet.unschedulable & set(kubelet.pods))
+            assert needed.pre_stop_result
+            status, reason = needed.pre_stop_result
+            assert status == 1 and "quorum" in reason
             # These probes span more than a broker's session timeout.
             count = max(len(pod.readiness_results) for pod in brokers) + 7
             kubelet.wait_until("the brokers were probed", lambda: all(len(pod.readiness_results) >= count for pod in brokers))
@@ -262,6 +304,153 @@ class TestRunningCluster:
             wait_for_rollout(kubelet)
         brokers[0].execute("trimaran", "health", "--wait=120s")
 
+    def test_eviction_and_deletion_wait_for_an_isolated_broker(self, kubelet: Kubelet) -> None:
+        remaining, deleted, isolated = (kubelet.pods[name] for name in BROKERS)
+        others = [kubelet.pods[name].host.address for name in BROKERS[:2] + CONTROLLERS]
+        budget = "/apis/policy/v1/namespaces/running/poddisruptionbudgets/trimaran-broker"
+        with load(kubelet, "invoices", "trimaran-broker-0.kafka.example:9094") as wait_for_progress:
+            for address in others:
+                run(*isolated.host.command("ip", "route", "add", "blackhole", address))
+            kubelet.wait_until(
+                "the budget is used up", lambda: kubelet.plane.request("GET", budget)["status"]["disruptionsAllowed"] == 0
+            )
+            evict(kubelet, BROKERS[1], expect=429)
+            kubelet.wait_until("the second broker is needed", lambda: not can_stop(deleted))
+            # A rollout deletes pods, which no budget prevents.
+            kubelet.request("DELETE", f"pods/{BROKERS[1]}")
+            wait_for_probes(kubelet, remaining, 7)
+            wait_for_progress()
+            assert kubelet.pods[BROKERS[1]] is deleted and not deleted.pre_stop_result
+            run(*isolated.host.command("ip", "route", "flush", "type", "blackhole"))
+            status, _ = kubelet.wait_until("the hook has ended", lambda: deleted.pre_stop_result)
+            assert status == 0
+            kubelet.wait_until("the pod is replaced", lambda: (pod := kubelet.pods.get(BROKERS[1])) and pod.is_ready)
+            wait_for_rollout(kubelet)
+
+    def test_hook_does_not_wait_for_a_hung_server(self, kubelet: Kubelet) -> None:
+        pod = kubelet.pods[BROKERS[2]]
+        pod.processes["trimaran"].send_signal(signal.SIGSTOP)
+        kubelet.request("DELETE", f"pods/{BROKERS[2]}")
+        kubelet.wait_until("the hook has ended", lambda: pod.pre_stop_result, timeout=90)
+        pod.processes["trimaran"].send_signal(signal.SIGCONT)
+        kubelet.wait_until("the pod is replaced", lambda: (new := kubelet.pods.get(BROKERS[2])) and new.is_ready)
+
+    def test_uninstallation_does_not_wait_and_the_cluster_starts_again(self, kubelet: Kubelet) -> None:
+        kubelet.pods[BROKERS[0]].execute("trimaran", "topic", "create", "retained")
+        kubelet.unschedulable = {BROKERS[2]}
+        kubelet.request("DELETE", f"pods/{BROKERS[2]}")
+        kubelet.wait_until("the others are needed", lambda: not any(can_stop(kubelet.pods[name]) for name in BROKERS[:2]))
+        kubelet.plane.run("helm", "uninstall", "-n", "running", "trimaran")
+        # This is half of brokers.stopWaitSeconds.
+        kubelet.wait_until("all pods have stopped", lambda: not kubelet.pods, timeout=150)
+        kubelet.unschedulable = set()
+        kubelet.plane.apply_chart("running", *PRODUCTION)
+        wait_for_rollout(kubelet)
+        kubelet.pods[BROKERS[0]].execute("trimaran", "produce", "retained", "--format=text", stdin="hello\n")
+
+
+def test_broker_is_removed_only_after_a_drain(plane: ControlPlane, tmp_path: Path) -> None:
+    one = (*NO_PAUSE, *SINGLE, "brokers.allowScaleDown=true")
+    two = (*one, "brokers.replicas=2")
+    drain = "kubectl -n shrink exec trimaran-broker-0 -- trimaran broker drain 1"
+    plane.create_namespace("shrink")
+    with Kubelet(plane, "shrink", tmp_path) as kubelet:
+
+        def assert_removal_is_refused(reason: str) -> None:
+            start = len(kubelet.job_outputs)
+            with pytest.raises(AssertionError, match="pre-upgrade hooks failed"):
+                plane.apply_chart("shrink", *one)
+            with pytest.raises(AssertionError, match="trimaran-scale-down"):
+                plane.run("helm", "rollback", "-n", "shrink", "trimaran", "1")
+            assert not passes_hook_without_lookup(kubelet, *one)
+            assert [reason in output and drain in output for output in kubelet.job_outputs[start:]] == [True] * 3
+            assert [item["spec"]["replicas"] for item in stateful_sets(plane, "shrink")] == [2, 1]
+
+        assert passes_hook_without_lookup(kubelet, *one), "the first installation is refused"
+        plane.apply_chart("shrink", *one)
+        plane.run("kubectl", "-n", "shrink", "scale", "statefulset/trimaran-broker", "--replicas=2")
+        wait_for_rollout(kubelet)
+        broker = kubelet.pods[BROKERS[0]]
+        kubelet.wait_until("the cluster is healthy", lambda: broker.execute("trimaran", "health"))
+        broker.execute("trimaran", "topic", "create", "orders", "--partitions=4", "--replication-factor=1")
+        assert_removal_is_refused("would remove broker 1, which has 2 replicas")
+        plane.apply_chart("shrink", *two)
+
+        kubelet.unschedulable = {CONTROLLERS[0]}
+        kubelet.request("DELETE", f"pods/{CONTROLLERS[0]}")
+        kubelet.wait_until("the controller is down", lambda: CONTROLLERS[0] not in kubelet.pods, timeout=150)
+        assert_removal_is_refused("cannot find out")
+        assert passes_hook_without_lookup(kubelet, *two)
+        plane.apply_chart("shrink", *two, "service.annotations.a=b")
+        kubelet.unschedulable = set()
+
+        kubelet.wait_until("the broker is drained", lambda: broker.execute(*drain.partition(" -- ")[2].split()))
+        assert passes_hook_without_lookup(kubelet, *one)
+        plane.apply_chart("shrink", *one)
+        kubelet.wait_until("the broker has stopped", lambda: BROKERS[1] not in kubelet.pods, timeout=150)
+        broker.execute("trimaran", "broker", "remove", "1")
+
+
+def served_certificate(pod: Pod, authority: str) -> bytes | None:
+    """Returns the certificate that the pod presents to other nodes. Raises OSError unless `authority` has issued it."""
+    context = ssl.create_default_context(cadata=authority)
+    address = (pod.host.address, pod.port("inter-node") or pod.port("controller") or 0)
+    with pod.host.entered(), context.wrap_socket(socket.create_connection(address, 60), server_hostname="localhost") as stream:
+        return stream.getpeercert(binary_form=True)
+
+
+def test_running_pods_follow_a_renewed_and_a_replaced_authority(plane: ControlPlane, tmp_path: Path) -> None:
+    def create_authority(name: str, days: int) -> dict[str, str]:
+        run(program("trimaran"), "certs", f"--dir={tmp_path / name}", "create-ca", f"--days={days}")
+        return {"tls.crt": (tmp_path / name / "ca.pem").read_text(), "tls.key": (tmp_path / name / "ca.key").read_text()}
+
+    expiring, replacement = create_authority("expiring", 2), create_authority("replacement", 3650)
+    renewal = run("openssl", "x509", "-in", "ca.pem", "-signkey", "ca.key", "-days", "3650", cwd=tmp_path / "expiring")
+    names = (BROKERS[0], CONTROLLERS[0])
+    values = (*SINGLE, *NO_PAUSE, "tls.existingSecret=ca", "tls.rotationStepSeconds=10")
+    plane.create_namespace("rotation")
+    with Kubelet(plane, "rotation", tmp_path) as kubelet:
+        kubelet.request("POST", "secrets", {"metadata": {"name": "ca"}, "stringData": expiring})
+        plane.apply_chart("rotation", *values)
+        wait_for_rollout(kubelet)
+        broker, _ = pods = [kubelet.pods[name] for name in names]
+
+        def update_secret(data: dict[str, str]) -> None:
+            kubelet.request("PATCH", "secrets/ca", {"stringData": data})
+            kubelet.update_volumes(*names)
+
+        def trust(*authorities: str) -> bool:
+            return all((pod.volumes["run"] / "ca.pem").read_text().split() == "".join(authorities).split() for pod in pods)
+
+        def health() -> str:
+            return broker.execute("sh", "-c", "trimaran health || true")
+
+        kubelet.wait_until("health reports the authority", lambda: "expire" in health())
+        update_secret({"tls.crt": renewal})
+        kubelet.wait_until("only the renewed authority is trusted", lambda: trust(renewal))
+        kubelet.wait_until("the servers have loaded it", lambda: "expire" not in broker.execute("trimaran", "health"))
+
+        update_secret({"tls.crt": replacement["tls.crt"]})
+        kubelet.wait_until("the wrong key is reported", lambda: "unusable" in broker.processes["certificates"].read_log())
+        assert trust(renewal)
+
+        update_secret(replacement)
+        new = replacement["tls.crt"]
+        kubelet.wait_until("both authorities are trusted", lambda: trust(new, renewal))
+        assert all(served_certificate(pod, renewal) for pod in pods)
+        kubelet.wait_until("the certificates are replaced", lambda: all(served_certificate(pod, new) for pod in pods))
+        assert trust(new, renewal)
+        kubelet.wait_until("only the new authority is trusted", lambda: trust(new))
+
+        # A new broker opens new connections to both nodes.
+        plane.apply_chart("rotation", *values, "brokers.replicas=2", f"tls.extraAuthorities={renewal}")
+        wait_for_rollout(kubelet)
+        broker.execute("trimaran", "topic", "create", "orders", "--replication-factor=2")
+        broker.execute("trimaran", "produce", "orders", "--format=text", stdin="hello\n")
+        kubelet.update_volumes(*names)
+        kubelet.wait_until("the extra authority is trusted", lambda: trust(new, renewal))
+        assert sorted(name for name, _ in kubelet.history) == [*BROKERS[:2], CONTROLLERS[0]], "a pod was restarted"
+
 
 def run_single_node(plane: ControlPlane, namespace: str, directory: Path, *values: str) -> str:
     """Runs one controller, one broker and the commands of NOTES.txt, and returns the broker's advertised listeners."""
@@ -269,6 +458,8 @@ def run_single_node(plane: ControlPlane, namespace: str, directory: Path, *value
         output = plane.apply_chart(namespace, *SINGLE, *NO_PAUSE, *values)
         wait_for_rollout(kubelet)
         run_notes(kubelet, output)
+        assert passes_hook_without_lookup(kubelet, *SINGLE, *values)
+        assert "No broker with replicas is removed" in kubelet.job_outputs[0]
         return kubelet.pods[BROKERS[0]].execute("trimaran", "config", "get", "advertised.listeners", "--broker=0")
 
 

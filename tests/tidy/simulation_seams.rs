@@ -14,6 +14,7 @@ const NODE_CODE: &[&str] = &[
     "crates/api/src",
     "crates/commit-log/src",
     "crates/data-plane/src",
+    "crates/disk-health/src",
     "crates/transport/src",
 ];
 

@@ -11,6 +11,7 @@ use trimaran_commit_log::{
     Disk, JournalLimits, LogDir, LogDirError, MetaProperties, RealDisk, UnsyncedLimits,
 };
 use trimaran_config::{DirectoryRole, UnusableDirectory, check_data_directory, sync_parents};
+use trimaran_data_plane::disks::LogDisks;
 use trimaran_types::{BrokerId, ClusterId, DirectoryId};
 use uuid::Uuid;
 
@@ -21,6 +22,7 @@ use super::{Fatal, process};
 #[derive(Debug, Default)]
 pub(super) struct LogDirs {
     pub(super) dirs: Vec<LogDir>,
+    pub(super) disks: Arc<LogDisks>,
     pub(super) unusable: Vec<(PathBuf, String)>,
 }
 
@@ -138,20 +140,20 @@ fn lock_all(
     journal: Option<JournalLimits>,
 ) -> Result<LogDirs, Fatal> {
     let mut locked = LogDirs::default();
+    let mut disks = LogDisks::default();
     for log_dir in log_dirs {
         let directory_id = DirectoryId::from_uuid(Uuid::new_v4());
-        let disk = Arc::clone(disk);
-        // A directory whose owner cannot be read must not get a lock file.
-        let opened = LogDir::check_owner(disk.as_ref(), log_dir, broker_id)
-            .and_then(|()| LogDir::open(disk, log_dir, cluster_id, broker_id, directory_id));
-        let opened = opened.and_then(|mut dir| {
+        let opened = disks.add(disk, log_dir, |disk| {
+            // A directory whose owner cannot be read must not get a lock file.
+            LogDir::check_owner(disk.as_ref(), log_dir, broker_id)?;
+            let mut dir = LogDir::open(disk, log_dir, cluster_id, broker_id, directory_id)?;
             if let Some(bytes) = process::available_memory_bytes() {
                 dir.limit_unsynced(UnsyncedLimits::for_memory(bytes));
             }
             if let Some(limits) = journal {
                 dir.enable_journal(limits)?;
             }
-            Ok(dir)
+            Ok::<_, LogDirError>(dir)
         });
         match opened {
             Ok(dir) => locked.dirs.push(dir),
@@ -175,6 +177,7 @@ fn lock_all(
             Err(error) => return Err(error.into()),
         }
     }
+    locked.disks = Arc::new(disks);
     Ok(locked)
 }
 

@@ -202,6 +202,8 @@ impl TestCluster {
 
     pub(super) fn heartbeat_request(&self, broker: u32) -> HeartbeatRequest {
         HeartbeatRequest {
+            disks: Vec::new(),
+            allows_bypass: true,
             broker_id: BrokerId(broker),
             broker_epoch: self.epoch(broker),
             metadata_end: self.image.position.next_offset,

@@ -30,7 +30,7 @@ use crate::decide::settings::alter_broker_configs;
 use crate::decide::{Decision, FollowUp, allocate_producer_ids};
 use crate::proposer::Confirm;
 use crate::sessions::SILENCE_MS_MIN;
-use crate::sessions::{DELAY_AFTER_URGENT, SessionGuard};
+use crate::sessions::{DELAY_AFTER_URGENT, SessionGuard, log_disk_verdicts};
 
 /// The maximum lease duration (ADR 0015). It spans several heartbeats. Controllers of earlier
 /// builds also honour it, because their default session timeout is equally long.
@@ -158,6 +158,7 @@ fn heartbeat_context(
         lowest_active_metadata_end: sessions.lowest_active_metadata_end(view),
         full_replicas: sessions.full_replicas(),
         connectivity: sessions.connectivity(),
+        disks: sessions.disk_verdict(node.raft.clock().now()),
         silent_brokers: sessions.silent_brokers(
             node.proposer.active_term(),
             view,
@@ -204,8 +205,8 @@ fn log_stragglers(request: &HeartbeatRequest) {
     let stragglers = &request.stragglers;
     if !stragglers.is_empty() {
         let silent_leaders: Vec<u32> = stragglers.silent.iter().map(|(id, _)| id.0).collect();
-        tracing::warn!(reporter = %request.broker_id, slow_leaderships = stragglers.slow.len(), ?silent_leaders,
-            "replacing leaders that are slow or silent");
+        tracing::warn!(reporter = %request.broker_id, ?silent_leaders,
+            "replacing leaders that are silent");
     }
 }
 
@@ -266,6 +267,8 @@ fn record_heartbeat(node: &Node, request: &HeartbeatRequest) {
         sessions.record_full_replicas(request.broker_id, &request.replicas_lacking_space);
         sessions.record_peer_reachability(request.broker_id, &request.peers);
         sessions.record_stragglers(request.broker_id, &request.stragglers, now);
+        let changed = sessions.disks_mut().record(request, now);
+        log_disk_verdicts(format_args!("broker {}", request.broker_id), &changed);
         sessions.record_written_partitions(request.broker_id, &request.written_partitions);
     }
 }
@@ -326,6 +329,10 @@ fn broker_status(
             .lock()
             .last_contact(id, node.raft.clock().now())
     });
+    let disk_problems = contact.as_ref().map(|_| {
+        let now = node.raft.clock().now();
+        node.sessions.lock().disks().problems(id, now)
+    });
     let state = if broker.fenced {
         BrokerState::Fenced
     } else if broker.in_controlled_shutdown {
@@ -352,6 +359,7 @@ fn broker_status(
         metadata_end: contact.as_ref().and_then(|contact| contact.metadata_end),
         metadata_lag_ms: contact.as_ref().and_then(|contact| contact.metadata_lag_ms),
         metadata_problem: contact.and_then(|contact| contact.metadata_problem),
+        disk_problems: disk_problems.unwrap_or_default(),
     }
 }
 

@@ -8,15 +8,14 @@ use axum::extract::{Request, State};
 use axum::http::HeaderMap;
 use trimaran_api::ApiError;
 use trimaran_api::controller::{
-    AddControllerRequest, BootstrapRequest, QuorumStatus, RemoveControllerRequest,
-    TransferLeadershipRequest,
+    AddControllerRequest, BootstrapRequest, RemoveControllerRequest, TransferLeadershipRequest,
 };
 use trimaran_types::KafkaError;
 
 use super::app::App;
 use super::codec::{HandlerResult, decode_body, encode_response, read_body};
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use crate::raft::{add_voter, current_quorum, quorum_status, remove_voter, transfer_leadership};
+use crate::raft::{add_voter, current_quorum, remove_voter, transfer_leadership};
 
 /// Returns this controller's identity and bootstrap record.
 pub(super) async fn bootstrap_status(
@@ -47,14 +46,7 @@ pub(super) async fn adopt_bootstrap_record(
 /// other controllers.
 pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
     let node = app.node()?;
-    let problems = node.problems.lock().clone();
-    encode_response(
-        &headers,
-        &QuorumStatus {
-            problems,
-            ..quorum_status(&node.raft)
-        },
-    )
+    encode_response(&headers, &node.describe_quorum())
 }
 
 /// Transfers leadership to another controller.

@@ -381,12 +381,14 @@ pub(crate) fn quorum_status(node: &RaftNode) -> QuorumStatus {
                     .filter(|_| knows_lag)
                     .map(|end| leader_end.saturating_sub(end)),
                 last_contact_ms: last_contact_ms(&metrics, id),
+                disk_fault: None,
             }
         })
         .collect();
     QuorumStatus {
         cluster_id: node.identity().cluster_id,
         observed_by: node.identity().controller_id,
+        disk: None,
         problems: Vec::new(),
         leader_id: leader.map(ControllerId),
         leader_epoch: metrics.current_term,

@@ -47,5 +47,5 @@ pub(crate) use probe::is_refused;
 pub(crate) use published::Published;
 pub(crate) use snapshot_frame::{TransferError, receive_snapshot};
 pub(crate) use state_machine::{ImageSnapshot, Raft, read_image};
-pub(crate) use store::{Store, SyncTimes};
+pub(crate) use store::{DiskTimes, Store};
 pub(crate) use types::{ControllerNode, EntryOutcome, LogData, TypeConfig};

@@ -1,4 +1,4 @@
-//! The controller's use of the Raft store: the encoding of entries and nodes, and the sync metric.
+//! The controller's use of the Raft store: the encoding of entries and nodes, and its timing.
 //!
 //! An entry is stored as the encoded metadata entry. A node is a version byte followed by two
 //! strings:
@@ -7,10 +7,12 @@
 //! version u8 (1, frozen) | address length u16, big-endian | address | directory id, 22 characters
 //! ```
 
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
+use trimaran_disk_health::DiskMonitor;
 use trimaran_raft_store::{AppCodec, CodecError, RaftStore, StoreOptions};
 use trimaran_types::DirectoryId;
 
@@ -75,30 +77,32 @@ impl AppCodec<TypeConfig> for StoredCodec {
 /// The buckets range from a fast SSD to a disk that stalls for seconds.
 const BUCKETS_SECONDS: [f64; 10] = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0];
 
-/// The sync durations for `/metrics`. Cheap to clone.
+/// The measurements of the metadata directory. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct SyncTimes(Histogram);
-
-impl Default for SyncTimes {
-    fn default() -> Self {
-        Self(Histogram::new(BUCKETS_SECONDS))
-    }
+pub(crate) struct DiskTimes {
+    /// The sync durations for `/metrics`.
+    pub(crate) syncs: Histogram,
+    pub(crate) monitor: Arc<DiskMonitor>,
 }
 
-impl SyncTimes {
-    /// Returns store options that record each sync duration in this histogram.
+impl DiskTimes {
+    pub(crate) fn new(directory: &Path) -> Self {
+        Self {
+            syncs: Histogram::new(BUCKETS_SECONDS),
+            monitor: DiskMonitor::new(directory),
+        }
+    }
+
+    /// Returns store options that record the store's calls here.
     pub(crate) fn store_options(&self) -> StoreOptions {
-        let histogram = self.0.clone();
+        let histogram = self.syncs.clone();
         StoreOptions {
+            monitor: Arc::clone(&self.monitor),
             on_sync: Some(Arc::new(move |duration| {
                 histogram.observe(duration.as_secs_f64())
             })),
             ..StoreOptions::default()
         }
-    }
-
-    pub(crate) fn histogram(&self) -> Histogram {
-        self.0.clone()
     }
 }
 

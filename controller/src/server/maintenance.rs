@@ -8,10 +8,12 @@ use trimaran_api::controller::{BootstrapStatus, VoterStatus};
 use trimaran_api::paths;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_api::rpc::Request;
+use trimaran_disk_health::DiskJudge;
 use trimaran_metadata::settings::{HealingMode, MaintenanceSettings};
 use trimaran_metadata::{BrokersImage, PartitionState};
 use trimaran_types::TopicIdPartition;
 
+use super::disks::judge_voter_disks;
 use crate::config::{controller_name, pinning_headers};
 use crate::decide::rebalance::{Healer, HealingMove, Observations, start_moves};
 use crate::http::{Node, fetch_loads};
@@ -27,11 +29,12 @@ pub(super) async fn maintain(node: Arc<Node>) {
     let (mut active_term, stopping) = (node.proposer.watch_active_term(), node.raft.stopping());
     loop {
         node.problems.lock().clear();
+        *node.voter_disks.lock() = DiskJudge::default();
         let is_active = active_term.borrow_and_update().is_some();
         tokio::select! {
             () = stopping.cancelled() => return,
             changed = active_term.changed() => if changed.is_err() { return },
-            _ = async { tokio::join!(heal(&node), watch_voters(&node)) }, if is_active => {}
+            _ = async { tokio::join!(heal(&node), watch_voters(&node), judge_voter_disks(&node)) }, if is_active => {}
         }
     }
 }
@@ -85,7 +88,7 @@ async fn heal(node: &Node) {
             lost,
             loads,
             full_replicas,
-            slow: node.sessions.lock().slow_brokers(now),
+            slow: node.sessions.lock().disks().slow_brokers(),
         };
         let planning =
             trimaran_runtime::spawn_blocking(move || (healer.plan(&image, &observed, now), healer));

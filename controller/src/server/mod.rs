@@ -5,6 +5,7 @@
 //! and the background tasks.
 
 mod deleted_topics;
+mod disks;
 mod embedded;
 mod error;
 mod lifecycle;

@@ -25,7 +25,7 @@ use crate::config::ControllerConfig;
 use crate::http::Node;
 use crate::proposer::{ProposerTask, UncleanElections};
 use crate::raft::{
-    Identity, RaftNode, Store, SyncTimes, complete_membership_changes, elect_if_sole_voter,
+    DiskTimes, Identity, RaftNode, Store, complete_membership_changes, elect_if_sole_voter,
     follow_downgrades, initialize_membership, transfer_leadership, watch_leader,
 };
 use crate::sessions::{BrokerSessions, restore_leaders, watch_sessions};
@@ -48,7 +48,7 @@ impl RunningNode {
         store: Store,
         bootstrap_status: BootstrapStatus,
         connector: Connector,
-        sync_times: SyncTimes,
+        disk_times: DiskTimes,
     ) -> Result<Self, Fatal> {
         let cluster_id = bootstrap_status.cluster_id.ok_or_else(|| {
             Fatal::TaskFailed("bootstrap finished without a cluster id".to_owned())
@@ -88,9 +88,10 @@ impl RunningNode {
             proposer,
             sessions: Arc::new(sessions),
             connector,
-            sync_times,
+            disk_times,
             unclean_elections,
             initial_version: bootstrap_status.metadata_version,
+            voter_disks: Mutex::default(),
             problems: Mutex::default(),
         });
         let tasks = TaskTracker::new();
@@ -131,6 +132,8 @@ impl RunningNode {
         tasks.spawn(super::maintenance::maintain(Arc::clone(&self.node)));
         let purging = super::deleted_topics::watch_deleted_topics(self.node(), bootstrap.storage());
         tasks.spawn(self.stop.clone().run_until_cancelled_owned(purging));
+        let measuring = super::disks::measure_disk(self.node(), bootstrap.storage());
+        tasks.spawn(self.stop.clone().run_until_cancelled_owned(measuring));
         tasks.spawn(watch_leader(Arc::clone(raft), self.stop.clone()));
         let node = self.node();
         tasks.spawn(self.stop.clone().run_until_cancelled_owned(async move {
@@ -265,12 +268,12 @@ async fn wait_for_task_exit(tasks: &mut [(&'static str, JoinHandle<()>)]) -> Fat
 /// Starts opening the store in the background and returns a future for the result.
 pub(super) fn open_store(
     bootstrap: Arc<BootstrapState>,
-    sync_times: SyncTimes,
+    disk_times: DiskTimes,
 ) -> impl Future<Output = Result<Store, Fatal>> + Send + use<> {
     let opening = tokio::spawn(async move {
         let path = bootstrap.raft_path();
         let display_path = path.display().to_string();
-        let (storage, options) = (bootstrap.storage(), sync_times.store_options());
+        let (storage, options) = (bootstrap.storage(), disk_times.store_options());
         let store = trimaran_runtime::spawn_blocking(move || match storage {
             Storage::FileSystem => Store::open(&path, options),
             Storage::Memory(disk) => Store::open_in_memory(&disk, options),

@@ -8,11 +8,13 @@
 //! The monitor also runs elections that did not fit into a decision or that a failed predecessor
 //! left unfinished, because the original caller may have disconnected.
 
+mod disks;
 mod fencing;
 mod monitor;
 mod shared;
 mod table;
 
+pub(crate) use disks::{disk_problem, log_disk_verdicts};
 pub(crate) use fencing::{DELAY_AFTER_URGENT, SessionGuard};
 pub(crate) use monitor::{restore_leaders, watch_sessions};
 pub(crate) use shared::BrokerSessions;

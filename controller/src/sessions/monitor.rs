@@ -121,7 +121,7 @@ pub(crate) async fn restore_leaders(sessions: Arc<BrokerSessions>, interval: Dur
         while sessions.proposer.active_term().is_some() {
             let full_replicas = sessions.lock().full_replicas();
             let connectivity = sessions.lock().connectivity();
-            let slow = sessions.lock().slow_brokers(sessions.clock.now());
+            let slow = sessions.lock().disks().slow_brokers();
             let proposal = sessions.proposer.propose(Confirm::Nothing, move |view| {
                 Ok(partitions::elect_preferred(
                     view,

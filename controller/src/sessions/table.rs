@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trimaran_api::controller::RegisterBrokerRequest;
+use trimaran_api::controller::{DiskVerdict, RegisterBrokerRequest};
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::MaintenanceSettings;
 use trimaran_types::heartbeat::{PeerReachability, StragglingLeaders};
@@ -11,6 +11,7 @@ use trimaran_types::{
     BrokerEpoch, BrokerId, MetadataOffset, MonotonicTime, PartitionIndex, TopicId, TopicIdPartition,
 };
 
+use super::disks::BrokerDisks;
 use crate::decide::partitions::{Connectivity, FullReplicas, SilentBrokers};
 
 /// The time for which a broker without a heartbeat since the term began, or since it registered,
@@ -24,9 +25,8 @@ pub(crate) const SILENCE_MS_MIN: u64 = 1_750;
 /// How long a follower must keep reporting a silent leader. After a pause of the whole machine, its first
 /// report can overtake the leader's heartbeat.
 const REPORT_MS_MIN: u64 = 200;
-/// How long a broker counts as slow after it has given up a leadership. It is still in the ISR at first, so the
-/// periodic election of preferred leaders would undo the handover.
-const SLOW_MS: u64 = 60_000;
+/// The time in which all brokers find a new active controller, and report their disks to it.
+const FIRST_REPORTS_MS: u64 = 9_000;
 
 /// The leaders that one broker receives nothing from, each with the time of its first report.
 #[derive(Debug, Clone, Default)]
@@ -73,7 +73,8 @@ pub(crate) struct Sessions {
     full_replicas: FullReplicas,
     connectivity: Connectivity,
     silence_reports: BTreeMap<BrokerId, SilenceReport>,
-    slow_until: BTreeMap<BrokerId, MonotonicTime>,
+    disks: BrokerDisks,
+    term_began: MonotonicTime,
 }
 
 impl Sessions {
@@ -88,7 +89,8 @@ impl Sessions {
             full_replicas: FullReplicas::default(),
             connectivity: Connectivity::default(),
             silence_reports: BTreeMap::new(),
-            slow_until: BTreeMap::new(),
+            disks: BrokerDisks::default(),
+            term_began: MonotonicTime::default(),
         }
     }
 
@@ -103,6 +105,8 @@ impl Sessions {
         self.elections_due = true;
         self.full_replicas.clear();
         self.silence_reports.clear();
+        self.disks = BrokerDisks::default();
+        self.term_began = now;
         self.connectivity = Connectivity::default();
         self.by_broker = image
             .brokers
@@ -116,7 +120,7 @@ impl Sessions {
         self.by_broker.insert(broker, Session::fresh(now));
         self.full_replicas.update(broker, &[]);
         self.silence_reports.remove(&broker);
-        self.slow_until.remove(&broker);
+        self.disks.forget(broker);
         self.record_peer_reachability(broker, &PeerReachability::default());
     }
 
@@ -175,16 +179,13 @@ impl Sessions {
         self.connectivity.clone()
     }
 
-    /// Stores whether the sender of a heartbeat is slow, and the leaders that it receives nothing from.
+    /// Stores the leaders that the sender of a heartbeat receives nothing from.
     pub(crate) fn record_stragglers(
         &mut self,
         broker: BrokerId,
         reported: &StragglingLeaders,
         now: MonotonicTime,
     ) {
-        if !reported.slow.is_empty() {
-            self.slow_until.insert(broker, now.plus_ms(SLOW_MS));
-        }
         let earlier = self
             .silence_reports
             .remove(&broker)
@@ -206,13 +207,21 @@ impl Sessions {
         }
     }
 
-    /// Returns the brokers that have recently given up a leadership because they were slow.
-    pub(crate) fn slow_brokers(&self, now: MonotonicTime) -> Vec<BrokerId> {
-        self.slow_until
-            .iter()
-            .filter(|(_, until)| now < **until)
-            .map(|(broker, _)| *broker)
-            .collect()
+    /// Returns the brokers' log directories, as last reported in this term.
+    pub(crate) const fn disks(&self) -> &BrokerDisks {
+        &self.disks
+    }
+
+    pub(crate) const fn disks_mut(&mut self) -> &mut BrokerDisks {
+        &mut self.disks
+    }
+
+    /// Returns the verdict for a heartbeat response.
+    pub(crate) fn disk_verdict(&self, now: MonotonicTime) -> DiskVerdict {
+        DiskVerdict {
+            bypassed: self.disks.bypassed(),
+            is_incomplete: now.ms_since(self.term_began) < FIRST_REPORTS_MS,
+        }
     }
 
     /// Returns the brokers that neither this controller, which is active in `term`, nor some followers hear from.

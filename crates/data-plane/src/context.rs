@@ -9,6 +9,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerEpoch, BrokerId};
 
 use crate::config::ReplicationConfig;
+use crate::disks::LogDisks;
 use crate::failures::Failures;
 use crate::follower_reads::FollowerReads;
 use crate::lease::LeaderLease;
@@ -33,6 +34,8 @@ pub struct BrokerContext {
     pub replication: ReplicationConfig,
     /// The log settings that apply unless a topic overrides them.
     pub log_defaults: Arc<LogDefaults>,
+    /// The measurements of the log directories, and the verdict on them.
+    pub disks: Arc<LogDisks>,
     /// Where components record failures that persist.
     pub failures: Arc<Failures>,
     /// The fetches that determine whether and how followers serve consumers.

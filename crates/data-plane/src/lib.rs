@@ -16,6 +16,7 @@ pub mod byte_budget;
 pub mod codec_work;
 pub mod config;
 pub mod context;
+pub mod disks;
 mod error_chain;
 pub mod failures;
 pub mod fetcher;

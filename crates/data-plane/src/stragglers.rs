@@ -1,13 +1,36 @@
-//! [`Stragglers`]: the replicas that this broker's leaders have found to be slow or silent (ADR 0050), for the
-//! heartbeats and the problem report.
+//! [`Stragglers`]: the followers that this broker's leaders have found to be slow or silent (ADR 0050).
 //!
 //! Bounds: one entry for each replica of a local leader, and one for each other broker.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
+use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_replication::leader::Straggler;
-use trimaran_types::{BrokerId, LeaderEpoch, MonotonicTime, TopicIdPartition};
+use trimaran_replication::{Bypass, FollowerPace};
+use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, MonotonicTime, TopicIdPartition};
+
+use crate::partition::Clock;
+
+/// The log directories and the brokers that this broker's leaders keep out of their ISRs.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Bypassed {
+    directories: BTreeSet<DirectoryId>,
+    pub(crate) brokers: BTreeSet<BrokerId>,
+}
+
+impl Bypassed {
+    /// Returns the verdict on the replica that `broker` has of a partition.
+    pub(crate) fn of_replica(&self, state: &PartitionState, broker: BrokerId) -> Option<Bypass> {
+        let directory = state.directory_of(broker);
+        if directory.is_some_and(|id| self.directories.contains(&id)) {
+            return Some(Bypass::Disk);
+        }
+        self.brokers.contains(&broker).then_some(Bypass::Broker)
+    }
+}
 
 /// A straggler, and the leadership that found it.
 #[derive(Debug, Clone, Copy)]
@@ -25,9 +48,49 @@ pub struct StragglerReport {
 pub struct Stragglers {
     reports: Mutex<BTreeMap<(TopicIdPartition, BrokerId), StragglerReport>>,
     contacts: Mutex<BTreeMap<BrokerId, MonotonicTime>>,
+    paces: Mutex<BTreeMap<BrokerId, FollowerPace>>,
+    /// Whether a follower was late recently. Otherwise a timely append needs no lock.
+    has_suspects: AtomicBool,
+    pub(crate) bypassed: watch::Sender<Bypassed>,
 }
 
 impl Stragglers {
+    pub(crate) fn record_pace(&self, follower: BrokerId, is_late: bool, clock: &Clock) {
+        if is_late || self.has_suspects.load(Ordering::Relaxed) {
+            let now = clock.now();
+            let mut paces = self.paces.lock();
+            paces.entry(follower).or_default().record(now, is_late);
+            let has_suspects = paces.values().any(|pace| pace.is_suspect(now));
+            self.has_suspects.store(has_suspects, Ordering::Relaxed);
+        }
+    }
+
+    /// Publishes the controller's verdict on the `directories` with this broker's own on its followers,
+    /// and discards the findings that have expired.
+    pub(crate) fn publish_verdicts(
+        &self,
+        now: MonotonicTime,
+        image: &MetadataImage,
+        directories: BTreeSet<DirectoryId>,
+    ) {
+        self.reports
+            .lock()
+            .retain(|_, report| now < report.straggler.until);
+        let mut paces = self.paces.lock();
+        paces.retain(|follower, _| image.brokers.is_active(*follower));
+        let slow = paces.iter().filter(|(_, pace)| pace.is_slow(now));
+        let latest = Bypassed {
+            directories,
+            brokers: slow.map(|(follower, _)| *follower).collect(),
+        };
+        drop(paces);
+        if *self.bypassed.borrow() != latest {
+            tracing::info!(directories = ?latest.directories, brokers = ?latest.brokers,
+                "the set of bypassed log directories and followers has changed");
+            self.bypassed.send_replace(latest);
+        }
+    }
+
     pub(crate) fn record_contact(&self, follower: BrokerId, now: MonotonicTime) {
         self.contacts.lock().insert(follower, now);
     }
@@ -48,9 +111,7 @@ impl Stragglers {
             .is_none()
     }
 
-    pub(crate) fn current(&self, now: MonotonicTime) -> Vec<StragglerReport> {
-        let mut reports = self.reports.lock();
-        reports.retain(|_, report| now < report.straggler.until);
-        reports.values().copied().collect()
+    pub(crate) fn current(&self) -> Vec<StragglerReport> {
+        self.reports.lock().values().copied().collect()
     }
 }

@@ -14,13 +14,15 @@
 mod committed_state;
 mod durability;
 pub mod follower;
+mod follower_pace;
 pub mod leader;
 mod peers;
 mod positions;
 
 pub use committed_state::CommittedState;
 pub use durability::Durability;
-pub use peers::{ReplicaBroker, ReplicaBrokers};
+pub use follower_pace::FollowerPace;
+pub use peers::{Bypass, ReplicaBroker, ReplicaBrokers};
 pub use positions::LogPositions;
 
 /// The diverging epoch that a leader sends to make a follower discard its log and replicate it from

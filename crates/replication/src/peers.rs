@@ -12,6 +12,17 @@ pub struct ReplicaBroker {
     pub broker_epoch: BrokerEpoch,
     /// Whether the broker is neither fenced nor shutting down, and so may join the ISR (KIP-841).
     pub active: bool,
+    /// Why the replica must stay out of the ISR while the partition can do without it.
+    pub bypass: Option<Bypass>,
+}
+
+/// A verdict that applies to many partitions (ADR 0050).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bypass {
+    /// The active controller has found the replica's log directory to be slow or failing.
+    Disk,
+    /// The leader's broker has found the replica's broker to be slow.
+    Broker,
 }
 
 /// The registered brokers among a partition's replicas.

@@ -65,7 +65,7 @@ impl PeerReachability {
 /// The leaders that should be replaced although their sessions are valid (ADR 0050).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StragglingLeaders {
-    /// The sender's own leaderships whose disk is slow or hung.
+    /// Always empty. Controllers of earlier releases require the field.
     pub slow: Vec<(TopicIdPartition, LeaderEpoch)>,
     /// The leaders whose responses to the sender are overdue, with their broker epochs.
     pub silent: Vec<(BrokerId, BrokerEpoch)>,

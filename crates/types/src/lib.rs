@@ -12,6 +12,7 @@ mod error_code;
 pub mod heartbeat;
 pub mod limits;
 mod number;
+mod probation;
 pub mod replica;
 pub mod schemas;
 mod time;
@@ -25,6 +26,7 @@ pub use number::{
     BrokerEpoch, BrokerId, ControllerId, LeaderEpoch, MetadataOffset, Offset, PartitionEpoch,
     PartitionIndex, ProducerEpoch, ProducerId, Timestamp,
 };
+pub use probation::Probation;
 pub use time::MonotonicTime;
 pub use topic_name::{InvalidTopicName, TopicName};
 pub use topic_partition::{TopicIdPartition, TopicPartition};

@@ -14,10 +14,12 @@ fullnameOverride: ""
 commonLabels: {}
 # The DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
+# Omits the Job that refuses to remove a broker with replicas. Those replicas then go offline.
+skipScaleDownCheck: false
 
 brokers:
   replicas: 3
-  # An upgrade lowers `replicas` only if this is true. First drain the brokers with the highest ids.
+  # `helm upgrade` lowers `replicas` only if this is true, and the brokers with the highest ids have been drained.
   allowScaleDown: false
   # A broker sizes its buffers and threads by the limits. The page cache uses the remaining memory.
   resources:
@@ -38,7 +40,9 @@ brokers:
   priorityClassName: ""
   podAnnotations: {}
   podLabels: {}
-  # Time to transfer leaderships and flush. Keep it above controlled.shutdown.timeout.ms, which defaults to 30 s.
+  # A deleted pod keeps running for at most this long, while stopping it would stop writes. With 0, it never waits.
+  stopWaitSeconds: 300
+  # Further time to transfer leaderships and flush. Keep it above controlled.shutdown.timeout.ms, which defaults to 30 s.
   terminationGracePeriodSeconds: 90
   # An update waits this long after a pod is ready, until DNS caches have dropped the pod's old address.
   minReadySeconds: 30
@@ -65,6 +69,7 @@ controllers:
   priorityClassName: ""
   podAnnotations: {}
   podLabels: {}
+  stopWaitSeconds: 300
   terminationGracePeriodSeconds: 60
   minReadySeconds: 30
   extraEnv: []
@@ -85,13 +90,20 @@ tls:
   # A Secret with the certificate authority in tls.crt and tls.key, as cert-manager writes it.
   # Default: Helm generates an authority at the installation, which is valid for ten years.
   existingSecret: ""
-  # Each new pod gets a new certificate, which is valid for this many days.
+  # A node gets a new certificate with each new pod and each change of the authority. It is valid for this many days.
   certificateDays: 1825
   # Further DNS names and IP addresses for the brokers' certificates, such as the name of an Ingress.
   extraHosts: []
   # Further authorities that the nodes trust, in PEM format. Each of them can create any identity.
   extraAuthorities: ""
-  # A Secret with ready-made certificates: ca.pem, controller-0.pem, broker-0.pem and so on. It replaces the four values
+  # The time between the steps in which a running pod applies a changed authority. Keep it above the time in which
+  # Kubernetes updates a mounted Secret in all pods, which is usually less than two minutes.
+  rotationStepSeconds: 300
+  # For the container that applies it. Requests that equal the limits preserve a pod's QoS class Guaranteed.
+  resources:
+    requests: {cpu: 20m, memory: 64Mi}
+    limits: {cpu: 20m, memory: 64Mi}
+  # A Secret with ready-made certificates: ca.pem, controller-0.pem, broker-0.pem and so on. It replaces the six values
   # above, and no pod sees the authority's key.
   nodeCertificatesSecret: ""
 

@@ -4,7 +4,7 @@ import base64
 import os
 import re
 import shlex
-from collections.abc import Callable
+import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -13,16 +13,23 @@ from launcher import program
 from kubernetes.control_plane import Json
 from support.programs import REPOSITORY
 
+# The ConfigMaps and Secrets of a namespace, by their resource type and name.
+Objects = dict[tuple[str, str], Json]
+
 
 def _fields(names: str, **nested: Json) -> Json:
     return dict.fromkeys(names.split()) | nested
 
 
-_PROBE = _fields("periodSeconds timeoutSeconds failureThreshold successThreshold", httpGet=_fields("path port scheme"))
+_PROBE = _fields(
+    "periodSeconds timeoutSeconds failureThreshold successThreshold terminationGracePeriodSeconds",
+    httpGet=_fields("path port scheme"),
+)
 _CONTAINER = _fields(
     # The second line has no effect here.
     "name command ports image imagePullPolicy resources terminationMessagePath terminationMessagePolicy",
-    env=_fields("name value", valueFrom=_fields("fieldRef")),
+    env=_fields("name value", valueFrom=_fields("fieldRef configMapKeyRef secretKeyRef")),
+    lifecycle=_fields("", preStop=_fields("exec")),
     volumeMounts=_fields("name mountPath readOnly"),
     securityContext=_fields("allowPrivilegeEscalation readOnlyRootFilesystem", capabilities=_fields("drop")),
     startupProbe=_PROBE,
@@ -38,7 +45,9 @@ _POD = _fields(
     containers=_CONTAINER,
     securityContext=_fields("runAsNonRoot runAsUser runAsGroup fsGroup fsGroupChangePolicy seccompProfile"),
     volumes=_fields(
-        "name emptyDir persistentVolumeClaim", configMap=_fields("name defaultMode"), secret=_fields("secretName defaultMode")
+        "name emptyDir persistentVolumeClaim",
+        configMap=_fields("name defaultMode"),
+        secret=_fields("secretName defaultMode optional"),
     ),
 )
 
@@ -52,26 +61,60 @@ def check_fields(value: Any, known: Json = _POD, path: str = "spec") -> None:
                 check_fields(child, known[name], f"{path}.{name}")
 
 
-def create_volumes(pod: Json, directory: Path, claims: Path, get: Callable[[str], Json]) -> dict[str, Path]:
-    """Creates the pod's volumes, which belong to root and to the group fsGroup. `get` reads an object of the namespace."""
+def _data(objects: Objects, kind: str, name: str, is_optional: bool) -> dict[str, str]:
+    if is_optional and (kind, name) not in objects:
+        return {}
+    data = objects[kind, name]["data"]
+    return {key: base64.b64decode(text).decode() if kind == "secrets" else text for key, text in data.items()}
+
+
+def create_volumes(pod: Json, directory: Path, claims: Path, objects: Objects) -> dict[str, Path]:
+    """Creates the pod's volumes, which belong to root and to the group fsGroup."""
     paths = {}
-    for volume in pod["spec"]["volumes"]:
+    for volume in pod["spec"].get("volumes", []):
         claim = volume.get("persistentVolumeClaim")
         path = paths[volume["name"]] = claims / claim["claimName"] if claim else directory / volume["name"]
         path.mkdir(parents=True, exist_ok=True)
         os.chown(path, 0, pod["spec"]["securityContext"]["fsGroup"])
         path.chmod(0o2770)
-        files = {}
         if claim:
             (path / "lost+found").mkdir(mode=0o700, exist_ok=True)
-        elif source := volume.get("configMap"):
-            files = {name: text.encode() for name, text in get(f"configmaps/{source['name']}")["data"].items()}
-        elif source := volume.get("secret"):
-            files = {name: base64.b64decode(text) for name, text in get(f"secrets/{source['secretName']}")["data"].items()}
-        for name, content in files.items():
-            (path / name).write_bytes(content)
-            (path / name).chmod(source["defaultMode"] | 0o440)
+    update_volumes(pod, paths, objects)
     return paths
+
+
+def update_volumes(pod: Json, paths: dict[str, Path], objects: Objects) -> None:
+    """Writes the mounted ConfigMaps and Secrets. As with the kubelet, one symbolic link switches all files of a volume."""
+    for volume in pod["spec"].get("volumes", []):
+        if source := volume.get("configMap"):
+            files = _data(objects, "configmaps", source["name"], False)
+        elif source := volume.get("secret"):
+            files = _data(objects, "secrets", source["secretName"], source.get("optional", False))
+        else:
+            continue
+        path = paths[volume["name"]]
+        version = Path(tempfile.mkdtemp(prefix="..", dir=path))
+        version.chmod(0o2755)
+        for name, content in files.items():
+            (version / name).write_text(content)
+            (version / name).chmod(source["defaultMode"] | 0o440)
+            if not (path / name).is_symlink():
+                (path / name).symlink_to(f"..data/{name}")
+        (path / "..next").symlink_to(version.name)
+        (path / "..next").replace(path / "..data")
+
+
+def resolve_references(pod: Json, objects: Objects) -> None:
+    """Replaces the variables that refer to ConfigMaps and Secrets with their values."""
+    for container in pod["spec"]["containers"]:
+        for variable in list(container.get("env", [])):
+            for field, kind in (("configMapKeyRef", "configmaps"), ("secretKeyRef", "secrets")):
+                if source := variable.get("valueFrom", {}).get(field):
+                    data = _data(objects, kind, source["name"], source.get("optional", False))
+                    if source["key"] not in data and source.get("optional"):
+                        container["env"].remove(variable)
+                    else:
+                        variable["value"] = data[source["key"]]
 
 
 def _image_variables() -> dict[str, str]:
@@ -108,7 +151,7 @@ def command_line(
     binds = [(Path(path), path, True) for path in ("/usr", "/etc/hosts", "/etc/nsswitch.conf", "/dev", "/proc")]
     binds += [(Path(path), path, True) for path in ("/bin", "/lib", "/lib64") if Path(path).exists()]
     binds.append((program("trimaran-server").parent, "/usr/local/bin", True))
-    binds += [(volumes[it["name"]], it["mountPath"], it.get("readOnly", False)) for it in container["volumeMounts"]]
+    binds += [(volumes[it["name"]], it["mountPath"], it.get("readOnly", False)) for it in container.get("volumeMounts", [])]
     steps = [["mount", "-t", "tmpfs", "-o", "mode=755", "root", str(root)]]
     for source, path, read_only in binds:
         target = f"{root}{path}"

@@ -102,7 +102,7 @@ def control_plane(directory: Path) -> Iterator[ControlPlane]:
         start(
             "kube-controller-manager",
             f"--kubeconfig={plane.kubeconfig}",
-            "--controllers=statefulset,job,disruption,serviceaccount",
+            "--controllers=statefulset,job,disruption,serviceaccount,garbagecollector",
             "--leader-elect=false",
             "--secure-port=0",
         )

@@ -17,7 +17,7 @@ from typing import Self, TypeVar
 
 from launcher import ClusterError, Process
 
-from kubernetes.container import check_fields, command_line, create_volumes
+from kubernetes.container import Objects, check_fields, command_line, create_volumes, resolve_references, update_volumes
 from kubernetes.control_plane import ControlPlane, Json
 from support.network import Host
 from support.programs import background, run
@@ -40,6 +40,10 @@ class Pod:
     is_ready: bool = False
     named_at: float = float("inf")
     readiness_results: list[bool] = field(default_factory=list)
+    # The process of each container, by its name.
+    processes: dict[str, Process] = field(default_factory=dict)
+    # The exit status and the output of the preStop hook, once it has ended.
+    pre_stop_result: tuple[int, str] | None = None
 
     def command_line(self, container: Json, command: list[str] | None = None) -> list[str]:
         """Returns a command line that runs a container of this pod, or another command in it."""
@@ -88,9 +92,11 @@ class Kubelet:
         self.first_node = 0
         # The output of each init container that failed, by the name of its pod.
         self.init_failures: dict[str, str] = {}
+        # The output of each pod that ran only once, in order.
+        self.job_outputs: list[str] = []
         self._listed: dict[str, Json] = {}
         self._released: list[str] = []
-        self._names: dict[str, str] = {}
+        self._names = {"kubernetes.default.svc.cluster.local": plane.network.gateway.address}
         self._errors: list[Exception] = []
         self._threads: dict[str, threading.Thread] = {}
         self._network_lock = threading.Lock()
@@ -120,6 +126,16 @@ class Kubelet:
 
         return wait_until(description, checked_probe, timeout)
 
+    def update_volumes(self, *names: str) -> None:
+        """Delivers the current ConfigMaps and Secrets to these pods. A real kubelet does so at another time for each pod."""
+        objects = self._objects()
+        for name in names:
+            update_volumes(self.pods[name].manifest, self.pods[name].volumes, objects)
+
+    def _objects(self) -> Objects:
+        kinds = ("configmaps", "secrets")
+        return {(kind, item["metadata"]["name"]): item for kind in kinds for item in self.request("GET", kind)["items"]}
+
     def _raise_errors(self) -> None:
         if self._errors:
             raise RuntimeError(f"the kubelet failed: {self._errors}") from self._errors[0]
@@ -145,9 +161,14 @@ class Kubelet:
     def _publish_names(self, services: list[Json]) -> None:
         """A name that stands for a Service's virtual address leads directly to one of the Service's pods."""
         pods = [pod for pod in list(self.pods.values()) if pod.named_at <= time.monotonic()]
+        suffix = f".{self.namespace}.svc.cluster.local"
+        existing = {service["metadata"]["name"] for service in services}
+        for name in list(self._names):
+            if name.endswith(suffix) and name.removesuffix(suffix).split(".")[-1] not in existing:
+                del self._names[name]
         for service in services:
             spec, metadata = service["spec"], service["metadata"]
-            domain = f"{metadata['name']}.{self.namespace}.svc.cluster.local"
+            domain = metadata["name"] + suffix
             for pod in pods:
                 if not pod.matches(spec["selector"]) or not (pod.is_ready or spec.get("publishNotReadyAddresses")):
                     continue
@@ -170,11 +191,14 @@ class Kubelet:
         check_fields(manifest["spec"])
         directory = self.directory / f"{name}-{metadata['uid'][:8]}"
         (directory / "root").mkdir(parents=True)
-        volumes = create_volumes(manifest, directory / "volumes", self.directory, lambda path: self.request("GET", path))
+        objects = self._objects()
+        resolve_references(manifest, objects)
+        volumes = create_volumes(manifest, directory / "volumes", self.directory, objects)
         with self._network_lock:
             used = {address for user, address in self.history if user == name}
             reused = next((address for address in self._released if address not in used), None)
             host = network.add_host(name, address=reused, publish=False)
+            host.write_hosts(dict(self._names))
             self._released = [address for address in self._released if address != reused]
             self.history.append((name, host.address))
         pod = self.pods[name] = Pod(manifest, host, directory, volumes)
@@ -199,7 +223,13 @@ class Kubelet:
             if result.returncode != 0:
                 self.init_failures[name] = result.stderr
                 return
-        (container,) = spec["containers"]
+        container, *sidecars = spec["containers"]
+        if spec["restartPolicy"] == "Never":
+            with background(*pod.command_line(container), log=pod.directory / "log") as process:
+                phase = "Succeeded" if process.wait(timeout=120) == 0 else "Failed"
+            self.job_outputs.append(process.read_log())
+            self.request("PATCH", f"pods/{name}/status", {"status": {"phase": phase}})
+            return
         if spec["restartPolicy"] == "OnFailure":
             while not self._stopping.wait(2):
                 with background(*pod.command_line(container), log=pod.directory / "log") as process:
@@ -207,18 +237,29 @@ class Kubelet:
                         self.request("PATCH", f"pods/{name}/status", {"status": {"phase": "Succeeded"}})
                         return
             return
-        with background(*pod.command_line(container), log=pod.directory / "log") as process:
+        with contextlib.ExitStack() as stack:
+            for member in spec["containers"]:
+                log = pod.directory / f"{member['name']}.log"
+                pod.processes[member["name"]] = stack.enter_context(background(*pod.command_line(member), log=log))
             pod.named_at = time.monotonic() + NAME_DELAY
-            self._run_probes(pod, container, process)
+            self._run_probes(pod, container)
             if self._is_deleted(pod):
                 pod.is_ready = False
-                process.terminate(timeout=spec["terminationGracePeriodSeconds"])
+                deadline = time.monotonic() + spec["terminationGracePeriodSeconds"]
+                for sidecar in sidecars:
+                    pod.processes[sidecar["name"]].terminate()
+                if hook := container.get("lifecycle", {}).get("preStop"):
+                    command = pod.command_line(container, hook["exec"]["command"])
+                    with background(*command, log=pod.directory / "pre-stop.log") as process:
+                        pod.pre_stop_result = process.wait(timeout=deadline - time.monotonic()), process.read_log()
+                pod.processes[container["name"]].terminate(timeout=deadline - time.monotonic())
 
-    def _run_probes(self, pod: Pod, container: Json, process: Process) -> None:
+    def _run_probes(self, pod: Pod, container: Json) -> None:
         due = {"startupProbe": 0.0}
         failures = {"startupProbe": 0, "livenessProbe": 0, "readinessProbe": 0}
         while not self._stopping.wait(POLL_INTERVAL) and not self._is_deleted(pod):
-            process.check_alive()
+            for process in pod.processes.values():
+                process.check_alive()
             for kind in [kind for kind, moment in due.items() if moment <= time.monotonic()]:
                 probe = container[kind]
                 due[kind] = time.monotonic() + probe["periodSeconds"]

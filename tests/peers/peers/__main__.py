@@ -25,11 +25,12 @@ SETUPS: dict[str, tuple[Conditions, list[Measurement]]] = {
     ),
     "distant": (Conditions(sync_us=2000, round_trip_us=1000), [rows.latency]),
     "local": (Conditions(), [rows.latency, rows.throughput]),
+    "sick": (Conditions(sync_us=2000), [rows.recovery]),
     "overload": (Conditions(), [rows.saturation]),
     "http": (Conditions(), [native_http.posts, native_http.followers]),
 }
 # The setups that share a cluster, and so its warm-up.
-CLUSTERS = [["local", "cloud"], ["distant"], ["overload"], ["http"]]
+CLUSTERS = [["local", "cloud"], ["distant"], ["sick"], ["overload"], ["http"]]
 REHEARSALS = 2
 COMPILER_SHARE_MAX = 0.1
 

@@ -150,6 +150,28 @@ def sickness(run: Run) -> Rows:
     run.cluster.set_disk(3, run.cluster.conditions.sync_us)
 
 
+def recovery(run: Run) -> Rows:
+    """Measures the writes that are sent five seconds or more after a disk falls sick, under a load that never pauses."""
+    cluster = run.cluster
+    if not isinstance(cluster, Trimaran):
+        return
+    rate, grace_seconds = 200, 5
+    faults = [("slow syncs", 300_000), ("hung syncs", int(1e6 * (grace_seconds + run.seconds)))]
+    for (fault, sync_us), is_active in itertools.product(faults, (False, True)):
+        topic = run.create_topic({})
+        active = cluster.active_controller()
+        victim = active if is_active else next(node for node in IDS if node != active)
+        healthy = run.load(topic).at_rate(rate, run.seconds).latencies()["p99 ms"]
+        cluster.set_disk(victim, sync_us)
+        load = run.load(topic).at_rate(rate, grace_seconds + run.seconds)
+        cluster.set_disk(victim, cluster.conditions.sync_us)
+        later = (end - start for number, (start, end) in load.times.items() if number >= rate * grace_seconds)
+        sick = percentiles(later)["p99 ms"]
+        node = "the active controller's node" if is_active else "another node"
+        yield f"{fault} on {node}", {"p99 ms before": healthy, "p99 ms after": sick}
+        cluster.wait_until_in_sync(topic)
+
+
 def throughput(run: Run) -> Rows:
     cluster = run.cluster
     for durability, settings in DURABILITIES.items():

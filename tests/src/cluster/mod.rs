@@ -37,6 +37,6 @@ pub use running::Cluster;
 pub use scenario::{block_on, configured_scenario, is_long_run, scenario};
 pub use security::{ADMIN, ADMIN_PASSWORD};
 pub use server::{READY_LINE, Server, local_address};
-pub use slow_disk::SlowDisk;
+pub use slow_disk::{DiskSymptom, SlowDisk};
 pub use spec::{ClusterSpec, NETWORK_THREADS, Storage};
 pub use trimaran_test_support::{find_binary, free_port};

@@ -1,4 +1,4 @@
-//! [`SlowDisk`]: simulates a shared disk with configurable sync latency, on which I/O to a directory can be blocked.
+//! [`SlowDisk`]: simulates a shared disk with configurable sync latency, on which I/O to a directory can be slow, hang or fail.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,6 +10,17 @@ use tempfile::TempDir;
 use super::ClusterSpec;
 
 const SOURCE: &str = include_str!("slow-disk.c");
+
+/// What happens to the affected calls.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DiskSymptom {
+    /// Each takes 500 ms.
+    Slow,
+    /// None returns.
+    Hung,
+    /// Each fails with `EIO`.
+    Failing,
+}
 
 /// A preloaded library that delays every node's syncs. The delay is initially zero.
 #[derive(Debug)]
@@ -51,18 +62,35 @@ impl SlowDisk {
     pub fn apply_to(&self, spec: ClusterSpec) -> ClusterSpec {
         spec.environment("LD_PRELOAD", self.library())
             .environment("SLOW_DISK", self.control_file())
-            .environment("HUNG_FOLDER", self.hung_link())
+            .environment("DISK_FAULT", self.fault_link())
             .environment("HUNG_CALLS", self.hung_calls())
     }
 
     /// Blocks every open, write and sync of a file under `dir` until [`SlowDisk::release`].
     pub fn hang(&self, dir: &Path) -> Result<()> {
-        std::os::unix::fs::symlink(dir, self.hung_link()).context("cannot block the directory")
+        self.inject(dir, &["open", "write", "sync"], DiskSymptom::Hung)
+    }
+
+    /// Like [`SlowDisk::apply_to`], but faults can also affect reads, each of which then costs a signal.
+    pub fn apply_with_reads_to(&self, spec: ClusterSpec) -> ClusterSpec {
+        self.apply_to(spec).environment("FAULTY_READS", "1")
+    }
+
+    /// Gives `symptom` to the `calls` (`open`, `read`, `write` or `sync`) under `dir` until [`SlowDisk::release`].
+    pub fn inject(&self, dir: &Path, calls: &[&str], symptom: DiskSymptom) -> Result<()> {
+        let (delay_ms, errno) = match symptom {
+            DiskSymptom::Slow => (500, 0),
+            DiskSymptom::Hung => (i32::MAX, 0),
+            DiskSymptom::Failing => (0, rustix::io::Errno::IO.raw_os_error()),
+        };
+        let initials: String = calls.iter().map(|call| &call[..1]).collect();
+        let fault = format!("{initials} {delay_ms} {errno} {}", dir.display());
+        std::os::unix::fs::symlink(fault, self.fault_link()).context("cannot inject the fault")
     }
 
     /// Lets the blocked calls continue.
     pub fn release(&self) -> Result<()> {
-        std::fs::remove_file(self.hung_link()).context("no directory is blocked")
+        std::fs::remove_file(self.fault_link()).context("no directory is blocked")
     }
 
     /// Counts the blocked calls of kind `call` (`open`, `write` or `sync`) whose path contains
@@ -73,8 +101,8 @@ impl SlowDisk {
         calls.lines().filter(matches).count()
     }
 
-    fn hung_link(&self) -> PathBuf {
-        self.dir.path().join("hung-folder")
+    fn fault_link(&self) -> PathBuf {
+        self.dir.path().join("fault")
     }
 
     fn hung_calls(&self) -> PathBuf {

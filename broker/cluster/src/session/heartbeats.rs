@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse, RegisterBrokerResponse};
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{headers, paths};
+use trimaran_data_plane::disks::LogDisks;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::{Backoff, ClusterId, DirectoryId, KafkaError};
@@ -69,6 +70,10 @@ pub struct SessionStart {
     pub offline_directories: watch::Receiver<Vec<DirectoryId>>,
     /// The per-replica status to report: corrupt, restored, out of disk space or written.
     pub damage: watch::Receiver<Arc<DamageReport>>,
+    /// The log directories, which the session measures and reports.
+    pub disks: Arc<LogDisks>,
+    /// Whether the controllers may bypass a slow log directory of this broker.
+    pub allows_bypass: bool,
     /// Intervals and timeouts.
     pub config: SessionConfig,
     /// How long a follower may go without fetching before its leader removes it from the ISR.
@@ -127,6 +132,7 @@ impl Session {
     /// Fails if the controllers permanently reject the broker.
     pub async fn run(mut self) -> Result<(), SessionError> {
         let stop = self.start.stop.clone();
+        let disks = Arc::clone(&self.start.disks);
         let connection = connection::maintain(
             Arc::clone(&self.start.controllers),
             self.start.identity.broker_id,
@@ -136,6 +142,7 @@ impl Session {
         tokio::select! {
             () = stop.cancelled() => Ok(()),
             () = connection => Ok(()),
+            () = disks.watch() => Ok(()),
             result = self.heartbeat_loop() => result,
         }
     }
@@ -265,6 +272,8 @@ impl Session {
             replicas_lacking_space: damage.lacking_space.clone(),
             peers: damage.peers.clone(),
             log_dirs: damage.log_dirs.clone(),
+            disks: self.start.disks.statuses(),
+            allows_bypass: self.start.allows_bypass,
             stragglers: StragglingLeaders {
                 heartbeat_interval_ms: u64::try_from(
                     self.start.config.heartbeat_interval.as_millis(),
@@ -307,6 +316,10 @@ impl Session {
     }
 
     fn on_response(&self, response: HeartbeatResponse) {
+        let verdict = &response.disks;
+        self.start
+            .disks
+            .set_bypassed(&verdict.bypassed, verdict.is_incomplete);
         let old = *self.state.borrow();
         let new = SessionState {
             broker_epoch: old.broker_epoch,

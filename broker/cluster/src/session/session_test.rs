@@ -78,6 +78,7 @@ async fn heartbeat(
         return (rejection.status, Json(rejection.body)).into_response();
     }
     let response = HeartbeatResponse {
+        disks: Default::default(),
         is_caught_up: true,
         is_fenced: request.want_fence,
         should_shut_down: request.want_shutdown,
@@ -157,6 +158,8 @@ fn start_session_with(
     let (damage_sender, damage) = watch::channel(Arc::default());
     let (feed_sender, feed) = watch::channel(FeedStatus::default());
     let session = Session::new(SessionStart {
+        disks: Arc::default(),
+        allows_bypass: true,
         controllers: Arc::new(ControllerClient::new(connector, vec![address]).following_active()),
         identity: BrokerIdentity {
             broker_id: BrokerId(1),

@@ -87,6 +87,7 @@ impl TestReplicas {
                     ..LogConfig::default()
                 },
             }),
+            disks: Arc::default(),
             failures: Arc::default(),
             follower_reads: Arc::default(),
         };

@@ -3,7 +3,7 @@
 //! The caller records the broker's liveness regardless of this decision, so a late heartbeat still
 //! refreshes the session.
 
-use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse};
+use trimaran_api::controller::{DiskVerdict, HeartbeatRequest, HeartbeatResponse};
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{
     BrokerRegistration, ChangeReason, FenceReason, MetadataImage, MetadataRecord, PartitionRef,
@@ -20,7 +20,7 @@ use crate::decide::budget::RecordBudget;
 use crate::decide::partitions::{
     Connectivity, FullReplicas, changes_for_isolation, full_disk_changes, replica_report_changes,
 };
-use crate::decide::partitions::{SilentBrokers, straggler_changes};
+use crate::decide::partitions::{SilentBrokers, bypassed_disk_changes, silent_leader_changes};
 use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// The session state that a heartbeat decision needs.
@@ -33,6 +33,8 @@ pub(crate) struct HeartbeatContext {
     pub full_replicas: FullReplicas,
     /// Which brokers cannot reach each other, by the last heartbeat of each broker.
     pub connectivity: Connectivity,
+    /// The log directories that are far worse than their peers.
+    pub disks: DiskVerdict,
     /// The brokers that neither this controller nor their followers hear from.
     pub silent_brokers: SilentBrokers,
     /// The partitions that clients are writing to; set only when the broker requests shutdown.
@@ -80,6 +82,7 @@ pub(super) fn heartbeat_with_budget(
             is_fenced: state.is_fenced(),
             should_shut_down: state == ControlState::ShutdownNow,
             lease: None,
+            disks: context.disks.clone(),
         };
         Decision {
             records,
@@ -136,7 +139,7 @@ fn report_records(
     changes.into_iter().map(MetadataRecord::from).collect()
 }
 
-/// Returns the changes for leaders that are full, isolated or straggling. A decision handles only one
+/// Returns the changes for leaders that are full, isolated, silent or slow. A decision handles only one
 /// of these causes, so that it never changes a partition twice.
 fn handovers(
     view: &MetadataImage,
@@ -150,7 +153,11 @@ fn handovers(
         changes = changes_for_isolation(view, request, connectivity, lacking, budget);
     }
     if changes.is_empty() {
-        changes = straggler_changes(view, request, &context.silent_brokers, lacking, budget);
+        changes = silent_leader_changes(view, request.broker_id, &context.silent_brokers, budget);
+    }
+    if changes.is_empty() {
+        let bypassed = &context.disks.bypassed;
+        changes = bypassed_disk_changes(view, request, bypassed, connectivity, lacking, budget);
     }
     changes
 }

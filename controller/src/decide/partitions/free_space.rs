@@ -86,27 +86,34 @@ pub(in crate::decide) fn full_disk_changes(
             state,
         };
         (state.leader == Some(broker)).then_some(())?;
-        move_leadership(view, partition_ref, broker, full_replicas)
+        let has_space = |replica| !full_replicas.contains(replica, id);
+        move_leadership(view, partition_ref, broker, has_space)
     });
     collect_within_budget(changes, budget).0
 }
 
+/// Moves the leadership of `broker` to the first other ISR member that is suitable.
 pub(super) fn move_leadership(
     view: &MetadataImage,
     partition_ref: PartitionRef<'_>,
     broker: BrokerId,
-    full_replicas: &FullReplicas,
+    is_suitable: impl Fn(BrokerId) -> bool,
 ) -> Option<PartitionChange> {
-    let (state, id) = (partition_ref.state, partition_ref.id());
-    let has_space = |replica: &&BrokerId| {
-        **replica != broker && state.isr.contains(replica) && !full_replicas.contains(**replica, id)
+    let state = partition_ref.state;
+    let is_candidate = |replica: &&BrokerId| {
+        **replica != broker && state.isr.contains(replica) && is_suitable(**replica)
     };
-    state.replicas.iter().filter(has_space).find_map(|replica| {
-        let change = ChangeBuilder::new(view, partition_ref, ChangeReason::Elected, Some(broker))
-            .with_leader(*replica)
-            .build()?;
-        (change.leader == Some(Some(*replica))).then_some(change)
-    })
+    state
+        .replicas
+        .iter()
+        .filter(is_candidate)
+        .find_map(|replica| {
+            let change =
+                ChangeBuilder::new(view, partition_ref, ChangeReason::Elected, Some(broker))
+                    .with_leader(*replica)
+                    .build()?;
+            (change.leader == Some(Some(*replica))).then_some(change)
+        })
 }
 
 #[cfg(test)]

@@ -42,4 +42,4 @@ pub(super) use isolation::changes_for_isolation;
 pub(crate) use kept_records::{ReportedLogs, discard_kept_records, recover_kept_records};
 pub(crate) use reassign::reassign;
 pub(crate) use stragglers::SilentBrokers;
-pub(super) use stragglers::straggler_changes;
+pub(super) use stragglers::{bypassed_disk_changes, silent_leader_changes};

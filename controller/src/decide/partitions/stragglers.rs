@@ -1,45 +1,65 @@
 //! Replaces leaders that are slow or silent although their sessions are valid (ADR 0050).
 //!
-//! A slow leader asks for that itself, and stays in the ISR until its successor removes it. A silent leader
-//! leaves the ISR at once, which is safe because its lease has expired (ADR 0015). Neither is replaced unless the
-//! others can form an ISR without it.
+//! A leader with a bypassed disk stays in the ISR until its successor removes it. A silent leader leaves the
+//! ISR at once, which is safe because its lease has expired (ADR 0015). It is replaced only if the others
+//! can form an ISR without it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_api::controller::HeartbeatRequest;
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
-use trimaran_types::BrokerId;
+use trimaran_types::{BrokerId, DirectoryId};
 
-use super::FullReplicas;
 use super::broker_changes::collect_within_budget;
 use super::change_builder::ChangeBuilder;
 use super::free_space::move_leadership;
+use super::{Connectivity, FullReplicas};
 use crate::decide::budget::RecordBudget;
 
 /// The brokers whose heartbeats are overdue and whose leases have expired, each with the followers that
 /// hear nothing from it either.
 pub(crate) type SilentBrokers = BTreeMap<BrokerId, BTreeSet<BrokerId>>;
 
-/// Returns as many changes as fit into `budget`. The caller repeats the decision until there are none.
-pub(in crate::decide) fn straggler_changes(
+/// Moves the sender's leaderships off its bypassed directories, as far as `budget` allows.
+pub(in crate::decide) fn bypassed_disk_changes(
     view: &MetadataImage,
     request: &HeartbeatRequest,
-    silent: &SilentBrokers,
+    bypassed: &BTreeSet<DirectoryId>,
+    connectivity: &Connectivity,
     full_replicas: &FullReplicas,
     budget: &mut RecordBudget,
 ) -> Vec<PartitionChange> {
+    if !request.disks.iter().any(|(id, _)| bypassed.contains(id)) {
+        return Vec::new();
+    }
     let sender = request.broker_id;
-    let has_spare_member = |it: &PartitionRef<'_>| {
-        it.state.isr.len() > view.min_insync_replicas(&it.topic.name, it.state)
-    };
-    let slow: BTreeSet<_> = request.stragglers.slow.iter().copied().collect();
-    let of_slow = slow.into_iter().filter_map(|(id, epoch)| {
-        let partition = view.partition_ref(id).filter(has_spare_member)?;
-        let is_current =
-            partition.state.leader == Some(sender) && partition.state.leader_epoch == epoch;
-        is_current.then(|| move_leadership(view, partition, sender, full_replicas))?
+    let changes = view.partitions_led_by(sender).filter_map(|partition| {
+        let is_bypassed = |replica| {
+            let directory = partition.state.directory_of(replica);
+            directory.is_some_and(|id| bypassed.contains(&id))
+        };
+        // A full or isolated successor would hand the leadership back.
+        let is_suitable = |replica| {
+            !is_bypassed(replica)
+                && !full_replicas.contains(replica, partition.id())
+                && !connectivity.is_unreachable_for_a_replica(view, partition.state, replica)
+        };
+        is_bypassed(sender).then(|| move_leadership(view, partition, sender, is_suitable))?
     });
+    collect_within_budget(changes, budget).0
+}
+
+/// Returns as many changes as fit into `budget`. The caller repeats the decision until there are none.
+pub(in crate::decide) fn silent_leader_changes(
+    view: &MetadataImage,
+    sender: BrokerId,
+    silent: &SilentBrokers,
+    budget: &mut RecordBudget,
+) -> Vec<PartitionChange> {
+    let has_spare_member = |partition: &PartitionRef<'_>| {
+        partition.state.isr.len() > view.min_insync_replicas(&partition.topic.name, partition.state)
+    };
     let of_silent = silent
         .iter()
         .filter(|(leader, _)| **leader != sender)
@@ -60,7 +80,7 @@ pub(in crate::decide) fn straggler_changes(
                     all_agree.then(|| builder.with_isr(others).build())?
                 })
         });
-    collect_within_budget(of_silent.chain(of_slow), budget).0
+    collect_within_budget(of_silent, budget).0
 }
 
 #[cfg(test)]
@@ -94,18 +114,15 @@ mod tests {
     }
 
     #[test]
-    fn slow_leader_hands_over_its_current_epoch_and_stays_in_the_isr() {
-        for (min_isr, epoch, leader) in [("2", 0, 2), ("2", 1, 1), ("3", 0, 1)] {
-            let mut cluster = test_cluster(min_isr);
+    fn leader_with_a_bypassed_disk_hands_over_to_a_sound_one_and_stays_in_the_isr() {
+        for (sick, leader) in [(&[1][..], 2), (&[1, 2], 3), (&[1, 2, 3], 1), (&[2], 1)] {
+            let mut cluster = test_cluster("2");
+            let directory_of = |broker| cluster.state("t", 0).directory_of(broker).unwrap();
+            let mut context = HeartbeatContext::default();
+            context.disks.bypassed = ids(sick).into_iter().map(directory_of).collect();
             let mut request = cluster.heartbeat_request(1);
-            request.stragglers.slow = vec![
-                (
-                    cluster.partition_id("t", 0),
-                    trimaran_types::LeaderEpoch(epoch)
-                );
-                2
-            ];
-            cluster.heartbeat(&request);
+            request.disks = vec![(directory_of(BrokerId(1)), Default::default())];
+            cluster.commit(heartbeat(&cluster.image, &request, context).unwrap());
             assert_eq!(
                 leader_and_isr(cluster.state("t", 0)),
                 (Some(leader), vec![1, 2, 3])

@@ -8,7 +8,7 @@ use trimaran_metadata::{FenceReason, MetadataImage, MetadataVersion};
 use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
 use trimaran_types::{
-    BrokerEpoch, BrokerId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset, MonotonicTime,
+    BrokerEpoch, BrokerId, DirectoryId, IncarnationId, MetadataOffset, MonotonicTime,
     PartitionIndex, TopicId, TopicIdPartition,
 };
 use uuid::Uuid;
@@ -350,21 +350,9 @@ fn broker_is_silent_only_after_its_lease_and_a_repeated_report_in_the_same_term(
 }
 
 #[test]
-fn broker_counts_as_slow_for_a_minute_after_its_handover_or_until_it_restarts() {
-    let (mut sessions, broker) = (Sessions::new(9_000), BrokerId(1));
-    let partition = TopicIdPartition {
-        topic_id: TopicId::from_uuid(Uuid::from_u128(7)),
-        partition: PartitionIndex(0),
-    };
-    let report = StragglingLeaders {
-        slow: vec![(partition, LeaderEpoch(0))],
-        ..StragglingLeaders::default()
-    };
-    sessions.record_stragglers(broker, &report, MonotonicTime(0));
-    sessions.record_stragglers(broker, &StragglingLeaders::default(), MonotonicTime(250));
-    assert_eq!(sessions.slow_brokers(MonotonicTime(59_999)), [broker]);
-    assert_eq!(sessions.slow_brokers(MonotonicTime(60_000)), []);
-
-    sessions.record_registration(broker, MonotonicTime(500));
-    assert_eq!(sessions.slow_brokers(MonotonicTime(500)), []);
+fn disk_verdict_of_a_new_term_is_incomplete_at_first() {
+    let mut sessions = Sessions::new(9_000);
+    sessions.begin_term(1, &image(&[(1, false)]), MonotonicTime(60_000));
+    assert!(sessions.disk_verdict(MonotonicTime(61_000)).is_incomplete);
+    assert!(!sessions.disk_verdict(MonotonicTime(69_000)).is_incomplete);
 }

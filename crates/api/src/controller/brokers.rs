@@ -1,9 +1,10 @@
 //! The registration, heartbeats, status and removal of brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use trimaran_disk_health::DiskStatus;
 use trimaran_metadata::{ListenerEndpoint, MetadataVersion};
 use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::heartbeat::{DirectoryReport, PeerReachability};
@@ -11,6 +12,8 @@ use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
     TopicId, TopicIdPartition,
 };
+
+use crate::problems::Problem;
 
 pub use trimaran_types::heartbeat::{DamageCause, DamagedReplica, SessionLease};
 pub use trimaran_types::limits::{REPLICAS_REPORTED_MAX, WRITTEN_REPORTED_MAX};
@@ -99,7 +102,7 @@ pub struct HeartbeatRequest {
     /// unreachable.
     #[serde(default, skip_serializing_if = "PeerReachability::is_empty")]
     pub peers: PeerReachability,
-    /// The leaders that are slow or silent.
+    /// The leaders that are silent.
     #[serde(default, skip_serializing_if = "StragglingLeaders::is_empty")]
     pub stragglers: StragglingLeaders,
     /// The partitions that the broker leads and that clients are writing to, by topic. If the
@@ -112,6 +115,12 @@ pub struct HeartbeatRequest {
     /// The log directories, and the replicas that move between them.
     #[serde(default)]
     pub log_dirs: DirectoryReport,
+    /// How fast each log directory is.
+    #[serde(default)]
+    pub disks: Vec<(DirectoryId, DiskStatus)>,
+    /// `replica.straggler.detection.enable`: whether the broker's slow directories may be bypassed.
+    #[serde(default)]
+    pub allows_bypass: bool,
 }
 
 /// The response to a heartbeat.
@@ -127,6 +136,18 @@ pub struct HeartbeatResponse {
     /// How long the broker may rely on its leaderships, or `None` while it may not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<SessionLease>,
+    /// The verdict on the log directories of all brokers.
+    #[serde(default)]
+    pub disks: DiskVerdict,
+}
+
+/// The log directories that leaders keep out of their ISRs (ADR 0050).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskVerdict {
+    /// The bypassed directories.
+    pub bypassed: BTreeSet<DirectoryId>,
+    /// Whether the controller has only just become active, so that its predecessor's verdict still applies.
+    pub is_incomplete: bool,
 }
 
 /// The state of a registered broker.
@@ -187,6 +208,9 @@ pub struct BrokerStatus {
     /// the broker follows the log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_problem: Option<String>,
+    /// The faults of the broker's disks at its last heartbeat. Only the active controller knows them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disk_problems: Vec<Problem>,
 }
 
 /// The response to `GET /v1/brokers`.

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use trimaran_disk_health::DiskStatus;
 use trimaran_types::{ClusterId, ControllerId, DirectoryId};
 
 use crate::problems::Problem;
@@ -27,6 +28,9 @@ pub struct QuorumStatus {
     pub log_start: u64,
     /// All voters, ordered by id.
     pub voters: Vec<VoterStatus>,
+    /// How fast the observer's metadata directory is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<DiskStatus>,
     /// What the active controller has found: missing voters, and the work of self-healing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<Problem>,
@@ -66,6 +70,9 @@ pub struct VoterStatus {
     pub lag: Option<u64>,
     /// Milliseconds since the leader's last contact with the voter. Only the leader knows it.
     pub last_contact_ms: Option<u64>,
+    /// The fault of the voter's disk, if the quorum cannot rely on it. Only the leader knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_fault: Option<String>,
 }
 
 /// Body of `POST /v1/quorum/transfer`.

@@ -20,6 +20,7 @@ use crate::context::BrokerContext;
 use crate::fetcher::Fetchers;
 use crate::partition::{AssignedRole, Assignment, PartitionHandle, PartitionRole, TopicSettings};
 use crate::replicas::Replicas;
+use crate::stragglers::Bypassed;
 use lifecycle::{Removal, ReplicaLifecycle};
 
 /// The interval between attempts to open replicas that failed to open.
@@ -44,6 +45,7 @@ pub struct Assignments {
     replicas: Arc<Replicas>,
     fetchers: Arc<Fetchers>,
     applied: Arc<MetadataImage>,
+    bypassed: Bypassed,
     lifecycle: ReplicaLifecycle,
     /// Replicas with a deferred update. Several changes to one replica coalesce into one update.
     deferred: BTreeSet<TopicIdPartition>,
@@ -60,6 +62,7 @@ impl Assignments {
             replicas,
             fetchers,
             applied: Arc::new(MetadataImage::default()),
+            bypassed: Bypassed::default(),
             deferred: BTreeSet::new(),
             next_deferred_at: Instant::now(),
             report_at: None,
@@ -71,6 +74,8 @@ impl Assignments {
         let mut retry = tokio::time::interval(RETRY_INTERVAL);
         retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         images.mark_changed();
+        let mut verdicts = self.replicas.watch_bypassed();
+        verdicts.mark_changed();
         loop {
             tokio::select! {
                 biased;
@@ -81,6 +86,7 @@ impl Assignments {
                     let image = Arc::clone(&images.borrow_and_update());
                     self.start_applying(image).await;
                 }
+                Ok(()) = verdicts.changed() => self.set_bypassed(verdicts.borrow_and_update().clone()),
                 Some(attempted) = self.lifecycle.next_completed(&self.applied) => self.on_open_attempts(&attempted).await,
                 () = tokio::time::sleep_until(self.next_deferred_at), if !self.deferred.is_empty() => {
                     self.update_next_deferred().await;
@@ -108,6 +114,21 @@ impl Assignments {
             self.update_next_deferred().await;
         }
         self.refresh_report();
+    }
+
+    /// Queues an update of each leader that has a replica whose verdict has changed.
+    fn set_bypassed(&mut self, latest: Bypassed) {
+        let local_id = self.replicas.context().broker_id;
+        for partition in self.applied.partitions_led_by(local_id) {
+            let state = partition.state;
+            let has_changed = |replica: &BrokerId| {
+                latest.of_replica(state, *replica) != self.bypassed.of_replica(state, *replica)
+            };
+            if state.replicas.iter().any(has_changed) {
+                self.deferred.insert(partition.id());
+            }
+        }
+        self.bypassed = latest;
     }
 
     fn refresh_report(&mut self) {
@@ -298,7 +319,9 @@ impl Assignments {
         // Share the settings between a topic's partitions, of which there may be thousands.
         let mut settings = HashMap::new();
         for handle in leaders.into_iter().chain(others) {
-            if let Some(target) = assignment_for(image, context, &handle, &mut settings) {
+            if let Some(target) =
+                assignment_for(image, context, &self.bypassed, &handle, &mut settings)
+            {
                 // A stopping broker does not replicate partitions whose leadership it has handed
                 // over. With thousands of partitions, doing so quadrupled produce latency.
                 let has_handed_over =
@@ -313,6 +336,7 @@ impl Assignments {
 fn assignment_for(
     image: &MetadataImage,
     context: &BrokerContext,
+    bypassed: &Bypassed,
     handle: &PartitionHandle,
     settings: &mut HashMap<(TopicId, usize), Arc<TopicSettings>>,
 ) -> Option<Assignment> {
@@ -335,12 +359,16 @@ fn assignment_for(
     let topic = image.topics.get(id.topic_id)?;
     let markers = topic.deferred_markers(id.partition);
     let mirrored = image.mirrors.topic(id.topic_id);
+    let mut assignment = Assignment::from_image(image, state, local_id, Arc::clone(settings));
+    for (broker, peer) in &mut assignment.peers {
+        peer.bypass = bypassed.of_replica(state, *broker);
+    }
     Some(Assignment {
         // Only the source's markers end the transactions of a mirror.
         deferred_markers: (markers.filter(|_| settings.mirror.is_none()).copied()).collect(),
         cut: mirrored.and_then(|topic| topic.partition(id.partition).cut),
         remote: topic.remote_state(id.partition),
-        ..Assignment::from_image(image, state, local_id, Arc::clone(settings))
+        ..assignment
     })
 }
 

@@ -18,6 +18,7 @@ use super::remote::RemoteShared;
 use crate::byte_budget::ByteBudget;
 use crate::codec_work::CodecWork;
 use crate::config::ReplicationConfig;
+use crate::disks::LogDisks;
 use crate::failures::Failures;
 use crate::isr_changes::IsrChanges;
 use crate::producer_budget::ProducerBudget;
@@ -48,6 +49,8 @@ pub struct BrokerShared {
     pub alarms: Arc<Alarms>,
     /// Tracks which partitions clients have recently written to.
     pub written: Arc<RecentWrites>,
+    /// The measurements of the log directories.
+    pub disks: Arc<LogDisks>,
     /// The registry in which replicas record persistent failures.
     pub failures: Arc<Failures>,
     /// `replica.straggler.detection.enable`.
@@ -76,6 +79,7 @@ impl BrokerShared {
             clock: Clock::start(),
             alarms: Arc::default(),
             written: Arc::default(),
+            disks: Arc::default(),
             failures: Arc::default(),
             detects_stragglers: config.detects_stragglers,
             remote: Arc::default(),

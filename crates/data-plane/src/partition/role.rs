@@ -76,6 +76,7 @@ impl Assignment {
             Some((
                 *id,
                 ReplicaBroker {
+                    bypass: None,
                     broker_epoch,
                     active,
                 },

@@ -3,13 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinHandle;
-use tokio::time::Instant;
 use trimaran_commit_log::{FLUSH_THREADS_DEFAULT, Flusher, LogDir, LogDirError};
 use trimaran_types::DirectoryId;
 
@@ -28,8 +24,6 @@ pub struct DataDir {
     /// Whether retention has had its first chance to allocate the reserved space.
     pub(crate) has_reserve: AtomicBool,
     owner_threads: OwnerThreads,
-    /// The last empty task that was given to `owner_threads`, with its start.
-    thread_probe: Mutex<Option<(Instant, JoinHandle<()>)>>,
 }
 
 /// The threads on which the partition owners of one log directory run, if the broker has several directories.
@@ -73,19 +67,6 @@ impl DataDir {
     /// run on its threads.
     pub(super) fn enter_owner_threads(&self) -> Option<EnterGuard<'_>> {
         self.owner_threads.0.as_ref().map(Runtime::enter)
-    }
-
-    /// Returns for how long this directory's threads have been unable to run the task of an earlier call.
-    pub(super) fn probe_threads(&self) -> Duration {
-        let Some(runtime) = &self.owner_threads.0 else {
-            return Duration::ZERO;
-        };
-        let mut probe = self.thread_probe.lock();
-        probe.take_if(|(_, task)| task.is_finished());
-        probe
-            .get_or_insert_with(|| (Instant::now(), runtime.spawn(async {})))
-            .0
-            .elapsed()
     }
 
     /// Returns the underlying log directory.
@@ -170,7 +151,6 @@ impl DataDirs {
                 owner_threads: OwnerThreads::start(has_siblings)?,
                 measuring: Arc::default(),
                 has_reserve: AtomicBool::new(false),
-                thread_probe: Mutex::default(),
             })
         };
         let all = dirs

@@ -65,7 +65,6 @@ pub use follower_session::{FetchInterrupt, FollowerSession, PipelinedSession};
 pub use open_all::{OpenAllError, OpenProgress, OpenReport};
 pub use overview::{DataDirStatus, LogDirContent, ReplicaInDir};
 pub use report::DamageReport;
-pub use straggler_watch::SlowDir;
 pub use table::ReplicaTable;
 
 /// The replicas of this broker and their shared state.
@@ -110,6 +109,7 @@ impl Replicas {
             dirs,
             table: Arc::default(),
             shared: Arc::new(BrokerShared {
+                disks: Arc::clone(&context.disks),
                 failures: Arc::clone(&context.failures),
                 ..BrokerShared::new(context.broker_id, &context.replication)
             }),

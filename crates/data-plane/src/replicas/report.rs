@@ -34,7 +34,7 @@ pub struct DamageReport {
     pub written: BTreeMap<TopicId, Vec<PartitionIndex>>,
     /// The other brokers that this one can and cannot reach.
     pub peers: PeerReachability,
-    /// The leaders that are slow or silent.
+    /// The leaders that are silent.
     pub stragglers: StragglingLeaders,
     /// Whether `damaged` or `restored` was truncated. If so, a fenced broker must not request
     /// unfencing.

@@ -1,6 +1,6 @@
 //! [`Action`]: what the owner of a leader must do.
 
-use trimaran_types::{KafkaError, Offset};
+use trimaran_types::{BrokerId, KafkaError, Offset};
 
 use super::IsrProposal;
 
@@ -44,6 +44,13 @@ pub enum Action {
     /// Propose a new ISR to the controllers, and pass the result to
     /// [`Leader::on_isr_response`](super::Leader::on_isr_response).
     ProposeIsr(IsrProposal),
-    /// Report a replica that delays the partition. If it is the leader, ask the controllers for a handover.
+    /// Report a follower that is silent or makes no progress.
     ReportStraggler(super::Straggler),
+    /// Pass the result of a timed append to the follower's [`FollowerPace`](crate::FollowerPace).
+    RecordPace {
+        /// The follower that has replicated the append.
+        follower: BrokerId,
+        /// Whether it took far longer than its peers.
+        is_late: bool,
+    },
 }

@@ -15,7 +15,7 @@ impl Leader {
     /// Advances the high watermark as far as the replicas allow, and acknowledges the appends below
     /// it.
     pub(super) fn advance_high_watermark(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
-        self.observe_pace(now);
+        self.observe_pace(now, actions);
         // Strict minimum ISR: below the minimum, too few replicas hold a record for it to be
         // durable, so it must be neither acknowledged nor exposed to consumers.
         if self.is_under_min_isr() {

@@ -119,7 +119,7 @@ impl Leader {
             if has_lagging {
                 lags(id)
             } else {
-                self.is_excluded(now, *id)
+                self.is_excluded(now, *id) && now >= self.earliest_removal()
             }
         };
         let (leaving, staying): (Vec<_>, Vec<_>) =

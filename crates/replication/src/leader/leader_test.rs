@@ -39,6 +39,7 @@ fn committed(isr: &[u32], partition_epoch: i32) -> CommittedState {
 
 fn peers() -> ReplicaBrokers {
     let peer = |id: u32| ReplicaBroker {
+        bypass: None,
         broker_epoch: BrokerEpoch(u64::from(id) * 100),
         active: true,
     };

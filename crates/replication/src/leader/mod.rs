@@ -152,7 +152,7 @@ impl Leader {
             synced_above: high_watermark,
             followers,
             purges: Purges::default(),
-            pace: stragglers::Pace::default(),
+            pace: stragglers::Pace::new(now),
             backlog: Backlog::new(positions.log_end),
             waiters,
             proposals_resume_at: now,

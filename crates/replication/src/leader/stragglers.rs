@@ -1,15 +1,20 @@
-//! Finds replicas that are far slower than their peers, or silent (ADR 0050).
+//! Keeps slow and silent followers from delaying the partition (ADR 0050).
 //!
 //! The leader times one offset at a time, the *sample*. The *peers* are the quickest ISR members that
-//! could continue alone. A replica is *late* if it reaches the sample long after them, so none is late
-//! while all are slow. It becomes a *straggler* if it is late repeatedly, or stays behind one sample.
+//! could continue alone. A follower is *late* if it reaches the sample long after them, so none is late
+//! while all are slow. The broker judges its followers by the samples of all partitions. The leader
+//! itself only finds *stragglers*: followers that do not reach a sample at all.
 //!
-//! A straggling follower leaves the ISR by an ordinary proposal, so the rule for the high watermark
-//! is unchanged. A straggling leader only reports itself, and the controllers replace it.
+//! A straggler or a bypassed follower leaves the ISR by an ordinary proposal, so the rule for the high
+//! watermark is unchanged.
 
-use trimaran_types::{BrokerId, MonotonicTime, Offset};
+use std::collections::BTreeMap;
 
+use trimaran_types::{BrokerId, MonotonicTime, Offset, Probation};
+
+use super::progress::FollowerProgress;
 use super::{Action, Leader};
+use crate::Bypass;
 
 /// A replica is late after `LATE_FACTOR` times its peers' time, but not before `LATE_MS_MIN`.
 const LATE_MS_MIN: u64 = 200;
@@ -17,24 +22,18 @@ const LATE_FACTOR: u64 = 8;
 /// At saturation, all queued appends wait at the slowest replica, however small its disadvantage. It
 /// therefore also gets the time to work through that queue at this rate, which is 20 MB/s.
 const QUEUE_BYTES_PER_MS: u64 = 20_000;
-/// How long a replica must stay late.
-const SLOW_MS: u64 = 3_000;
-const SLOW_SAMPLES_MIN: u32 = 5;
+/// How long a follower must stay late for one sample.
+const STUCK_MS: u64 = 3_000;
 /// How long a late follower must also have sent nothing to count as silent.
 const SILENT_MS: u64 = 600;
 /// A follower that has not fetched in this epoch may be the previous leader, whose lease ends within
 /// this time (ADR 0015).
 const LEASE_END_MS: u64 = 2_000;
-/// How long a straggler stays out of the ISR after its last verdict. The time doubles with each return
-/// that fails.
-const EXCLUSION_MS_MIN: u64 = 5_000;
-const EXCLUSION_MS_MAX: u64 = 80_000;
-const FORGET_AFTER_MS: u64 = 600_000;
 
 /// The finding that a replica delays its partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Straggler {
-    /// The replica, which may be the leader.
+    /// The follower.
     pub replica: BrokerId,
     /// Whether its broker has sent nothing at all.
     pub is_silent: bool,
@@ -60,22 +59,16 @@ impl Sample {
     }
 }
 
-/// A replica that was late for the latest samples.
-#[derive(Debug, Clone)]
+/// A follower that is late for a sample.
+#[derive(Debug, Clone, Copy)]
 struct Suspect {
     replica: BrokerId,
-    since: MonotonicTime,
-    samples: u32,
-    /// The oldest of those samples that it has not reached, and when it became late for that.
-    behind: Option<(Offset, MonotonicTime)>,
+    /// The end of the oldest such sample.
+    end: Offset,
+    late_at: MonotonicTime,
     last_contact: MonotonicTime,
-}
-
-#[derive(Debug, Clone)]
-struct Exclusion {
-    replica: BrokerId,
-    until: MonotonicTime,
-    length_ms: u64,
+    /// Whether it had fetched when it became late. Otherwise it may still have been creating its log.
+    had_fetched: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -86,43 +79,32 @@ pub(super) struct Pace {
     /// The peers' time for the last sample that was taken before they reached it.
     peers_ms: u64,
     suspects: Vec<Suspect>,
-    exclusions: Vec<Exclusion>,
+    exclusions: BTreeMap<BrokerId, Probation>,
+    epoch_began: MonotonicTime,
 }
 
 impl Pace {
+    pub(super) fn new(epoch_began: MonotonicTime) -> Self {
+        Self {
+            epoch_began,
+            ..Self::default()
+        }
+    }
+
     pub(super) const fn on_append(&mut self, now: MonotonicTime) {
         self.unsampled_append = Some(now);
     }
 
-    /// Clears the record of a replica whose broker has left service or restarted.
+    /// Clears the record of a replica whose broker has changed its state.
     pub(super) fn forget(&mut self, replica: BrokerId) {
-        self.suspects.retain(|it| it.replica != replica);
-        self.exclusions.retain(|it| it.replica != replica);
-    }
-
-    fn excludes(&self, now: MonotonicTime, replica: BrokerId) -> bool {
-        self.exclusions
-            .iter()
-            .any(|it| it.replica == replica && now < it.until)
+        self.suspects.retain(|suspect| suspect.replica != replica);
+        self.exclusions.remove(&replica);
     }
 
     /// Starts or extends an exclusion, and returns its end.
     fn exclude(&mut self, now: MonotonicTime, replica: BrokerId) -> MonotonicTime {
-        let length_ms = match self.exclusions.iter().find(|it| it.replica == replica) {
-            Some(last) if now < last.until => last.length_ms,
-            Some(last) if now < last.until.plus_ms(FORGET_AFTER_MS) => {
-                EXCLUSION_MS_MAX.min(2 * last.length_ms)
-            }
-            _ => EXCLUSION_MS_MIN,
-        };
-        let until = now.plus_ms(length_ms);
-        self.forget(replica);
-        self.exclusions.push(Exclusion {
-            replica,
-            until,
-            length_ms,
-        });
-        until
+        self.suspects.retain(|suspect| suspect.replica != replica);
+        self.exclusions.entry(replica).or_default().renew(now)
     }
 }
 
@@ -192,20 +174,23 @@ impl Leader {
             >= Some(offset)
     }
 
-    /// Returns the replicas below `offset` that delay the high watermark, or would if they were not excluded.
-    fn timed_replicas_below(
-        &self,
-        now: MonotonicTime,
-        offset: Offset,
-    ) -> impl Iterator<Item = BrokerId> {
-        self.committed.replicas.iter().copied().filter(move |id| {
-            !self.has_reached(*id, offset)
-                && (self.is_in_maximal_isr(*id)
-                    || self.pace.excludes(now, *id)
-                    || self
-                        .followers
-                        .get(id)
-                        .is_some_and(|it| self.is_joining_isr(now, *id, it)))
+    fn bypass_of(&self, replica: BrokerId) -> Option<Bypass> {
+        self.peers.get(&replica)?.bypass
+    }
+
+    fn has_verdict(&self, now: MonotonicTime, replica: BrokerId) -> bool {
+        let exclusion = self.pace.exclusions.get(&replica);
+        self.bypass_of(replica).is_some() || exclusion.is_some_and(|period| period.is_running(now))
+    }
+
+    /// Returns the followers that delay the high watermark, or would if they were not excluded. One with
+    /// a bypassed disk is omitted, because its times say nothing about the rest of its broker.
+    fn timed_followers(&self, now: MonotonicTime) -> impl Iterator<Item = BrokerId> {
+        self.followers.iter().filter_map(move |(id, follower)| {
+            let matters = self.is_in_maximal_isr(*id)
+                || self.has_verdict(now, *id)
+                || self.is_joining_isr(now, *id, follower);
+            (matters && self.bypass_of(*id) != Some(Bypass::Disk)).then_some(*id)
         })
     }
 
@@ -215,98 +200,122 @@ impl Leader {
             .committed
             .isr
             .iter()
-            .filter(|id| **id == self.local_id || !self.pace.excludes(now, **id));
+            .filter(|id| **id == self.local_id || !self.has_verdict(now, **id));
         replica != self.local_id
-            && self.pace.excludes(now, replica)
+            && self.has_verdict(now, replica)
             && remaining.count() >= self.peers_min()
     }
 
-    /// Compares the replicas' positions with the sample.
-    pub(super) fn observe_pace(&mut self, now: MonotonicTime) {
-        let mut suspects = std::mem::take(&mut self.pace.suspects);
-        for suspect in &mut suspects {
-            suspect
-                .behind
-                .take_if(|(end, _)| self.has_reached(suspect.replica, *end));
+    /// Returns from when an excluded follower may be removed, which is once no other member can hold a lease.
+    pub(super) fn earliest_removal(&self) -> MonotonicTime {
+        if self.all_isr_members_have_fetched() {
+            return self.pace.epoch_began;
         }
-        if let Some(mut sample) = self.pace.sample {
-            suspects.retain(|it| !self.has_reached(it.replica, sample.end));
-            if sample.late_at.is_none() && self.have_peers_reached(sample.end) {
-                self.pace.peers_ms = now.ms_since(sample.began);
-                sample.set_peers_time(self.pace.peers_ms);
+        self.pace.epoch_began.plus_ms(LEASE_END_MS)
+    }
+
+    /// Compares the followers' positions with the samples.
+    pub(super) fn observe_pace(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
+        let mut suspects = std::mem::take(&mut self.pace.suspects);
+        let arrived =
+            suspects.extract_if(.., |suspect| self.has_reached(suspect.replica, suspect.end));
+        for suspect in arrived.filter(|suspect| suspect.had_fetched) {
+            actions.push(Action::RecordPace {
+                follower: suspect.replica,
+                is_late: true,
+            });
+        }
+        self.pace.suspects = suspects;
+        let Some(mut sample) = self.pace.sample.take() else {
+            return;
+        };
+        if sample.late_at.is_none() && self.have_peers_reached(sample.end) {
+            self.pace.peers_ms = now.ms_since(sample.began);
+            sample.set_peers_time(self.pace.peers_ms);
+        }
+        let is_complete = self
+            .timed_followers(now)
+            .all(|id| self.has_reached(id, sample.end));
+        if is_complete {
+            self.end_sample(now, sample.end, actions);
+        } else {
+            self.pace.sample = Some(sample);
+        }
+    }
+
+    /// Records the followers that have reached `end` as timely, and makes the others suspects.
+    fn end_sample(&mut self, now: MonotonicTime, end: Offset, actions: &mut Vec<Action>) {
+        let mut suspects = Vec::new();
+        for replica in self.timed_followers(now) {
+            if self.has_reached(replica, end) {
+                actions.push(Action::RecordPace {
+                    follower: replica,
+                    is_late: false,
+                });
+                continue;
             }
-            let is_running = self.timed_replicas_below(now, sample.end).next().is_some();
-            self.pace.sample = is_running.then_some(sample);
+            let earlier = self
+                .pace
+                .suspects
+                .iter()
+                .find(|suspect| suspect.replica == replica);
+            suspects.push(earlier.copied().unwrap_or(Suspect {
+                replica,
+                end,
+                late_at: now,
+                last_contact: now,
+                had_fetched: self.has_fetched(replica),
+            }));
         }
         self.pace.suspects = suspects;
     }
 
-    /// Ends a sample whose time is up, and reports the replicas that have become stragglers.
+    /// Ends a sample whose time is up, and reports the followers that have become stragglers.
     pub(super) fn judge_pace(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
-        if let Some(sample) = self
-            .pace
-            .sample
-            .take_if(|it| it.late_at.is_some_and(|at| at <= now))
-        {
-            let earlier = std::mem::take(&mut self.pace.suspects);
-            self.pace.suspects = self
-                .timed_replicas_below(now, sample.end)
-                .map(|replica| {
-                    let new = Suspect {
-                        replica,
-                        since: now,
-                        samples: 0,
-                        behind: None,
-                        last_contact: now,
-                    };
-                    let mut suspect = earlier
-                        .iter()
-                        .find(|it| it.replica == replica)
-                        .cloned()
-                        .unwrap_or(new);
-                    suspect.samples += 1;
-                    suspect.behind.get_or_insert((sample.end, now));
-                    suspect
-                })
-                .collect();
+        let is_overdue = |sample: &mut Sample| sample.late_at.is_some_and(|at| at <= now);
+        if let Some(sample) = self.pace.sample.take_if(is_overdue) {
+            self.end_sample(now, sample.end, actions);
         }
         for suspect in self.pace.suspects.clone() {
             if self.verdict_at(&suspect).is_some_and(|at| at <= now) {
                 let replica = suspect.replica;
                 actions.push(Action::ReportStraggler(Straggler {
                     replica,
-                    is_silent: self.silent_at(&suspect).is_some_and(|at| at <= now),
+                    is_silent: self.silent_at(&suspect) <= now,
                     until: self.pace.exclude(now, replica),
                 }));
             }
         }
     }
 
-    fn silent_at(&self, suspect: &Suspect) -> Option<MonotonicTime> {
-        let (_, late_at) = suspect.behind?;
-        let limit_ms = if self.followers.get(&suspect.replica)?.has_fetched() {
+    fn has_fetched(&self, replica: BrokerId) -> bool {
+        self.followers
+            .get(&replica)
+            .is_some_and(FollowerProgress::has_fetched)
+    }
+
+    fn silent_at(&self, suspect: &Suspect) -> MonotonicTime {
+        let limit_ms = if self.has_fetched(suspect.replica) {
             SILENT_MS
         } else {
             LEASE_END_MS
         };
-        Some(late_at.max(suspect.last_contact).plus_ms(limit_ms))
+        suspect.late_at.max(suspect.last_contact).plus_ms(limit_ms)
     }
 
     /// Returns when a suspect becomes a straggler if nothing changes. None does while the peers are waiting too.
     fn verdict_at(&self, suspect: &Suspect) -> Option<MonotonicTime> {
-        if self.pace.sample.is_some_and(|it| it.late_at.is_none()) {
+        if self
+            .pace
+            .sample
+            .is_some_and(|sample| sample.late_at.is_none())
+        {
             return None;
         }
-        let (_, late_at) = suspect.behind?;
-        let since = if suspect.samples >= SLOW_SAMPLES_MIN {
-            suspect.since
-        } else {
-            late_at
-        };
-        self.silent_at(suspect)
-            .into_iter()
-            .chain([since.plus_ms(SLOW_MS)])
-            .min()
+        Some(
+            self.silent_at(suspect)
+                .min(suspect.late_at.plus_ms(STUCK_MS)),
+        )
     }
 
     pub(super) fn pace_deadline(&self) -> Option<MonotonicTime> {

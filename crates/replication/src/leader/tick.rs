@@ -30,7 +30,9 @@ impl Leader {
             let deadline = || self.lag_deadline(follower);
             let in_isr = self.committed.isr.contains(id);
             if in_isr && self.isr_state == IsrState::Committed && self.is_excluded(now, *id) {
-                return Some(self.proposals_resume_at);
+                let removal = self.earliest_removal();
+                let lag_deadline = if is_lagging { deadline() } else { removal };
+                return Some(removal.min(lag_deadline).max(self.proposals_resume_at));
             }
             if is_lagging && in_isr && self.isr_state == IsrState::Committed {
                 return Some(deadline().max(self.proposals_resume_at));

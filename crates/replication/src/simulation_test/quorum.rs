@@ -26,6 +26,7 @@ impl Quorum {
             (
                 *id,
                 ReplicaBroker {
+                    bypass: None,
                     broker_epoch: BrokerEpoch(u64::from(id.0)),
                     active: true,
                 },
@@ -158,6 +159,7 @@ impl Quorum {
         self.peers.insert(
             id,
             ReplicaBroker {
+                bypass: None,
                 broker_epoch,
                 active: true,
             },

@@ -109,7 +109,7 @@ impl Cluster {
                         .remove(&waiter)
                         .expect("an append completes only once");
                 }
-                Action::ReportStraggler(_) => {}
+                Action::ReportStraggler(_) | Action::RecordPace { .. } => {}
                 Action::ProposeIsr(proposal) => {
                     self.network.push(Message::AlterPartition {
                         from: self.nodes[node_index].id,

@@ -36,12 +36,8 @@ add_external_listener() {
     ADVERTISED_LISTENERS+=,EXTERNAL://$host:$port
 }
 
-# The truststore is a copy, so that a replaced Secret does not make a running node distrust the others.
 issue_certificate() {
-    local authority=/etc/trimaran/authority
-    trimaran certs create-node "$node" --host "$hosts" --days "$CERTIFICATE_DAYS" --dir $output --force \
-        --issuer-cert $authority/tls.crt --issuer-key $authority/tls.key --json
-    printf '%s\n%s\n' "$(<$authority/tls.crt)" "$(</etc/trimaran/config/extra-authorities.pem)" >$output/ca.pem
+    bash /etc/trimaran/config/certificates.sh issue "$node" "$hosts" "$CERTIFICATE_DAYS"
     settings+=("ssl.keystore.location=$output/$node.pem")
 }
 

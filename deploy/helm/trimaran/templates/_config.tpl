@@ -63,11 +63,12 @@ listener.name.https.ssl.client.auth: requested
 {{- end -}}
 {{- end -}}
 
-{{/* The data of a role's ConfigMap. Takes the root context and a role. */}}
+{{/* The data of a role's ConfigMap whose change restarts the pods. Takes the root context and a role. */}}
 {{- define "trimaran.configData" -}}
 {{- $root := first . -}}
 {{- toYaml (dict
   "server.properties" (include "trimaran.properties" .)
   "prepare.sh" ($root.Files.Get "files/prepare.sh")
-  "extra-authorities.pem" $root.Values.tls.extraAuthorities) -}}
+  "certificates.sh" ($root.Files.Get "files/certificates.sh")
+  "pre-stop.sh" ($root.Files.Get "files/pre-stop.sh")) -}}
 {{- end -}}

@@ -52,6 +52,16 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
+{{/* The fields that the pods of all Jobs share. They run where the brokers may run. */}}
+{{- define "trimaran.jobPodDefaults" -}}
+{{ include "trimaran.podDefaults" . }}
+{{- range $field := list "nodeSelector" "tolerations" }}
+{{- with index $.Values.brokers $field }}
+{{ $field }}: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
 {{/* The fields that all containers share. */}}
 {{- define "trimaran.containerDefaults" -}}
 {{ include "trimaran.image" . }}

@@ -7,13 +7,8 @@ template:
     labels:
       {{- merge (include "trimaran.componentSelector" (list . "monitoring-acl") | fromYaml) .Values.commonLabels | toYaml | nindent 6 }}
   spec:
-    {{- include "trimaran.podDefaults" . | nindent 4 }}
+    {{- include "trimaran.jobPodDefaults" . | nindent 4 }}
     restartPolicy: OnFailure
-    {{- range $field := list "nodeSelector" "tolerations" }}
-    {{- with index $.Values.brokers $field }}
-    {{ $field }}: {{- toYaml . | nindent 6 }}
-    {{- end }}
-    {{- end }}
     containers:
       - name: trimaran
         {{- include "trimaran.containerDefaults" . | nindent 8 }}

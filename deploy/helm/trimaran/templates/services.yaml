@@ -20,7 +20,8 @@ metadata:
   {{- include "trimaran.metadata" (list $ (printf "%s-%s" $name $role)) | nindent 2 }}
 spec:
   clusterIP: None
-  # A node becomes ready only after the others have reached it by its name.
+  # A new or fenced node becomes ready only after the others have reached it by its name. A terminating pod keeps its name
+  # too, and serves while it waits to stop.
   publishNotReadyAddresses: true
   selector: {{- include "trimaran.componentSelector" (list $ $role) | nindent 4 }}
   ports:

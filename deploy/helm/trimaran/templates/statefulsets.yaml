@@ -8,6 +8,9 @@
 {{- $selector := include "trimaran.componentSelector" (list $ $role) }}
 {{- $isBroker := eq $role "broker" }}
 {{- $hasAdmin := and $isBroker $.Values.auth.enabled }}
+{{- /* `helm upgrade --reuse-values` omits the defaults of values that the installed chart did not have. */}}
+{{- $stopWait := int (dig "stopWaitSeconds" 300 $values) }}
+{{- $rotationStep := int (dig "rotationStepSeconds" 300 $.Values.tls) }}
 {{- /* Probes avoid the HTTP listener, which clients can exhaust, and which may require a client certificate. */}}
 {{- $probe := printf "port: %s, scheme: %s" (ternary "inter-node" "controller" $isBroker) (include "trimaran.httpScheme" $ | upper) }}
 ---
@@ -44,7 +47,8 @@ spec:
       {{- if and $isBroker (or $bucket.existingServiceAccount $bucket.serviceAccountAnnotations) }}
       serviceAccountName: {{ $bucket.existingServiceAccount | default $name | quote }}
       {{- end }}
-      terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
+      # The period includes the preStop hook.
+      terminationGracePeriodSeconds: {{ add $values.terminationGracePeriodSeconds $stopWait }}
       {{- range $field := list "nodeSelector" "tolerations" "priorityClassName" }}
       {{- with index $values $field }}
       {{ $field }}: {{- toYaml . | nindent 8 }}
@@ -121,17 +125,32 @@ spec:
             {{- else }}
             - {name: controller, containerPort: 9093}
             {{- end }}
+          {{- if $stopWait }}
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - bash
+                  - /etc/trimaran/config/pre-stop.sh
+                  - {{ $stopWait | quote }}
+                  - {{ include "trimaran.httpScheme" $ }}://localhost:{{ ternary 8083 9093 $isBroker }}/healthz
+                  - {{ include "trimaran.fullname" $ }}.{{ include "trimaran.domain" $ }}
+                  - {{ $.Values.clusterDomain | quote }}
+          {{- end }}
           startupProbe:
             httpGet: {path: /healthz, {{ $probe }}}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 900
+            terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
           livenessProbe:
             httpGet: {path: /healthz, {{ $probe }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # This probe passes once the node has caught up, and then does not depend on the quorum.
+            terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
+          # This probe passes once the node has caught up. It fails while a broker is fenced or isolated, so that the
+          # disruption budget counts that broker, but not because the quorum is down.
           readinessProbe:
             httpGet: {path: "/readyz?probe=rollout", {{ $probe }}}
             periodSeconds: 2
@@ -140,6 +159,7 @@ spec:
           resources: {{- toYaml $values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/kafka/data}
+            - {name: config, mountPath: /etc/trimaran/config, readOnly: true}
             - {name: run, mountPath: /run/trimaran, readOnly: true}
             {{- if eq $certificates "ready-made" }}
             - {name: certificates, mountPath: /etc/trimaran/certificates, readOnly: true}
@@ -150,6 +170,17 @@ spec:
             {{- with $values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+        {{- if eq $certificates "issue" }}
+        # This is a separate container, so that the server cannot read the authority's key.
+        - name: certificates
+          {{- include "trimaran.containerDefaults" $ | nindent 10 }}
+          command: [bash, /etc/trimaran/config/certificates.sh, watch, {{ $rotationStep | quote }}]
+          resources: {{- $.Values.tls.resources | default dict | toYaml | nindent 12 }}
+          volumeMounts:
+            - {name: config, mountPath: /etc/trimaran/config, readOnly: true}
+            - {name: run, mountPath: /run/trimaran}
+            - {name: authority, mountPath: /etc/trimaran/authority, readOnly: true}
+        {{- end }}
       volumes:
         - {name: config, configMap: {name: {{ $name }}}}
         - {name: run, emptyDir: {medium: Memory, sizeLimit: 8Mi}}

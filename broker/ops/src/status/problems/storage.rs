@@ -8,7 +8,6 @@ use trimaran_commit_log::PRODUCERS_MAX;
 use trimaran_data_plane::failures::{Failure, FailureKind, FailureSubject};
 use trimaran_data_plane::partition::PartitionHandle;
 use trimaran_data_plane::producer_budget::DeduplicationWindow;
-use trimaran_data_plane::replicas::SlowDir;
 use trimaran_data_plane::replicas::{DataDirStatus, Replicas};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::TopicIdPartition;
@@ -24,7 +23,7 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     let context = replicas.context();
     let mut problems = of_failures(&context.current_image(), context.failures.current());
     problems.extend(replicas.dir_statuses().iter().filter_map(of_directory));
-    problems.extend(replicas.slow_dirs().iter().map(of_slow_directory));
+    problems.extend(of_disks(replicas));
     problems.extend(of_stragglers(replicas));
     problems.extend(super::space::problems(replicas));
     problems.extend(of_offline_replicas(replicas));
@@ -89,20 +88,24 @@ fn of_directory(dir: &DataDirStatus) -> Option<Problem> {
     })
 }
 
-fn of_slow_directory(dir: &SlowDir) -> Problem {
-    Problem {
-        kind: kinds::STRAGGLER.to_owned(),
-        severity: Severity::Degraded,
-        summary: format!("the log directory {} is slow", dir.path.display()),
-        cause: format!(
-            "its syncs or writes take {} ms, and {} of its replicas are out of sync",
-            dir.delay.as_millis(),
-            dir.out_of_sync
-        ),
-        remedy: "check the disk and its throughput limits; the replicas return by themselves"
-            .to_owned(),
-        partitions: dir.out_of_sync,
-    }
+/// Returns the faults of the directories that are still in service.
+fn of_disks(replicas: &Replicas) -> impl Iterator<Item = Problem> {
+    let context = replicas.context();
+    let bypassed = context.disks.bypassed();
+    let statuses = context.disks.statuses().into_iter();
+    statuses.filter_map(move |(id, status)| {
+        replicas.dirs().get(id).filter(|dir| !dir.has_failed())?;
+        let problem = Problem::of_disk("the log directory", &status, bypassed.contains(&id))?;
+        let image = context.current_image();
+        let partitions = image
+            .partitions_hosted_on(context.broker_id)
+            .filter(|partition| partition.state.directory_of(context.broker_id) == Some(id))
+            .count();
+        Some(Problem {
+            partitions,
+            ..problem
+        })
+    })
 }
 
 /// One problem for each broker that delays partitions which this broker leads.
@@ -120,6 +123,14 @@ fn of_stragglers(replicas: &Replicas) -> impl Iterator<Item = Problem> {
             .or_default()
             .extend(name);
     }
+    for follower in replicas.slow_followers() {
+        let names = image
+            .partitions_led_by(replicas.context().broker_id)
+            .filter(|led| led.state.replicas.contains(&follower))
+            .map(|led| format!("{}-{}", led.topic.name, led.partition));
+        by_broker.insert((follower, false), names.collect());
+    }
+    by_broker.retain(|_, names| !names.is_empty());
     by_broker
         .into_iter()
         .map(|((broker, is_silent), names)| Problem {

@@ -17,7 +17,6 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use trimaran_runtime::{Condvar, Thread, catch_panic, spawn_thread};
@@ -139,11 +138,6 @@ impl Flusher {
         self.inner.monitor.set(Box::new(observer));
     }
 
-    /// Returns the average duration of the last few syncs, or that of a running one if it is longer.
-    pub fn recent_sync_time(&self) -> Duration {
-        self.inner.monitor.recent_sync_time()
-    }
-
     /// Returns the number of queued and running requests.
     pub fn pending_requests(&self) -> usize {
         self.inner.queue.lock().pending_requests()
@@ -236,7 +230,6 @@ impl Inner {
         drop(queue);
         let (key, requests) = (job.key, job.requests);
         let timer = SyncTimer::start(&job.target, requests.len());
-        self.monitor.record_start(&timer);
         // After a panic it is unknown what was synced, so only the recovery at the next start can
         // return the directory to service. Without a result, the job would look like a hung disk.
         let result = catch_panic(|| self.sync(job.target))

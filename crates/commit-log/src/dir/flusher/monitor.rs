@@ -4,8 +4,6 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::SyncTarget;
 
 /// A sync that takes this long is logged, because producers or consumers will have noticed it.
@@ -33,19 +31,6 @@ type Observer = Box<dyn Fn(SyncEvent) + Send + Sync>;
 #[derive(Default)]
 pub(super) struct SyncMonitor {
     observer: OnceLock<Observer>,
-    recent: Mutex<RecentSyncs>,
-}
-
-/// Finished syncs say nothing about the disk after this long.
-const AVERAGE_LIFETIME: Duration = Duration::from_secs(30);
-
-#[derive(Default)]
-struct RecentSyncs {
-    /// The start of each running sync.
-    running: Vec<Instant>,
-    /// A moving average of the finished syncs.
-    average: Duration,
-    last_finished: Option<Instant>,
 }
 
 /// Times a running sync.
@@ -82,24 +67,6 @@ impl SyncMonitor {
         }
     }
 
-    pub(super) fn record_start(&self, timer: &SyncTimer) {
-        self.recent.lock().running.push(timer.started_at);
-    }
-
-    pub(super) fn recent_sync_time(&self) -> Duration {
-        let recent = self.recent.lock();
-        let is_fresh = recent
-            .last_finished
-            .is_some_and(|at| at.elapsed() < AVERAGE_LIFETIME);
-        recent
-            .running
-            .iter()
-            .map(Instant::elapsed)
-            .chain(is_fresh.then_some(recent.average))
-            .max()
-            .unwrap_or_default()
-    }
-
     /// Reports a finished sync, and logs a warning if it was slow.
     pub(super) fn record(&self, timer: &SyncTimer) {
         let (what, waited, took) = (
@@ -107,13 +74,6 @@ impl SyncMonitor {
             timer.waiting_requests,
             timer.started_at.elapsed(),
         );
-        let mut recent = self.recent.lock();
-        if let Some(index) = recent.running.iter().position(|at| *at == timer.started_at) {
-            recent.running.swap_remove(index);
-        }
-        recent.average = (recent.average * 7 + took) / 8;
-        recent.last_finished = Some(timer.started_at + took);
-        drop(recent);
         if took >= SLOW_SYNC_THRESHOLD {
             let log = timer.log_dir.as_deref().and_then(Path::file_name);
             tracing::warn!(

@@ -99,6 +99,12 @@ impl Owner {
                     .appends
                     .reject(waiter, &self.context.name, error, outcome),
                 Action::ReportStraggler(straggler) => self.report_straggler(straggler),
+                Action::RecordPace { follower, is_late } => {
+                    let broker = &self.context.broker;
+                    broker
+                        .stragglers
+                        .record_pace(follower, is_late, &broker.clock);
+                }
                 Action::ProposeIsr(proposal) => {
                     tracing::info!(
                         partition = %self.context.name,
@@ -147,7 +153,7 @@ impl Owner {
         };
         if self.context.broker.stragglers.record(report) {
             tracing::info!(partition = %self.context.name, broker = %straggler.replica, straggler.is_silent,
-                "a replica is far slower than its peers");
+                "a follower makes no progress");
         }
     }
 

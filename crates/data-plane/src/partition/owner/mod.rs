@@ -13,7 +13,7 @@ mod remote;
 
 use std::sync::Arc;
 
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::Instant;
 use trimaran_commit_log::{EvictableProducer, FlushToken, Log};
 use trimaran_metadata::record::DeferredMarker;
@@ -195,16 +195,29 @@ impl Owner {
         mut self: Box<Self>,
         events: &mut Vec<Event>,
     ) -> Option<(Box<Self>, Option<CloseRequest>)> {
-        if !events.iter().any(|event| self.blocks_on_disk(event)) {
+        let permit = match self.slow_write_permits(events) {
+            Some(permits) => permits.acquire_owned().await.ok(),
+            None => None,
+        };
+        if permit.is_none() && !events.iter().any(|event| self.blocks_on_disk(event)) {
             let closing = self.handle_events(events);
             return Some((self, closing));
         }
         let mut events = std::mem::take(events);
         let task = trimaran_runtime::spawn_blocking(move || {
+            let _permit = permit;
             let closing = self.handle_events(&mut events);
             (self, closing)
         });
         task.await.ok()
+    }
+
+    /// Returns the permits for blocking threads, if `events` write to a disk whose writes are slow.
+    fn slow_write_permits(&self, events: &[Event]) -> Option<Arc<Semaphore>> {
+        let disks = &self.context.broker.disks;
+        let permits = disks.slow_write_permits(self.context.dir.directory_id)?;
+        let writes = |event| matches!(event, &Event::Append(_) | &Event::Fetched(_));
+        events.iter().any(writes).then_some(permits)
     }
 
     /// Returns whether the event makes the log sync inline or read data that is unlikely to be

@@ -140,6 +140,7 @@ pub(super) fn assignment(
     min_isr: usize,
 ) -> Assignment {
     let peer = |id: u64| ReplicaBroker {
+        bypass: None,
         broker_epoch: BrokerEpoch(id),
         active: true,
     };

@@ -223,6 +223,7 @@ impl Pair {
                 broker_id: id,
                 log: LogConfig::default(),
             }),
+            disks: Arc::default(),
             failures: Arc::default(),
             follower_reads: Arc::default(),
         }

@@ -229,6 +229,7 @@ fn only_an_active_broker_of_the_registered_epoch_joins() {
         peers.insert(
             BrokerId(3),
             ReplicaBroker {
+                bypass: None,
                 broker_epoch: BrokerEpoch(epoch),
                 active,
             },
@@ -418,6 +419,7 @@ fn reregistration_resets_follower_progress() {
     reregistered.insert(
         BrokerId(2),
         ReplicaBroker {
+            bypass: None,
             broker_epoch: BrokerEpoch(900),
             active: true,
         },

@@ -1,6 +1,7 @@
 //! Runs a leader under a steady load, with replicas that take given times for each record.
 
 use super::*;
+use crate::{Bypass, FollowerPace};
 
 const NEVER: u64 = 1_000_000;
 
@@ -14,6 +15,10 @@ struct SteadyLoad {
     ends: [i64; 3],
     isr_changes: Vec<(u64, Vec<u32>)>,
     stragglers: Vec<u32>,
+    /// The broker's judgement of follower 3, and the verdict that the leader has received.
+    pace: FollowerPace,
+    bypass: Option<Bypass>,
+    has_sick_disk: bool,
 }
 
 impl SteadyLoad {
@@ -32,6 +37,9 @@ impl SteadyLoad {
             ends: [0; 3],
             isr_changes: Vec::new(),
             stragglers: Vec::new(),
+            pace: FollowerPace::default(),
+            bypass: None,
+            has_sick_disk: false,
         }
     }
 
@@ -63,7 +71,18 @@ impl SteadyLoad {
                 self.apply(Event::Append((now / interval).cast_signed(), Some(NEVER)));
             }
             self.leader.sample_pace(self.queued_bytes);
+            self.deliver_verdict();
             self.now += 10;
+        }
+    }
+
+    fn deliver_verdict(&mut self) {
+        let of_broker = self.pace.is_slow(at(self.now)).then_some(Bypass::Broker);
+        let bypass = self.has_sick_disk.then_some(Bypass::Disk).or(of_broker);
+        if std::mem::replace(&mut self.bypass, bypass) != bypass {
+            let mut peers = peers();
+            peers.get_mut(&BrokerId(3)).unwrap().bypass = bypass;
+            self.apply(Event::Peers(peers));
         }
     }
 
@@ -79,6 +98,10 @@ impl SteadyLoad {
                     self.isr_changes.push((self.now, isr));
                 }
                 Action::ReportStraggler(straggler) => self.stragglers.push(straggler.replica.0),
+                Action::RecordPace {
+                    follower: BrokerId(3),
+                    is_late,
+                } => self.pace.record(at(self.now), is_late),
                 _ => {}
             }
         }
@@ -90,7 +113,11 @@ fn slow_follower_leaves_once_and_returns_when_it_has_recovered() {
     for delay in [300, 2_000, NEVER] {
         let mut load = SteadyLoad::new(2);
         load.run_until(60_000, [10, 10, delay]);
-        assert_eq!(load.isr_changes, [(3_200, vec![1, 2])], "{delay}");
+        assert!(
+            matches!(load.isr_changes[..], [(3_200..7_000, _)]),
+            "{delay}: {:?}",
+            load.isr_changes
+        );
         assert_eq!(load.leader.waiter_count(), 1);
         load.run_until(65_100, [10, 10, 10]);
         assert_eq!(load.leader.isr(), ids(&[1, 2, 3]));
@@ -130,11 +157,21 @@ fn no_follower_leaves_if_its_peers_are_slow_or_too_few_or_the_queue_explains_its
 }
 
 #[test]
-fn slow_leader_reports_itself() {
-    for delay in [300, NEVER] {
-        let mut load = SteadyLoad::new(2);
-        load.run_until(3_300, [delay, 10, 10]);
-        assert_eq!((load.stragglers, load.isr_changes), (vec![1], vec![]));
+fn follower_with_a_bypassed_disk_leaves_unless_it_is_needed_or_may_hold_a_lease() {
+    for (min_isr, delay, expected) in [
+        (2, 300, vec![(300, vec![1, 2])]),
+        (2, NEVER, vec![(2_000, vec![1, 2])]),
+        (3, 300, vec![]),
+    ] {
+        let mut load = SteadyLoad::new(min_isr);
+        load.has_sick_disk = true;
+        load.run_until(20_000, [10, 10, delay]);
+        assert!(!load.pace.is_slow(at(20_000)));
+        load.run_until(40_000, [10, 10, 10]);
+        assert_eq!(load.isr_changes, expected);
+        load.has_sick_disk = false;
+        load.run_until(40_100, [10, 10, 10]);
+        assert_eq!(load.leader.isr(), ids(&[1, 2, 3]));
     }
 }
 
@@ -142,7 +179,7 @@ fn slow_leader_reports_itself() {
 fn each_relapse_doubles_the_exclusion() {
     let mut load = SteadyLoad::new(2);
     for round in 0..3 {
-        load.run_until(round * 30_000 + 4_000, [10, 10, 300]);
+        load.run_until(round * 30_000 + 4_000, [10, 10, NEVER]);
         load.run_until((round + 1) * 30_000, [10, 10, 10]);
     }
     let absences: Vec<u64> = load

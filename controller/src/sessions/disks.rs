@@ -1,0 +1,95 @@
+//! [`BrokerDisks`]: the verdict on the brokers' log directories, from their heartbeats (ADR 0050).
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use trimaran_api::controller::HeartbeatRequest;
+use trimaran_api::problems::Problem;
+use trimaran_disk_health::{DiskJudge, JudgedDisk};
+use trimaran_types::{BrokerId, DirectoryId, MonotonicTime};
+
+/// The log directories of all brokers.
+#[derive(Debug, Default)]
+pub(crate) struct BrokerDisks {
+    judge: DiskJudge<BrokerId>,
+    /// The brokers whose outliers are only reported.
+    exempt: BTreeSet<BrokerId>,
+}
+
+impl BrokerDisks {
+    /// Stores a heartbeat's report, and returns the disks whose verdict has changed.
+    pub(crate) fn record(
+        &mut self,
+        request: &HeartbeatRequest,
+        now: MonotonicTime,
+    ) -> Vec<JudgedDisk> {
+        if request.allows_bypass {
+            self.exempt.remove(&request.broker_id);
+        } else {
+            self.exempt.insert(request.broker_id);
+        }
+        self.judge.record(now, request.broker_id, &request.disks)
+    }
+
+    pub(super) fn forget(&mut self, broker: BrokerId) {
+        self.judge.forget(broker);
+    }
+
+    fn bypassed_with_brokers(&self) -> impl Iterator<Item = (BrokerId, DirectoryId)> {
+        self.judge
+            .outliers()
+            .filter(|(broker, _)| !self.exempt.contains(broker))
+    }
+
+    /// Returns the directories whose replicas should neither lead nor be in an ISR.
+    pub(crate) fn bypassed(&self) -> BTreeSet<DirectoryId> {
+        self.bypassed_with_brokers()
+            .map(|(_, directory)| directory)
+            .collect()
+    }
+
+    /// Returns the directories that are far worse than their peers, whether or not they are bypassed.
+    pub(crate) fn outliers(&self) -> BTreeSet<DirectoryId> {
+        self.judge
+            .outliers()
+            .map(|(_, directory)| directory)
+            .collect()
+    }
+
+    /// Returns the brokers that have a bypassed directory.
+    pub(crate) fn slow_brokers(&self) -> Vec<BrokerId> {
+        self.bypassed_with_brokers()
+            .map(|(broker, _)| broker)
+            .collect()
+    }
+
+    /// Describes the faults of a broker's disks.
+    pub(crate) fn problems(&self, broker: BrokerId, now: MonotonicTime) -> Vec<Problem> {
+        let disks = self.judge.disks_of(broker).iter();
+        disks
+            .filter_map(|disk| disk_problem("the log directory", disk, now))
+            .collect()
+    }
+}
+
+/// Describes a disk's fault. A hung or failed disk can stop its node, so an old report still counts.
+pub(crate) fn disk_problem(noun: &str, disk: &JudgedDisk, now: MonotonicTime) -> Option<Problem> {
+    let mut problem = Problem::of_disk(noun, &disk.status, disk.is_outlier)?;
+    if let Some(age_ms) = disk.stale_ms(now) {
+        problem.cause += &format!(" (last reported {} s ago)", age_ms / 1_000);
+    }
+    Some(problem)
+}
+
+/// Logs the disks of `node` that have become outliers, or have recovered.
+pub(crate) fn log_disk_verdicts(node: impl Display, changed: &[JudgedDisk]) {
+    for disk in changed {
+        let path = &disk.status.path;
+        match disk.status.fault.as_ref().filter(|_| disk.is_outlier) {
+            Some(fault) => {
+                tracing::warn!(%node, path, %fault, "a disk is far worse than its peers")
+            }
+            None => tracing::info!(%node, path, "a disk has recovered"),
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! [`TimedDisk`]: a file system that reports its reads, writes and syncs to a monitor.
+
+use std::io;
+use std::ops::Range;
+use std::os::fd::BorrowedFd;
+use std::path::Path;
+use std::sync::Arc;
+
+use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenMode, is_cache_only};
+use trimaran_disk_health::{DiskCall, DiskMonitor};
+use trimaran_types::Timestamp;
+
+/// A file system, a file or a directory, with the monitor of its log directory.
+#[derive(Debug)]
+pub(super) struct Timed<T> {
+    pub(super) inner: T,
+    pub(super) monitor: Arc<DiskMonitor>,
+}
+
+pub(super) type TimedDisk = Timed<Arc<dyn Disk>>;
+
+impl TimedDisk {
+    fn wrap<T>(&self, inner: T) -> Timed<T> {
+        let monitor = Arc::clone(&self.monitor);
+        Timed { inner, monitor }
+    }
+}
+
+impl Disk for TimedDisk {
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(self.wrap(self.inner.open(path, mode)?)))
+    }
+
+    fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(self.wrap(self.inner.open_read_only(path)?)))
+    }
+
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(self.wrap(self.inner.create_private(path)?)))
+    }
+
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        self.inner.create_dir(path)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<DiskEntry>> {
+        self.inner.list(dir)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.inner.rename(from, to)
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.inner.remove_file(path)
+    }
+
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.inner.remove_dir(path)
+    }
+
+    fn open_dir(&self, dir: &Path) -> io::Result<Box<dyn DiskDir>> {
+        Ok(Box::new(self.wrap(self.inner.open_dir(dir)?)))
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>> {
+        self.inner.lock(path)
+    }
+
+    fn space(&self, path: &Path) -> Option<(u64, u64)> {
+        self.inner.space(path)
+    }
+
+    fn usable_space(&self, path: &Path) -> Option<(u64, u64)> {
+        self.inner.usable_space(path)
+    }
+}
+
+impl DiskDir for Timed<Box<dyn DiskDir>> {
+    fn sync(&self) -> io::Result<()> {
+        self.monitor.time(DiskCall::Sync, || self.inner.sync())
+    }
+}
+
+impl DiskFile for Timed<Arc<dyn DiskFile>> {
+    fn read_at(&self, position: u64, bytes_max: usize, into: &mut Vec<u8>) -> io::Result<usize> {
+        let mut read = || self.inner.read_at(position, bytes_max, into);
+        // A read from the page cache says nothing about the device.
+        if is_cache_only()? {
+            return read();
+        }
+        self.monitor.time_transfer(DiskCall::Read, read)
+    }
+
+    fn write_all_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        let write = || {
+            self.inner
+                .write_all_at(position, bytes)
+                .map(|()| bytes.len())
+        };
+        self.monitor.time_transfer(DiskCall::Write, write).map(drop)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.monitor.time(DiskCall::Sync, || self.inner.sync_data())
+    }
+
+    fn truncate(&self, bytes: u64) -> io::Result<()> {
+        self.inner.truncate(bytes)
+    }
+
+    fn bytes(&self) -> io::Result<u64> {
+        self.inner.bytes()
+    }
+
+    fn modified_at(&self) -> io::Result<Option<Timestamp>> {
+        self.inner.modified_at()
+    }
+
+    fn set_modified_at(&self, at: Timestamp) -> io::Result<()> {
+        self.inner.set_modified_at(at)
+    }
+
+    fn drop_page_cache(&self) {
+        self.inner.drop_page_cache();
+    }
+
+    fn evict(&self, bytes: Range<u64>) {
+        self.inner.evict(bytes);
+    }
+
+    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        self.inner.descriptor()
+    }
+}

@@ -1,0 +1,100 @@
+//! [`DiskStatus`]: what a node reports about one directory.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A kind of call to a disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum DiskCall {
+    /// A read that may wait for the device.
+    Read,
+    /// A write.
+    Write,
+    /// A sync of a file or a directory.
+    Sync,
+    /// The periodic test, which writes, syncs and reads a small file.
+    Probe,
+}
+
+impl DiskCall {
+    pub(crate) const ALL: [Self; 4] = [Self::Read, Self::Write, Self::Sync, Self::Probe];
+
+    const fn plural(self) -> &'static str {
+        match self {
+            Self::Read => "reads",
+            Self::Write => "writes",
+            Self::Sync => "syncs",
+            Self::Probe => "probes, which write, sync and read a small file,",
+        }
+    }
+}
+
+/// The latest evidence of a lasting fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DiskFault {
+    /// The slowest kind of call.
+    pub call: DiskCall,
+    /// How long such a call took, or has been running.
+    pub duration_ms: u64,
+    /// Whether the amount of data that the disk transfers explains that time.
+    pub is_saturated: bool,
+    /// The error, if calls fail.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+impl DiskFault {
+    /// Returns the fault of a disk whose calls fail with `error`.
+    pub const fn failing(error: String) -> Self {
+        Self {
+            call: DiskCall::Probe,
+            duration_ms: 0,
+            is_saturated: false,
+            error: Some(error),
+        }
+    }
+
+    /// Returns whether an operator needs to act even if the other disks are no better.
+    pub const fn is_serious(&self) -> bool {
+        const SERIOUS_MS: u64 = 1_000;
+        self.error.is_some() || (!self.is_saturated && self.duration_ms >= SERIOUS_MS)
+    }
+
+    /// Returns `failing`, `saturated` or `slow`.
+    pub const fn adjective(&self) -> &'static str {
+        match (&self.error, self.is_saturated) {
+            (Some(_), _) => "failing",
+            (None, true) => "saturated",
+            (None, false) => "slow",
+        }
+    }
+}
+
+impl fmt::Display for DiskFault {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(error) = &self.error {
+            return formatter.write_str(error);
+        }
+        let calls = self.call.plural();
+        write!(
+            formatter,
+            "its {calls} take {} ms or more",
+            self.duration_ms
+        )
+    }
+}
+
+/// The state of one directory, as its own node measures it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DiskStatus {
+    /// The directory's path.
+    pub path: String,
+    /// The duration of the last probe, or of a current slow call if that is longer.
+    pub latency_ms: u64,
+    /// The fault, from two seconds after its start until the disk has worked well for a while.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<DiskFault>,
+}

@@ -1,0 +1,139 @@
+//! Crosses slow, hung and failing disks with reads, writes and syncs, and with the role of the node. In each
+//! cell, `health` names the disk, writes continue without it, and no acknowledged record is lost.
+//!
+//! A long run has all 27 cells. A short one has three, which cover each row and column of the table.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::json;
+use trimaran_tests::client::{Admin, Rest};
+use trimaran_tests::cluster::DiskSymptom::{self, Failing, Hung, Slow};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, SlowDisk, is_long_run, scenario};
+use trimaran_tests::until;
+use trimaran_tests::workload::{Workload, WorkloadPlan};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const TOPIC: &str = "orders";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Leader,
+    Follower,
+    Controller,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Cell {
+    role: Role,
+    symptom: DiskSymptom,
+    call: &'static str,
+}
+
+#[test]
+fn sick_disk_of_a_leader_is_named_and_bypassed() -> Result<()> {
+    run_cells(Role::Leader, (Slow, "write"))
+}
+
+#[test]
+fn sick_disk_of_a_follower_is_named_and_bypassed() -> Result<()> {
+    run_cells(Role::Follower, (Failing, "read"))
+}
+
+#[test]
+fn sick_disk_of_the_active_controller_is_named_and_bypassed() -> Result<()> {
+    run_cells(Role::Controller, (Hung, "sync"))
+}
+
+fn run_cells(role: Role, sample: (DiskSymptom, &str)) -> Result<()> {
+    let Some(disk) = SlowDisk::build()? else {
+        return Ok(());
+    };
+    let controllers = if role == Role::Controller { 3 } else { 1 };
+    // Only the verdict on the disk may remove a replica.
+    let spec = ClusterSpec::new(controllers, 3).broker_setting("replica.lag.time.max.ms", 600_000);
+    let spec = disk.apply_with_reads_to(spec);
+    for symptom in [Slow, Hung, Failing] {
+        for call in ["read", "write", "sync"] {
+            if is_long_run() || (symptom, call) == sample {
+                let cell = Cell {
+                    role,
+                    symptom,
+                    call,
+                };
+                eprintln!("{cell:?}");
+                scenario(&spec, async |cluster| run(cluster, &disk, cell).await);
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn run(cluster: &mut Cluster, disk: &SlowDisk, cell: Cell) -> Result<()> {
+    let mut workload = Workload::start(cluster, WorkloadPlan::new(TOPIC).partitions(1)).await?;
+    workload.admin().wait_for_full_isr(TOPIC, TIMEOUT).await?;
+    let partition = workload.admin().partition(TOPIC, 0).await?;
+    let leader = partition.leader.context("the partition has no leader")?.0;
+    let [follower, bystander] = [leader % 3 + 1, (leader + 1) % 3 + 1];
+    let address = cluster.node(NodeName::Broker(bystander))?.address();
+    let admin = Admin::new(Rest::new(
+        cluster.http().clone(),
+        vec![address.to_owned()],
+        1,
+    )?);
+    let sick = match cell.role {
+        Role::Leader => NodeName::Broker(leader),
+        Role::Follower => NodeName::Broker(follower),
+        Role::Controller => NodeName::Controller(admin.active_controller().await?),
+    };
+    let path = cluster.node(sick)?.data_path().to_owned();
+
+    disk.inject(&path, &[cell.call], cell.symptom)?;
+    let adjective = if cell.symptom == Failing {
+        "failing"
+    } else {
+        "slow"
+    };
+    let diagnosis = format!("directory {} is {adjective}", path.display());
+    let must_exit = cell.symptom == Failing && cell.call != "read";
+    match sick {
+        NodeName::Broker(id) => {
+            wait_for_health(&admin, "degraded", &diagnosis).await?;
+            admin.wait_for_isr_without(TOPIC, id, TIMEOUT).await?;
+        }
+        NodeName::Controller(id) => {
+            admin.active_controller_other_than(id, TIMEOUT).await?;
+            admin.create_topic("later", 1, 3, &[]).await?;
+            // A controller exits at its first failed write, which leaves clients unaffected.
+            let stopped = format!("controller {id} at");
+            let expected = if must_exit { &stopped } else { &diagnosis };
+            wait_for_health(&admin, "degraded", expected).await?;
+            wait_for_health(&admin, "degraded", "0 more may fail").await?;
+        }
+    }
+    workload.wait_for_progress(20).await?;
+
+    if must_exit {
+        cluster.node_mut(sick)?.wait_for_exit(TIMEOUT).await?;
+    }
+    disk.release()?;
+    if must_exit {
+        cluster.restart(sick).await?;
+    }
+    workload.finish().await?;
+    wait_for_health(&admin, "healthy", "").await
+}
+
+async fn wait_for_health(admin: &Admin, state: &str, text: &str) -> Result<()> {
+    until(
+        &format!("the verdict {state}: {text}"),
+        TIMEOUT,
+        async || {
+            let health = admin.rest().get("/v1/health").await?;
+            let has_text = health.body.to_string().contains(text);
+            ensure!(health.body["state"] == json!(state) && has_text, "{health}");
+            Ok(Some(()))
+        },
+    )
+    .await
+}
