@@ -35,7 +35,7 @@ impl ClusterOps {
             certificate: None,
             panics: None,
             limits: Vec::new(),
-            clock: Some(crate::wall_clock::now()),
+            clock: Some(trimaran_broker_cluster::wall_clock::now()),
         }
     }
 
