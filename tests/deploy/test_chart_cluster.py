@@ -365,6 +365,8 @@ def test_broker_is_removed_only_after_a_drain(plane: ControlPlane, tmp_path: Pat
             assert not passes_hook_without_lookup(kubelet, *one)
             assert [reason in output and drain in output for output in kubelet.job_outputs[start:]] == [True] * 3
             assert [item["spec"]["replicas"] for item in stateful_sets(plane, "shrink")] == [2, 1]
+            # Helm leaves a refused rollback pending, until another one succeeds.
+            plane.run("helm", "rollback", "-n", "shrink", "trimaran", "2")
 
         assert passes_hook_without_lookup(kubelet, *one), "the first installation is refused"
         plane.apply_chart("shrink", *one)
@@ -373,8 +375,9 @@ def test_broker_is_removed_only_after_a_drain(plane: ControlPlane, tmp_path: Pat
         broker = kubelet.pods[BROKERS[0]]
         kubelet.wait_until("the cluster is healthy", lambda: broker.execute("trimaran", "health"))
         broker.execute("trimaran", "topic", "create", "orders", "--partitions=4", "--replication-factor=1")
-        assert_removal_is_refused("would remove broker 1, which has 2 replicas")
+        assert not passes_hook_without_lookup(kubelet, *one)
         plane.apply_chart("shrink", *two)
+        assert_removal_is_refused("would remove broker 1, which has 2 replicas")
 
         kubelet.unschedulable = {CONTROLLERS[0]}
         kubelet.request("DELETE", f"pods/{CONTROLLERS[0]}")
@@ -386,7 +389,9 @@ def test_broker_is_removed_only_after_a_drain(plane: ControlPlane, tmp_path: Pat
 
         kubelet.wait_until("the broker is drained", lambda: broker.execute(*drain.partition(" -- ")[2].split()))
         assert passes_hook_without_lookup(kubelet, *one)
-        plane.apply_chart("shrink", *one)
+        # Helm must take the field back from `kubectl scale`.
+        options = ("--reuse-values", "--force-conflicts", "--set=brokers.replicas=1")
+        plane.run("helm", "upgrade", "-n", "shrink", "trimaran", CHART, *options)
         kubelet.wait_until("the broker has stopped", lambda: BROKERS[1] not in kubelet.pods, timeout=150)
         broker.execute("trimaran", "broker", "remove", "1")
 

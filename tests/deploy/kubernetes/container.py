@@ -13,6 +13,9 @@ from launcher import program
 from kubernetes.control_plane import Json
 from support.programs import REPOSITORY
 
+# All processes of a pod share this directory, like a volume.
+SHARED_MEMORY = "/dev/shm"
+
 # The ConfigMaps and Secrets of a namespace, by their resource type and name.
 Objects = dict[tuple[str, str], Json]
 
@@ -70,7 +73,9 @@ def _data(objects: Objects, kind: str, name: str, is_optional: bool) -> dict[str
 
 def create_volumes(pod: Json, directory: Path, claims: Path, objects: Objects) -> dict[str, Path]:
     """Creates the pod's volumes, which belong to root and to the group fsGroup."""
-    paths = {}
+    paths = {SHARED_MEMORY: directory / ".shm"}
+    paths[SHARED_MEMORY].mkdir(parents=True)
+    paths[SHARED_MEMORY].chmod(0o1777)
     for volume in pod["spec"].get("volumes", []):
         claim = volume.get("persistentVolumeClaim")
         path = paths[volume["name"]] = claims / claim["claimName"] if claim else directory / volume["name"]
@@ -150,6 +155,7 @@ def command_line(
     """
     binds = [(Path(path), path, True) for path in ("/usr", "/etc/hosts", "/etc/nsswitch.conf", "/dev", "/proc")]
     binds += [(Path(path), path, True) for path in ("/bin", "/lib", "/lib64") if Path(path).exists()]
+    binds.append((volumes[SHARED_MEMORY], SHARED_MEMORY, False))
     binds.append((program("trimaran-server").parent, "/usr/local/bin", True))
     binds += [(volumes[it["name"]], it["mountPath"], it.get("readOnly", False)) for it in container.get("volumeMounts", [])]
     steps = [["mount", "-t", "tmpfs", "-o", "mode=755", "root", str(root)]]
@@ -157,7 +163,7 @@ def command_line(
         target = f"{root}{path}"
         steps.append(["mkdir", "-p", target] if source.is_dir() else ["install", "-D", "/dev/null", target])
         steps.append(["mount", "--bind", "-o", "ro" if read_only else "rw", str(source), target])
-    steps += [["mount", "-t", "tmpfs", "shm", f"{root}/dev/shm"], ["mount", "-o", "remount,ro", str(root)]]
+    steps.append(["mount", "-o", "remount,ro", str(root)])
 
     identity, variables = pod["spec"]["securityContext"], _variables(pod, container)
     environment = {"PATH": "/usr/local/bin:/usr/bin:/bin", **_image_variables(), **variables}
