@@ -8,7 +8,7 @@ mod collect;
 mod redaction;
 mod server;
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -90,6 +90,7 @@ fn check_destination(path: &Path) -> Result {
     } else {
         match tempfile::tempfile_in(files::absolute(path)?.with_file_name("")) {
             Ok(_) => return Ok(()),
+            Err(error) if error.kind() == ErrorKind::NotFound => "no such directory".to_owned(),
             Err(error) => error.kind().to_string(),
         }
     };

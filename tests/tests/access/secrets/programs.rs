@@ -123,6 +123,7 @@ pub(super) async fn run_command_line(
         )
         .await?
     );
+    std::fs::remove_file(profiles)?;
     Ok(())
 }
 
