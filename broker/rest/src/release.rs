@@ -71,6 +71,7 @@ mod tests {
     use futures_util::poll;
     use tower::ServiceExt as _;
     use trimaran_broker_ops::readiness::isolation::{IsolationCause, NetworkIsolation};
+    use trimaran_metadata::MetadataVersion;
     use trimaran_test_broker::TestBroker;
 
     use super::*;
@@ -112,6 +113,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn release_ends_waiting_requests_and_streams() {
         let broker = TestBroker::serving().await;
+        let image = broker
+            .images
+            .borrow()
+            .replay_pending(&[MetadataVersion::LATEST.record().into()]);
+        broker.images.send_replace(Arc::new(image.unwrap()));
         let request =
             Request::get("/v1/topics/t/records?partition=0").header("accept", "text/event-stream");
         let stream = broker

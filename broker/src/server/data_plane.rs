@@ -77,8 +77,7 @@ pub(super) async fn open(
         failures: Arc::default(),
         follower_reads: Arc::default(),
     };
-    let dirs = start_directories(member.locked_dirs)?;
-    let replicas = Replicas::new(context.clone(), dirs);
+    let replicas = Replicas::new(context.clone(), start_directories(member.locked_dirs)?);
     let budget = Arc::clone(&replicas).enforce_producer_budget();
     tasks.run_forever("producer budget", &stop, budget);
     replicas.set_min_free_percent(config.logs.min_free_percent);

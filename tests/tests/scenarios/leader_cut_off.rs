@@ -41,8 +41,6 @@ fn leader_partitioned_from_followers_stops_acknowledging() {
 #[test]
 fn deposed_coordinator_never_returns_a_stale_offset() {
     let spec = ClusterSpec::three_and_three().short_sessions().with_links();
-    // With this timeout, the old coordinator has 20 s to respond before it releases its clients.
-    let spec = spec.broker_setting("broker.session.timeout.ms", 60_000);
     scenario(&spec, old_coordinator);
 }
 
@@ -94,8 +92,13 @@ async fn old_coordinator(cluster: &mut Cluster) -> Result<()> {
     let (_, admin) = cluster.clients()?;
     admin.create_topic(TOPIC, 1, 3, &[]).await?;
     let servers = cluster.bootstrap_servers();
-    let (old, mut before) = KafkaConnection::to_coordinator(&servers, GROUP).await?;
-    commit(&mut before, 1).await?;
+    // The coordinator may learn of the new offsets topic later than the broker that names it.
+    let (old, mut before) = until("the first commit", TIMEOUT, async || {
+        let (id, mut connection) = KafkaConnection::to_coordinator(&servers, GROUP).await?;
+        commit(&mut connection, 1).await?;
+        Ok(Some((id, connection)))
+    })
+    .await?;
     ensure!(committed(&mut before).await? == 1);
     let cut_off = [NodeName::Broker(old)];
     cluster.cut(&cut_off, &CONTROLLERS)?;
