@@ -110,6 +110,15 @@ fn explain_status(facts: &ClusterFacts, status: &QuorumStatus) -> Explanation {
         "controller {leader} leads, {} of {voters} controllers are reachable",
         health.alive
     ));
+    for voter in &status.voters {
+        if let Some(fault) = &voter.disk_fault {
+            let id = voter.controller_id;
+            explanation.add_cause(format!(
+                "the disk of controller {id} is unreliable: {fault}"
+            ));
+            explanation.add_command(format!("repair or replace the disk of controller {id}"));
+        }
+    }
     for voter in status.voters.iter().filter(|voter| !health.is_alive(voter)) {
         let id = voter.controller_id;
         explanation.add_cause(format!(
@@ -118,14 +127,6 @@ fn explain_status(facts: &ClusterFacts, status: &QuorumStatus) -> Explanation {
             age(voter.last_contact_ms)
         ));
         explanation.add_command(facts.start_command("controller", &id));
-    }
-    for voter in &status.voters {
-        if let Some(fault) = &voter.disk_fault {
-            let id = voter.controller_id;
-            explanation.add_cause(format!(
-                "the disk of controller {id} is unreliable: {fault}"
-            ));
-        }
     }
     explanation.add_effect(match health.tolerated_failures {
         0 if voters == 1 => {

@@ -103,7 +103,7 @@ async fn run(cluster: &mut Cluster, disk: &SlowDisk, cell: Cell) -> Result<()> {
         }
         NodeName::Controller(id) => {
             admin.active_controller_other_than(id, TIMEOUT).await?;
-            admin.create_topic("later", 1, 3, &[]).await?;
+            change_metadata(&admin).await?;
             // A controller exits at its first failed write, which leaves clients unaffected.
             let stopped = format!("controller {id} at");
             let expected = if must_exit { &stopped } else { &diagnosis };
@@ -122,6 +122,17 @@ async fn run(cluster: &mut Cluster, disk: &SlowDisk, cell: Cell) -> Result<()> {
     }
     workload.finish().await?;
     wait_for_health(&admin, "healthy", "").await
+}
+
+/// Creates a topic. A request that overlaps the controllers' hand-over may have an unknown outcome.
+async fn change_metadata(admin: &Admin) -> Result<()> {
+    let mut attempt = 0;
+    until("a metadata change", TIMEOUT, async || {
+        attempt += 1;
+        let topic = format!("later-{attempt}");
+        admin.create_topic(&topic, 1, 3, &[]).await.map(Some)
+    })
+    .await
 }
 
 async fn wait_for_health(admin: &Admin, state: &str, text: &str) -> Result<()> {
