@@ -435,10 +435,12 @@ fn files_of_the_separate_programs_keep_their_meaning() {
     let alone =
         ControllerConfig::from_settings(trimaran_config::Settings::parse(file, &[]).unwrap());
     assert!(config.broker.is_none());
-    assert_eq!(
-        format!("{:?}", config.controller.unwrap()),
-        format!("{:?}", alone.unwrap())
-    );
+    // Only `trimaran-server` has this setting, so only it reports a value.
+    let mut controller = config.controller.unwrap();
+    controller
+        .effective_settings
+        .remove("controller.listener.names");
+    assert_eq!(format!("{controller:?}"), format!("{:?}", alone.unwrap()));
 }
 
 #[test]
