@@ -81,6 +81,7 @@ mod tests {
         let cause = IsolationCause::NoOtherNode;
         broker.app.readiness.set_isolation(Some(NetworkIsolation {
             cause,
+            quorum_may_exist: true,
             releases_clients,
         }));
     }

@@ -232,7 +232,8 @@ fn log_client_listener(client: &ClientListenerConfig, tls: Option<&Tls>, adverti
     }
 }
 
-/// Keeps a full HTTP listener available to health checks, probes and scrapes.
+/// Keeps a full HTTP listener available to health checks, probes, scrapes and the commands that
+/// diagnose the cause.
 const MONITORING_RESERVE: Reserve = Reserve {
     connections: 64,
     is_for_nodes: false,
@@ -245,6 +246,16 @@ const MONITORING_RESERVE: Reserve = Reserve {
                 | paths::HEALTHZ
                 | paths::READYZ
                 | paths::METRICS
+                | paths::CAN_STOP
+                | paths::CLIENTS
+                | paths::QUORUM
+                | paths::METADATA_TREE
+                | paths::METADATA_LOG
+                | paths::SUMMARY_BROKERS
+                | paths::SUMMARY_TOPICS
+                | paths::SUMMARY_GROUPS
+                | paths::SUPPORT_NODES
+                | paths::SUPPORT_REPORT
         )
     },
 };

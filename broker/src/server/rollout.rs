@@ -1,4 +1,4 @@
-//! Watches a broker until it has caught up after its start or after fencing, for `/readyz?probe=rollout`.
+//! Watches whether a broker has caught up, for `/readyz?probe=rollout`.
 //!
 //! A task does this instead of the request handler, so that the result does not depend on when the
 //! requests arrive.
@@ -10,12 +10,14 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use trimaran_broker_cluster::session::SessionState;
 use trimaran_broker_ops::readiness::Readiness;
-use trimaran_broker_ops::readiness::rollout::{Blocker, Cause, find_blockers};
+use trimaran_broker_ops::readiness::rollout::{Blocker, Cause, find_blockers, find_relapse};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::BrokerId;
 
 /// Interval between checks. Each one visits all partitions.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The least interval between the checks of a broker that had caught up.
+const RELAPSE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long partitions without a leader delay a broker that has otherwise caught up. This covers
 /// the restart of another broker.
 const LEADER_WAIT: Duration = Duration::from_secs(60);
@@ -34,14 +36,32 @@ pub(super) async fn watch_blockers(
         let checked = wait_until_caught_up(broker, &image, &state, readiness).await;
         let caught_up_at = last_change(&checked);
         drop(checked);
-        if image
-            .wait_for(|image| last_change(image) != caught_up_at)
-            .await
-            .is_err()
-        {
+        let relapses = watch_relapses(broker, image.clone(), readiness);
+        let is_running = tokio::select! {
+            biased;
+            changed = image.wait_for(|image| last_change(image) != caught_up_at) => changed.is_ok(),
+            () = relapses => false,
+        };
+        if !is_running {
             return;
         }
         readiness.set_rollout_blockers(vec![Blocker::stale_metadata()]);
+    }
+}
+
+/// Publishes whether the broker has left an ISR without being fenced, as it does with a slow disk. Returns
+/// when the metadata follower has ended.
+async fn watch_relapses(
+    broker: BrokerId,
+    mut image: watch::Receiver<Arc<MetadataImage>>,
+    readiness: &Readiness,
+) {
+    image.mark_changed();
+    while image.changed().await.is_ok() {
+        let latest = Arc::clone(&image.borrow_and_update());
+        readiness.set_rollout_blockers(find_relapse(broker, &latest));
+        drop(latest);
+        tokio::time::sleep(RELAPSE_CHECK_INTERVAL).await;
     }
 }
 

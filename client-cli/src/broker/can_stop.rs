@@ -54,8 +54,9 @@ impl CanStopArguments {
         };
         let started = Instant::now();
         let mut printed = String::new();
+        let mut server = 0;
         let report = loop {
-            let report = fetch_report(connection, &nodes).await?;
+            let report = fetch_from_any_server(connection, &mut server, &nodes).await?;
             if !self.wait || !report.state.may_improve() || started.elapsed() >= self.timeout {
                 break report;
             }
@@ -79,6 +80,24 @@ impl CanStopArguments {
             StopState::Unavoidable => EXIT_CODE_UNAVOIDABLE,
         }))
     }
+}
+
+/// Tries the servers in turn from the index `server`, because one that is cut off from the controllers responds
+/// with an unknown state. Leaves `server` at the one that has responded last.
+async fn fetch_from_any_server(
+    connection: &Connection,
+    server: &mut usize,
+    nodes: &StoppingNodes,
+) -> Result<StopReport> {
+    let mut report = fetch_report(&connection.starting_at(*server), nodes).await?;
+    for _ in 1..connection.addresses().len() {
+        if report.state != StopState::Unknown {
+            break;
+        }
+        *server += 1;
+        report = fetch_report(&connection.starting_at(*server), nodes).await?;
+    }
+    Ok(report)
 }
 
 /// Fetches the report. A failure that may pass by itself becomes a report with an unknown state.

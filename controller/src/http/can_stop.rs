@@ -119,9 +119,11 @@ async fn gather_facts(app: &App, call: &LeaderCall) -> Result<StopFacts, HttpErr
         })
     });
     let confirmed = confirmed.await?;
-    let sick_directories = node.sessions.lock().disks().outliers();
+    let sick_directories = node.sessions.lock().disks().unreliable();
+    let broken_links = node.sessions.lock().connectivity().broken_links(&confirmed);
     Ok(StopFacts {
         sick_directories,
+        broken_links,
         heartbeat_ages_ms: heartbeat_ages_ms(node, &confirmed),
         image: confirmed,
         quorum: node.describe_quorum(),

@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use trimaran_api::controller::{QuorumStatus, VoterStatus};
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
-use trimaran_disk_health::{DiskCall, DiskMonitor, DiskStatus, PROBE_CONTENT};
+use trimaran_disk_health::{DiskCall, DiskMonitor, DiskStatus, MonitorThread, PROBE_CONTENT};
 
 use crate::bootstrap::Storage;
 use crate::config::{controller_name, pinning_headers};
@@ -34,7 +34,10 @@ pub(super) async fn measure_disk(node: Arc<Node>, storage: Storage) {
         }
         Ok(())
     };
-    node.disk_times.monitor.watch(run_probe).await;
+    node.disk_times
+        .monitor
+        .watch(MonitorThread::Shared, run_probe)
+        .await;
 }
 
 fn probe(monitor: &DiskMonitor, path: &Path) -> io::Result<()> {

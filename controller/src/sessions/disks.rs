@@ -1,11 +1,11 @@
 //! [`BrokerDisks`]: the verdict on the brokers' log directories, from their heartbeats (ADR 0050).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use trimaran_api::controller::HeartbeatRequest;
 use trimaran_api::problems::Problem;
-use trimaran_disk_health::{DiskJudge, JudgedDisk};
+use trimaran_disk_health::{DiskFault, DiskJudge, JudgedDisk};
 use trimaran_types::{BrokerId, DirectoryId, MonotonicTime};
 
 /// The log directories of all brokers.
@@ -35,25 +35,30 @@ impl BrokerDisks {
         self.judge.forget(broker);
     }
 
-    fn bypassed_with_brokers(&self) -> impl Iterator<Item = (BrokerId, DirectoryId)> {
+    fn bypassed_with_brokers(&self) -> impl Iterator<Item = (BrokerId, &JudgedDisk)> {
         self.judge
             .outliers()
             .filter(|(broker, _)| !self.exempt.contains(broker))
     }
 
-    /// Returns the directories whose replicas should neither lead nor be in an ISR.
-    pub(crate) fn bypassed(&self) -> BTreeSet<DirectoryId> {
+    /// Returns the directories whose replicas should neither lead nor be in an ISR, with their severity.
+    pub(crate) fn bypassed(&self) -> BTreeMap<DirectoryId, u32> {
         self.bypassed_with_brokers()
-            .map(|(_, directory)| directory)
+            .map(|(_, disk)| (disk.id, disk.status.severity()))
             .collect()
     }
 
-    /// Returns the directories that are far worse than their peers, whether or not they are bypassed.
-    pub(crate) fn outliers(&self) -> BTreeSet<DirectoryId> {
-        self.judge
-            .outliers()
-            .map(|(_, directory)| directory)
-            .collect()
+    /// Returns the directories that degrade the cluster's health, whether or not they are bypassed.
+    pub(crate) fn unreliable(&self) -> BTreeSet<DirectoryId> {
+        let unreliable = self.judge.disks().filter(|(_, disk)| {
+            disk.is_outlier
+                || disk
+                    .status
+                    .fault
+                    .as_ref()
+                    .is_some_and(DiskFault::is_serious)
+        });
+        unreliable.map(|(_, disk)| disk.id).collect()
     }
 
     /// Returns the brokers that have a bypassed directory.
@@ -91,5 +96,27 @@ pub(crate) fn log_disk_verdicts(node: impl Display, changed: &[JudgedDisk]) {
             }
             None => tracing::info!(%node, path, "a disk has recovered"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_disk_health::DiskStatus;
+
+    use super::*;
+
+    #[test]
+    fn disk_with_a_serious_fault_is_unreliable_even_without_better_peers() {
+        let id = DirectoryId::from_uuid(uuid::Uuid::from_u128(700));
+        let status = DiskStatus {
+            fault: Some(DiskFault::failing("I/O error".to_owned())),
+            ..DiskStatus::default()
+        };
+        let mut disks = BrokerDisks::default();
+        disks
+            .judge
+            .record(MonotonicTime(0), BrokerId(1), &[(id, status)]);
+        assert!(disks.bypassed().is_empty());
+        assert_eq!(disks.unreliable(), [id].into());
     }
 }

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use trimaran_disk_health::DiskStatus;
+use trimaran_disk_health::{DiskCall, DiskStatus};
 use trimaran_limits::{Reached, Reporter};
 use trimaran_types::BrokerId;
 
@@ -121,12 +121,16 @@ impl Problem {
     /// active controller's verdict.
     pub fn of_disk(noun: &str, status: &DiskStatus, is_outlier: bool) -> Option<Self> {
         let fault = status.fault.as_ref()?;
-        let cause = if is_outlier {
+        let is_pause = fault.call == DiskCall::Timer;
+        let cause = if is_outlier && !is_pause {
             format!("{fault}, while the disks of the other nodes work well")
         } else {
             fault.to_string()
         };
-        let remedy = if fault.is_saturated {
+        let remedy = if is_pause {
+            "give the broker more processor time or memory: check its CPU limit, swapping, and the other \
+             processes on its machine"
+        } else if fault.is_saturated {
             "add disks or brokers, or limit the clients with `trimaran quota`"
         } else {
             "check the disk and its throughput limits, and replace it if the fault persists"
@@ -138,7 +142,11 @@ impl Problem {
             } else {
                 Severity::Note
             },
-            summary: format!("{noun} {} is {}", status.path, fault.adjective()),
+            summary: if is_pause {
+                format!("the process is too slow to serve {noun} {}", status.path)
+            } else {
+                format!("{noun} {} is {}", status.path, fault.adjective())
+            },
             cause,
             remedy: remedy.to_owned(),
             partitions: 0,

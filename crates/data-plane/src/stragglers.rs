@@ -17,7 +17,7 @@ use crate::partition::Clock;
 /// The log directories and the brokers that this broker's leaders keep out of their ISRs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Bypassed {
-    directories: BTreeSet<DirectoryId>,
+    directories: BTreeMap<DirectoryId, u32>,
     pub(crate) brokers: BTreeSet<BrokerId>,
 }
 
@@ -25,8 +25,8 @@ impl Bypassed {
     /// Returns the verdict on the replica that `broker` has of a partition.
     pub(crate) fn of_replica(&self, state: &PartitionState, broker: BrokerId) -> Option<Bypass> {
         let directory = state.directory_of(broker);
-        if directory.is_some_and(|id| self.directories.contains(&id)) {
-            return Some(Bypass::Disk);
+        if let Some(&severity) = directory.and_then(|id| self.directories.get(&id)) {
+            return Some(Bypass::Disk { severity });
         }
         self.brokers.contains(&broker).then_some(Bypass::Broker)
     }
@@ -71,7 +71,7 @@ impl Stragglers {
         &self,
         now: MonotonicTime,
         image: &MetadataImage,
-        directories: BTreeSet<DirectoryId>,
+        directories: BTreeMap<DirectoryId, u32>,
     ) {
         self.reports
             .lock()

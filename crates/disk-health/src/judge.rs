@@ -93,15 +93,12 @@ impl<Node: Copy + Ord> DiskJudge<Node> {
         faulty_since: MonotonicTime,
         status: &DiskStatus,
     ) -> bool {
-        let is_failing = status
-            .fault
-            .as_ref()
-            .is_some_and(|fault| fault.error.is_some());
         let is_better = |peer: &&JudgedDisk| {
             let limit_ms = SLOW_MS.max(peer.status.latency_ms.saturating_mul(OUTLIER_FACTOR));
             peer.status.fault.is_none()
+                && !peer.status.is_suspect
                 && faulty_since.ms_since(peer.reported_at) <= REPORT_SKEW_MS_MAX
-                && (is_failing || status.latency_ms >= limit_ms)
+                && (status.is_failing() || status.recent_latency_ms() >= limit_ms)
         };
         let disks = self.nodes.values().flatten();
         let peers = disks.filter(|peer| !peer.is_outlier && peer.stale_ms(now).is_none());
@@ -119,12 +116,15 @@ impl<Node: Copy + Ord> DiskJudge<Node> {
         self.nodes.get(&node).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns all disks with their nodes.
+    pub fn disks(&self) -> impl Iterator<Item = (Node, &JudgedDisk)> {
+        let nodes = self.nodes.iter();
+        nodes.flat_map(|(node, disks)| disks.iter().map(|disk| (*node, disk)))
+    }
+
     /// Returns the outliers with their nodes.
-    pub fn outliers(&self) -> impl Iterator<Item = (Node, DirectoryId)> {
-        self.nodes.iter().flat_map(|(node, disks)| {
-            let outliers = disks.iter().filter(|disk| disk.is_outlier);
-            outliers.map(|disk| (*node, disk.id))
-        })
+    pub fn outliers(&self) -> impl Iterator<Item = (Node, &JudgedDisk)> {
+        self.disks().filter(|(_, disk)| disk.is_outlier)
     }
 }
 
@@ -189,6 +189,21 @@ mod tests {
             let outliers = report(&mut DiskJudge::default(), 0, &disks);
             assert_eq!(outliers, expected, "{disks:?}");
         }
+    }
+
+    #[test]
+    fn disks_that_stall_in_bursts_are_compared_by_their_bursts() {
+        let between_bursts = |status| DiskStatus {
+            latency_ms: 2,
+            is_suspect: true,
+            ..status
+        };
+        let bursty = between_bursts(slow(1_500));
+        assert_eq!(bursty.severity(), 2);
+        let alone = [bursty.clone(), sound(2), sound(2)];
+        assert_eq!(report(&mut DiskJudge::default(), 0, &alone), [0]);
+        let shared = [bursty, between_bursts(sound(2)), between_bursts(sound(2))];
+        assert!(report(&mut DiskJudge::default(), 0, &shared).is_empty());
     }
 
     #[test]

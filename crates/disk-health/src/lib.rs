@@ -10,5 +10,5 @@ mod status;
 mod timings;
 
 pub use judge::{DiskJudge, JudgedDisk};
-pub use monitor::{DiskMonitor, PROBE_CONTENT, PROBE_FILE};
+pub use monitor::{DiskMonitor, MonitorThread, PROBE_CONTENT, PROBE_FILE};
 pub use status::{DiskCall, DiskFault, DiskStatus};

@@ -17,9 +17,20 @@ pub const PROBE_FILE: &str = ".disk-probe";
 /// What a probe writes.
 pub const PROBE_CONTENT: &[u8] = b"Trimaran rewrites this file to time the disk.\n";
 
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+const SAMPLE_INTERVAL_MS: u64 = 250;
+/// How late a sample must be to show a pause of the process. A busy machine causes shorter delays.
+const PAUSE_MS_MIN: u64 = 150;
 /// The pause after a quick probe. A slow one is repeated immediately.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The kind of thread that runs [`DiskMonitor::watch`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MonitorThread {
+    /// It has little else to do, so a late timer shows that the process was paused or got no processor time.
+    Dedicated,
+    /// It also serves requests, which can delay a timer.
+    Shared,
+}
 
 /// The measurements of one directory.
 #[derive(Debug)]
@@ -96,6 +107,7 @@ impl DiskMonitor {
         DiskStatus {
             path,
             latency_ms: timings.latency_ms(self.now()),
+            is_suspect: timings.is_suspect(),
             fault: timings.fault().cloned(),
         }
     }
@@ -107,15 +119,23 @@ impl DiskMonitor {
 
     /// Keeps the status up to date until the future is dropped. It must run on a thread that the disk cannot
     /// block. `probe` runs on a blocking thread; it writes, syncs and reads the file at the given path.
-    pub async fn watch(&self, probe: impl Fn(&Path) -> io::Result<()> + Clone + Send + 'static) {
-        tokio::join!(self.sample_forever(), self.probe_forever(probe));
+    pub async fn watch(
+        &self,
+        thread: MonitorThread,
+        probe: impl Fn(&Path) -> io::Result<()> + Clone + Send + 'static,
+    ) {
+        tokio::join!(self.sample_forever(thread), self.probe_forever(probe));
     }
 
-    async fn sample_forever(&self) {
+    async fn sample_forever(&self, thread: MonitorThread) {
         loop {
-            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            let due = self.now().plus_ms(SAMPLE_INTERVAL_MS);
+            tokio::time::sleep(Duration::from_millis(SAMPLE_INTERVAL_MS)).await;
             let now = self.now();
             let mut timings = self.timings.lock();
+            if thread == MonitorThread::Dedicated && now.ms_since(due) >= PAUSE_MS_MIN {
+                timings.record_pause(now, due);
+            }
             timings.sample(now);
             let may_block = timings.are_writes_stalled(now)
                 || (self.may_block_writes() && timings.fault().is_some());

@@ -17,17 +17,28 @@ pub enum DiskCall {
     Sync,
     /// The periodic test, which writes, syncs and reads a small file.
     Probe,
+    /// The timer of a broker's measurements. It is late if the process gets no processor time, which delays
+    /// its directories as a slow disk does.
+    Timer,
 }
 
 impl DiskCall {
-    pub(crate) const ALL: [Self; 4] = [Self::Read, Self::Write, Self::Sync, Self::Probe];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Read,
+        Self::Write,
+        Self::Sync,
+        Self::Probe,
+        Self::Timer,
+    ];
 
-    const fn plural(self) -> &'static str {
+    /// Returns the part of a sentence that precedes the duration of such calls.
+    const fn symptom(self) -> &'static str {
         match self {
-            Self::Read => "reads",
-            Self::Write => "writes",
-            Self::Sync => "syncs",
-            Self::Probe => "probes, which write, sync and read a small file,",
+            Self::Read => "its reads take",
+            Self::Write => "its writes take",
+            Self::Sync => "its syncs take",
+            Self::Probe => "its probes, which write, sync and read a small file, take",
+            Self::Timer => "the process keeps pausing for",
         }
     }
 }
@@ -78,12 +89,8 @@ impl fmt::Display for DiskFault {
         if let Some(error) = &self.error {
             return formatter.write_str(error);
         }
-        let calls = self.call.plural();
-        write!(
-            formatter,
-            "its {calls} take {} ms or more",
-            self.duration_ms
-        )
+        let symptom = self.call.symptom();
+        write!(formatter, "{symptom} {} ms or more", self.duration_ms)
     }
 }
 
@@ -94,7 +101,37 @@ pub struct DiskStatus {
     pub path: String,
     /// The duration of the last probe, or of a current slow call if that is longer.
     pub latency_ms: u64,
+    /// Whether the disk has been stalled for much of the last seconds, even if it works at this moment.
+    #[serde(default)]
+    pub is_suspect: bool,
     /// The fault, from two seconds after its start until the disk has worked well for a while.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<DiskFault>,
+}
+
+impl DiskStatus {
+    /// Returns 0 if calls currently take less than 100 ms, 1 below 1 s, 2 below 10 s, and 3 if they take
+    /// longer or fail. The steps are coarse, so that similar disks do not keep replacing each other.
+    pub fn severity(&self) -> u32 {
+        match self.recent_latency_ms() {
+            _ if self.is_failing() => 3,
+            ..100 => 0,
+            100..1_000 => 1,
+            1_000..10_000 => 2,
+            10_000.. => 3,
+        }
+    }
+
+    /// Returns the latency, which for a disk that stalls in bursts is that of the last burst.
+    pub(crate) fn recent_latency_ms(&self) -> u64 {
+        let current_fault = self.fault.as_ref().filter(|_| self.is_suspect);
+        let of_fault = current_fault.map_or(0, |fault| fault.duration_ms);
+        self.latency_ms.max(of_fault)
+    }
+
+    pub(crate) fn is_failing(&self) -> bool {
+        self.fault
+            .as_ref()
+            .is_some_and(|fault| fault.error.is_some())
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! The disk is *stalled* while a slow call is running or has just returned. A call does not count once a
 //! later call of its kind has returned quickly, because a healthy disk also needs time for a large sync.
-//! A fault is a stall for most of several seconds.
+//! A fault is a stall for more than a quarter of the time, over several seconds.
 
 use trimaran_types::{MonotonicTime, Probation};
 
@@ -14,8 +14,12 @@ pub(crate) const SLOW_MS: u64 = 100;
 const LINGER_MS: u64 = 150;
 /// A call that has run for this long counts even if later ones return quickly.
 const HUNG_MS: u64 = 9_000;
-/// By how much the stalled time must exceed the remaining time.
+/// The stalled time that makes a fault.
 const FAULT_MS: u64 = 2_000;
+/// How many seconds of work make up for one second of stall.
+const RECOVERY_FACTOR: u64 = 3;
+/// How long a fault keeps the evidence of a longer call, so that it does not change with every burst.
+const EVIDENCE_MS: u64 = 5_000;
 /// The most time for which one sample stands, because the process may have been paused.
 const SAMPLE_MS_MAX: u64 = 500;
 /// At saturation, the whole queue forms at the slowest disk, however small its disadvantage. Each call
@@ -76,24 +80,38 @@ impl Calls {
 /// Turns samples into a lasting fault.
 #[derive(Debug, Default)]
 struct Suspicion {
-    /// The time with evidence minus the time without, between 0 and `FAULT_MS`.
+    /// The stalled time that work has not made up for, at most `FAULT_MS`.
     score_ms: u64,
     probation: Probation,
     fault: Option<DiskFault>,
+    fault_observed_at: MonotonicTime,
 }
 
 impl Suspicion {
+    const fn is_suspect(&self) -> bool {
+        self.score_ms >= FAULT_MS / 2
+    }
+
     fn update(&mut self, now: MonotonicTime, elapsed_ms: u64, evidence: Option<DiskFault>) {
         self.fault.take_if(|_| !self.probation.is_running(now));
-        if evidence.is_none() {
-            self.score_ms = self.score_ms.saturating_sub(elapsed_ms);
+        let Some(evidence) = evidence else {
+            self.score_ms = self.score_ms.saturating_sub(elapsed_ms / RECOVERY_FACTOR);
+            return;
+        };
+        self.score_ms = FAULT_MS.min(self.score_ms + elapsed_ms);
+        let continues = self.fault.is_some() && self.is_suspect();
+        if !continues && self.score_ms < FAULT_MS {
             return;
         }
-        self.score_ms = FAULT_MS.min(self.score_ms + elapsed_ms);
-        let continues = self.fault.is_some() && self.score_ms >= FAULT_MS / 2;
-        if continues || self.score_ms == FAULT_MS {
-            self.probation.renew(now);
-            self.fault = evidence;
+        self.probation.renew(now);
+        let is_weaker = self.fault.as_ref().is_some_and(|fault| {
+            evidence.error.is_none()
+                && evidence.call == fault.call
+                && evidence.duration_ms < fault.duration_ms
+        });
+        if !is_weaker || now.ms_since(self.fault_observed_at) >= EVIDENCE_MS {
+            self.fault = Some(evidence);
+            self.fault_observed_at = now;
         }
     }
 }
@@ -145,13 +163,29 @@ impl Timings {
         self.probe_error = error;
     }
 
-    /// Returns the strongest current evidence. A probe is the weakest, because it does not show which
-    /// kind of call is slow.
+    /// Records that a timer which was due at `due` has only fired now.
+    pub(crate) fn record_pause(&mut self, now: MonotonicTime, due: MonotonicTime) {
+        let timer = StartedCall {
+            kind: DiskCall::Timer,
+            at: due,
+            allowance_ms: 0,
+        };
+        self.calls[DiskCall::Timer as usize].last_slow = Some((timer, now));
+    }
+
+    /// Returns the strongest current evidence. A pause explains the slow calls that overlap it. A probe is
+    /// the weakest, because it does not show which kind of call is slow.
     fn stall(&self, now: MonotonicTime) -> Option<DiskFault> {
         let stalls = self.calls.iter().filter_map(|calls| calls.stall(now));
         stalls.max_by_key(|stall| {
             let is_specific = stall.call != DiskCall::Probe;
-            (!stall.is_saturated, is_specific, stall.duration_ms)
+            let is_pause = stall.call == DiskCall::Timer;
+            (
+                is_pause,
+                !stall.is_saturated,
+                is_specific,
+                stall.duration_ms,
+            )
         })
     }
 
@@ -181,6 +215,10 @@ impl Timings {
             .fault
             .as_ref()
             .or(self.saturation.fault.as_ref())
+    }
+
+    pub(crate) const fn is_suspect(&self) -> bool {
+        self.sickness.is_suspect() || self.saturation.is_suspect()
     }
 
     pub(crate) fn latency_ms(&self, now: MonotonicTime) -> u64 {
@@ -247,8 +285,8 @@ mod tests {
     }
 
     #[test]
-    fn intermittent_stalls_are_a_fault_only_if_they_take_most_of_the_time() {
-        for (period_ms, changes) in [(4_000, 0), (2_000, 1)] {
+    fn intermittent_stalls_are_a_fault_only_if_they_take_a_quarter_of_the_time() {
+        for (period_ms, changes) in [(8_000, 0), (3_800, 1), (2_000, 1)] {
             let mut load = Load::default();
             for round in 0..30 {
                 load.run_until(round * period_ms + 1_600, DiskCall::Sync, NEVER);
@@ -256,6 +294,18 @@ mod tests {
             }
             assert_eq!(load.changes.len(), changes, "{:?}", load.changes);
         }
+    }
+
+    #[test]
+    fn fault_keeps_the_duration_of_the_last_burst() {
+        let mut load = Load::default();
+        for round in 0..5 {
+            load.run_until(round * 3_800 + 1_600, DiskCall::Sync, NEVER);
+            load.run_until((round + 1) * 3_800, DiskCall::Sync, 10);
+        }
+        assert!(load.timings.is_suspect());
+        load.run_until(5 * 3_800 + 500, DiskCall::Sync, NEVER);
+        assert!(load.timings.fault().unwrap().is_serious());
     }
 
     #[test]
@@ -279,12 +329,23 @@ mod tests {
     }
 
     #[test]
-    fn pause_of_the_process_is_no_fault() {
+    fn only_repeated_pauses_of_the_process_are_a_fault() {
         let mut load = Load::default();
         load.run_until(1_000, DiskCall::Sync, 10);
-        load.now = 60_000;
+        let pause_until = |load: &mut Load, end| {
+            load.timings
+                .record_pause(MonotonicTime(end), MonotonicTime(load.now));
+            load.now = end;
+        };
+        pause_until(&mut load, 60_000);
         load.run_until(70_000, DiskCall::Sync, 10);
         assert_eq!(load.changes, []);
+        for round in 1..=4 {
+            pause_until(&mut load, 70_000 + round * 750);
+            load.run_until(load.now + 50, DiskCall::Sync, 10);
+        }
+        assert_eq!(load.changes, [(73_000, "slow")]);
+        assert_eq!(load.timings.fault().unwrap().call, DiskCall::Timer);
     }
 
     #[test]

@@ -20,7 +20,10 @@ pub struct ReplicaBroker {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bypass {
     /// The active controller has found the replica's log directory to be slow or failing.
-    Disk,
+    Disk {
+        /// 0 if its calls currently take less than 100 ms, 1 below 1 s, 2 below 10 s, and otherwise 3.
+        severity: u32,
+    },
     /// The leader's broker has found the replica's broker to be slow.
     Broker,
 }

@@ -18,6 +18,7 @@ use trimaran_tests::until;
 
 use super::request::{JSON_V2, Request};
 use super::table::TOPIC;
+use crate::scenarios::support_bundle::Bundle;
 
 const BROKER: NodeName = NodeName::Broker(1);
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -151,6 +152,19 @@ fn full_listener_serves_health_and_degrades_it_until_connections_close() {
             Ok(Some(()))
         })
         .await?;
+        for (command, part) in [
+            (&["clients"][..], "127.0.0.1"),
+            (&["broker", "can-stop", "1", "--wait"], "can stop"),
+        ] {
+            let output = cluster.run(&[address.to_owned()], command).await?;
+            let text = String::from_utf8_lossy(&output.stdout);
+            ensure!(output.status.success() && text.contains(part), "{output:?}");
+        }
+        let bundle = Bundle::collect(cluster, BROKER).await?;
+        bundle.expect("health.txt", "`connections`")?;
+        for file in ["metadata.json", "brokers.json", "broker-1/metrics.txt"] {
+            bundle.expect(file, "")?;
+        }
         drop(held);
         cluster
             .wait_for_health(1, "HEALTHY", &["note: broker 1: the limit `connections`"])

@@ -6,7 +6,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use trimaran_tests::client::{KafkaConnection, Login, Rest, write_one};
-use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, configured_scenario, scenario};
+use trimaran_tests::cluster::DiskSymptom;
+use trimaran_tests::cluster::{
+    Cluster, ClusterSpec, NodeName, SlowDisk, configured_scenario, scenario,
+};
 use trimaran_tests::until;
 use trimaran_tests::workload::{Workload, WorkloadPlan};
 
@@ -224,6 +227,22 @@ fn cut_off_broker_releases_its_clients_until_the_cut_heals() {
             }
             connection.wait_for_close().await?;
 
+            // The command gets its verdict from the next server.
+            let servers = [
+                cluster.node(leader)?.address().to_owned(),
+                cluster.node(followers[0])?.address().to_owned(),
+            ];
+            let command = [
+                "broker",
+                "can-stop",
+                &id.to_string(),
+                "--wait",
+                "--timeout",
+                "60s",
+            ];
+            let output = cluster.run(&servers, &command).await?;
+            ensure!(output.status.success(), "{output:?}");
+
             // Only the other brokers can tell the broker that it is fenced.
             cluster.heal(&[leader], &followers)?;
             prober
@@ -249,6 +268,49 @@ fn cut_off_broker_releases_its_clients_until_the_cut_heals() {
             Ok(())
         },
     );
+}
+
+#[test]
+fn broker_with_a_bypassed_disk_fails_the_probe_until_it_is_in_sync_again() -> Result<()> {
+    let Some(disk) = SlowDisk::build()? else {
+        return Ok(());
+    };
+    scenario(&disk.apply_to(ClusterSpec::new(1, 3)), async |cluster| {
+        let prober = Prober::new(cluster)?;
+        let (_, admin) = cluster.clients()?;
+        admin.create_topic(TOPIC, 1, 3, &[]).await?;
+        let sick = NodeName::Broker(3);
+        prober.wait_for(cluster, sick, ROLLOUT, 200, "").await?;
+
+        let path = cluster.node(sick)?.data_path();
+        disk.inject(path, &["sync"], DiskSymptom::Hung)?;
+        prober
+            .wait_for(cluster, sick, ROLLOUT, 503, "not in sync")
+            .await?;
+        expect_can_stop(cluster, "2", 1, "orders-0").await?;
+
+        disk.release()?;
+        prober.wait_for(cluster, sick, ROLLOUT, 200, "").await?;
+        Ok(())
+    });
+    Ok(())
+}
+
+#[test]
+fn can_stop_does_not_rely_on_an_idle_follower_that_cannot_replicate() {
+    scenario(&ClusterSpec::new(1, 3).with_links(), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        admin.create_topic(TOPIC, 3, 3, &[]).await?;
+        expect_can_stop(cluster, "2 --wait", 0, "can stop").await?;
+        cluster.cut(&[NodeName::Broker(3)], &[1, 2].map(NodeName::Broker))?;
+        // The partitions that broker 3 follows keep their ISRs, but count too.
+        until("all partitions to be at risk", TIMEOUT, async || {
+            expect_can_stop(cluster, "2", 1, "orders-0").await?;
+            expect_can_stop(cluster, "2", 1, "orders-1").await?;
+            expect_can_stop(cluster, "2", 1, "orders-2").await.map(Some)
+        })
+        .await
+    });
 }
 
 /// Runs `trimaran broker can-stop` once through broker 1, and checks its exit code and its output.

@@ -45,6 +45,45 @@ fn sick_disk_of_the_active_controller_is_named_and_bypassed() -> Result<()> {
     run_cells(Role::Controller, (Hung, "sync"))
 }
 
+#[test]
+fn starved_leader_is_named_and_bypassed() {
+    // The broker is never fenced.
+    let spec = ClusterSpec::new(1, 3).controller_setting("broker.session.timeout.ms", 600_000);
+    scenario(&spec, async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        admin.create_topic(TOPIC, 1, 3, &[]).await?;
+        let partition = admin.partition(TOPIC, 0).await?;
+        let leader = partition.leader.context("the partition has no leader")?.0;
+        let admin = admin_through(cluster, leader % 3 + 1)?;
+        let node = cluster.node_mut(NodeName::Broker(leader))?;
+        let starving = async {
+            loop {
+                node.pause()?;
+                tokio::time::sleep(Duration::from_millis(600)).await;
+                node.resume()?;
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        let bypassed = async {
+            wait_for_health(&admin, "degraded", "the process keeps pausing").await?;
+            admin.wait_for_isr_without(TOPIC, leader, TIMEOUT).await
+        };
+        tokio::select! {
+            result = starving => result,
+            result = bypassed => result,
+        }?;
+        node.resume()?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        wait_for_health(&admin, "healthy", "").await
+    });
+}
+
+fn admin_through(cluster: &Cluster, broker: u32) -> Result<Admin> {
+    let address = cluster.node(NodeName::Broker(broker))?.address().to_owned();
+    let rest = Rest::new(cluster.http().clone(), vec![address], 1)?;
+    Ok(Admin::new(rest))
+}
+
 fn run_cells(role: Role, sample: (DiskSymptom, &str)) -> Result<()> {
     let Some(disk) = SlowDisk::build()? else {
         return Ok(());
@@ -75,12 +114,7 @@ async fn run(cluster: &mut Cluster, disk: &SlowDisk, cell: Cell) -> Result<()> {
     let partition = workload.admin().partition(TOPIC, 0).await?;
     let leader = partition.leader.context("the partition has no leader")?.0;
     let [follower, bystander] = [leader % 3 + 1, (leader + 1) % 3 + 1];
-    let address = cluster.node(NodeName::Broker(bystander))?.address();
-    let admin = Admin::new(Rest::new(
-        cluster.http().clone(),
-        vec![address.to_owned()],
-        1,
-    )?);
+    let admin = admin_through(cluster, bystander)?;
     let sick = match cell.role {
         Role::Leader => NodeName::Broker(leader),
         Role::Follower => NodeName::Broker(follower),

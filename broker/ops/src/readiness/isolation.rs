@@ -17,6 +17,8 @@ pub enum IsolationCause {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NetworkIsolation {
     pub cause: IsolationCause,
+    /// Whether a quorum may exist beyond the cut. It does not if most controllers refuse connections.
+    pub quorum_may_exist: bool,
     /// Whether the broker disconnects its clients, because other brokers may have replaced it.
     pub releases_clients: bool,
 }

@@ -218,7 +218,8 @@ impl Readiness {
         if self.missing_keys.get().is_some_and(|probe| probe.0()) {
             return vec!["the identity provider's keys have not been fetched".to_owned()];
         }
-        if let Some(isolation) = self.isolation() {
+        // The last broker of a cluster whose other nodes are down must stay in service.
+        if let Some(isolation) = self.isolation().filter(|cut| cut.quorum_may_exist) {
             return vec![isolation.reason().to_owned()];
         }
         let blockers = self.rollout_blockers.borrow().clone();

@@ -124,13 +124,49 @@ pub fn find_blockers(
     blockers
 }
 
+/// Returns the blocker of a broker that had caught up, and has left an ISR since. It has one only while another
+/// active broker is in all of its ISRs, so that these blockers never remove every broker from service.
+/// O(partitions).
+pub fn find_relapse(broker: BrokerId, image: &MetadataImage) -> Vec<Blocker> {
+    let mut blockers = Vec::new();
+    for partition in image.partitions_hosted_on(broker) {
+        if is_behind(partition.state, broker) {
+            add(&mut blockers, Cause::ReplicaBehind, || {
+                format!("{}-{}", partition.topic.name, partition.partition)
+            });
+        }
+    }
+    if blockers.is_empty() {
+        return blockers;
+    }
+    let active = image.brokers.iter().filter(|other| other.is_active());
+    let mut in_sync: BTreeSet<BrokerId> = active.map(|other| other.broker_id).collect();
+    for partition in image.partitions() {
+        for replica in &partition.state.replicas {
+            if is_behind(partition.state, *replica) {
+                in_sync.remove(replica);
+            }
+        }
+    }
+    if in_sync.is_empty() {
+        return Vec::new();
+    }
+    blockers
+}
+
+fn is_behind(state: &PartitionState, replica: BrokerId) -> bool {
+    state.leader.is_some()
+        && !state.isr.contains(&replica)
+        && !state.adding_replicas.contains(&replica)
+}
+
 fn partition_cause(state: &PartitionState, registration: &BrokerRegistration) -> Option<Cause> {
     let broker = registration.broker_id;
     if state.adding_replicas.contains(&broker) {
         return None;
     }
     if state.leader.is_some() {
-        return (!state.isr.contains(&broker)).then_some(Cause::ReplicaBehind);
+        return is_behind(state, broker).then_some(Cause::ReplicaBehind);
     }
     match state.directory_of(broker) {
         Some(directory) if registration.directories.contains(&directory) => Some(Cause::NoLeader),

@@ -1,6 +1,7 @@
 //! Tests which states of a broker block a rolling update, and what the probe reveals.
 
-use trimaran_broker_ops::readiness::rollout::{Blocker, Cause, find_blockers};
+use trimaran_broker_ops::readiness::isolation::{IsolationCause, NetworkIsolation};
+use trimaran_broker_ops::readiness::rollout::{Blocker, Cause, find_blockers, find_relapse};
 use trimaran_broker_ops::readiness::{DataDirStatus, Phase, Readiness};
 use trimaran_metadata::record::{Partition, RegisterBroker};
 use trimaran_metadata::{MetadataImage, MetadataRecord, Snapshot};
@@ -75,6 +76,20 @@ fn partitions_block_unless_they_are_in_sync_or_being_added() {
 }
 
 #[test]
+fn leaving_an_isr_blocks_only_while_another_broker_is_in_sync() {
+    let relapse = |edit| causes(&find_relapse(BROKER, &edited(|_| {}, edit)));
+    assert_eq!(relapse(|_| {}), []);
+    assert_eq!(relapse(lose_leader), []);
+    assert_eq!(relapse(leave_isr), [Cause::ReplicaBehind]);
+    let keep_only_rotating_leader: fn(&mut Partition) = |partition| {
+        let leader = BrokerId(partition.partition.0 % 3 + 1);
+        partition.leader = Some(leader);
+        partition.isr = vec![leader];
+    };
+    assert_eq!(relapse(keep_only_rotating_leader), []);
+}
+
+#[test]
 fn isr_of_a_previous_registration_does_not_count() {
     let (image, report) = (edited(|_| {}, |_| {}), Readiness::default().report());
     let blockers = find_blockers(BROKER, BrokerEpoch(40), &image, &report);
@@ -113,6 +128,21 @@ async fn probe_names_partitions_only_with_describe_on_the_cluster() {
         response.text.contains("orders-8, orders-9 and 2 more)"),
         "{response:?}"
     );
+}
+
+#[tokio::test]
+async fn last_running_broker_passes_the_probe() {
+    let broker = TestBroker::serving().await;
+    let readiness = &broker.app.readiness;
+    readiness.set_rollout_blockers(Vec::new());
+    for (quorum_may_exist, status) in [(true, 503), (false, 200)] {
+        readiness.set_isolation(Some(NetworkIsolation {
+            cause: IsolationCause::NoOtherNode,
+            quorum_may_exist,
+            releases_clients: false,
+        }));
+        assert_eq!(broker.get(PROBE).await.status, status);
+    }
 }
 
 #[tokio::test]

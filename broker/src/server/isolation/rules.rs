@@ -61,6 +61,7 @@ impl ProbeRound {
             cause == IsolationCause::Fenced || silent.count() * 2 >= self.controllers.len();
         Some(NetworkIsolation {
             cause,
+            quorum_may_exist,
             releases_clients: is_replaceable && quorum_may_exist,
         })
     }
@@ -199,6 +200,7 @@ mod tests {
     fn one_round_ends_an_isolation_but_does_not_begin_one() {
         let cut = Some(NetworkIsolation {
             cause: NoOtherNode,
+            quorum_may_exist: true,
             releases_clients: true,
         });
         let mut detector = IsolationDetector::default();

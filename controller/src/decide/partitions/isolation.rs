@@ -40,6 +40,15 @@ impl Connectivity {
         }
     }
 
+    /// Returns the pairs of brokers whose first reports that it cannot reach the second.
+    pub(crate) fn broken_links(&self, view: &MetadataImage) -> Vec<(BrokerId, BrokerId)> {
+        let reports = self.0.iter();
+        reports
+            .flat_map(|(from, report)| report.unreachable.iter().map(|(to, _)| (*from, *to)))
+            .filter(|(from, to)| self.cannot_reach(view, *from, *to))
+            .collect()
+    }
+
     /// Whether an active replica of the partition reports that it cannot reach `broker`.
     pub(super) fn is_unreachable_for_a_replica(
         &self,

@@ -25,19 +25,23 @@ pub(crate) type SilentBrokers = BTreeMap<BrokerId, BTreeSet<BrokerId>>;
 pub(in crate::decide) fn bypassed_disk_changes(
     view: &MetadataImage,
     request: &HeartbeatRequest,
-    bypassed: &BTreeSet<DirectoryId>,
+    bypassed: &BTreeMap<DirectoryId, u32>,
     connectivity: &Connectivity,
     full_replicas: &FullReplicas,
     budget: &mut RecordBudget,
 ) -> Vec<PartitionChange> {
-    if !request.disks.iter().any(|(id, _)| bypassed.contains(id)) {
+    if !request
+        .disks
+        .iter()
+        .any(|(id, _)| bypassed.contains_key(id))
+    {
         return Vec::new();
     }
     let sender = request.broker_id;
     let changes = view.partitions_led_by(sender).filter_map(|partition| {
         let is_bypassed = |replica| {
             let directory = partition.state.directory_of(replica);
-            directory.is_some_and(|id| bypassed.contains(&id))
+            directory.is_some_and(|id| bypassed.contains_key(&id))
         };
         // A full or isolated successor would hand the leadership back.
         let is_suitable = |replica| {
@@ -119,7 +123,10 @@ mod tests {
             let mut cluster = test_cluster("2");
             let directory_of = |broker| cluster.state("t", 0).directory_of(broker).unwrap();
             let mut context = HeartbeatContext::default();
-            context.disks.bypassed = ids(sick).into_iter().map(directory_of).collect();
+            context.disks.bypassed = ids(sick)
+                .into_iter()
+                .map(|broker| (directory_of(broker), 1))
+                .collect();
             let mut request = cluster.heartbeat_request(1);
             request.disks = vec![(directory_of(BrokerId(1)), Default::default())];
             cluster.commit(heartbeat(&cluster.image, &request, context).unwrap());

@@ -1,6 +1,6 @@
 //! The registration, heartbeats, status and removal of brokers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -144,8 +144,8 @@ pub struct HeartbeatResponse {
 /// The log directories that leaders keep out of their ISRs (ADR 0050).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskVerdict {
-    /// The bypassed directories.
-    pub bypassed: BTreeSet<DirectoryId>,
+    /// The bypassed directories, each with its [`DiskStatus::severity`].
+    pub bypassed: BTreeMap<DirectoryId, u32>,
     /// Whether the controller has only just become active, so that its predecessor's verdict still applies.
     pub is_incomplete: bool,
 }

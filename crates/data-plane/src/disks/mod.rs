@@ -6,7 +6,7 @@
 
 mod timed;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use trimaran_commit_log::{DirHealth, Disk, LogDir, OpenMode};
-use trimaran_disk_health::{DiskFault, DiskMonitor, DiskStatus, PROBE_CONTENT};
+use trimaran_disk_health::{DiskFault, DiskMonitor, DiskStatus, MonitorThread, PROBE_CONTENT};
 use trimaran_types::DirectoryId;
 
 use timed::TimedDisk;
@@ -36,7 +36,7 @@ struct LogDisk {
 #[derive(Debug, Default)]
 pub struct LogDisks {
     disks: Vec<LogDisk>,
-    bypassed: Mutex<BTreeSet<DirectoryId>>,
+    bypassed: Mutex<BTreeMap<DirectoryId, u32>>,
 }
 
 impl LogDisks {
@@ -71,9 +71,8 @@ impl LogDisks {
         let watches = self.disks.iter().map(|log_disk| {
             let disk = Arc::clone(&log_disk.disk);
             let health = Arc::clone(&log_disk.health);
-            log_disk
-                .monitor
-                .watch(move |path| probe(disk.as_ref(), &health, path))
+            let run_probe = move |path: &Path| probe(disk.as_ref(), &health, path);
+            log_disk.monitor.watch(MonitorThread::Dedicated, run_probe)
         });
         join_all(watches).await;
         std::future::pending().await
@@ -96,18 +95,24 @@ impl LogDisks {
         if working.is_empty() { failed } else { working }
     }
 
-    /// Returns the bypassed directories of all brokers.
-    pub fn bypassed(&self) -> BTreeSet<DirectoryId> {
+    /// Returns the bypassed directories of all brokers, with their severity.
+    pub fn bypassed(&self) -> BTreeMap<DirectoryId, u32> {
         self.bypassed.lock().clone()
     }
 
     /// Stores the controller's verdict. An incomplete one only adds to the previous verdict.
-    pub fn set_bypassed(&self, directories: &BTreeSet<DirectoryId>, is_incomplete: bool) {
+    pub fn set_bypassed(&self, directories: &BTreeMap<DirectoryId, u32>, is_incomplete: bool) {
         let mut bypassed = self.bypassed.lock();
         if !is_incomplete {
             bypassed.clear();
         }
         bypassed.extend(directories);
+    }
+
+    /// Returns whether calls to the directory currently take a second or more.
+    pub(crate) fn is_stalled(&self, id: DirectoryId) -> bool {
+        let log_disk = self.disks.iter().find(|log_disk| log_disk.id == id);
+        log_disk.is_some_and(|log_disk| log_disk.monitor.status().latency_ms >= 1_000)
     }
 
     /// Returns the permits for blocking threads, if writes to the directory would hold up other tasks.

@@ -22,6 +22,7 @@ fn cluster(isr: &[u32], fenced: &[(u32, FenceReason)]) -> StopFacts {
         |name: String| serde_json::from_value(json!({ "node": name, "version": "1" })).unwrap();
     StopFacts {
         sick_directories: BTreeSet::new(),
+        broken_links: Vec::new(),
         image: facts.image,
         quorum: facts.quorum.unwrap(),
         committed_end: 7,
@@ -83,7 +84,8 @@ fn harm_in_a_healthy_cluster_is_unavoidable_and_passes_the_probe() {
 
 #[test]
 fn a_replica_counts_only_with_evidence_that_it_works() {
-    let faults: [Fault; 10] = [
+    let faults: [Fault; 11] = [
+        |facts| facts.broken_links = vec![(BrokerId(3), BrokerId(2))],
         |facts| {
             let state = facts.image.partitions().next().unwrap().state;
             facts.sick_directories = [state.directory_of(BrokerId(3)).unwrap()].into();

@@ -53,8 +53,10 @@ pub struct StopFacts {
     pub statuses: Vec<NodeFeatures>,
     /// The readiness of the brokers that responded.
     pub brokers: BTreeMap<BrokerId, NodeReadiness>,
-    /// The log directories that are far slower than their peers, or failing.
+    /// The log directories that are very slow, far slower than their peers, or failing.
     pub sick_directories: BTreeSet<DirectoryId>,
+    /// The pairs of brokers whose first cannot reach the second.
+    pub broken_links: Vec<(BrokerId, BrokerId)>,
     /// The readiness of the voters that responded.
     pub controllers: BTreeMap<ControllerId, NodeReadiness>,
     /// Milliseconds since the last heartbeat of each broker that has sent one to this controller.
@@ -232,8 +234,14 @@ fn partition_at_risk(
     let is_working = |id: &BrokerId| {
         let directory = state.directory_of(*id);
         let is_sick = directory.is_some_and(|id| facts.sick_directories.contains(&id));
+        // An idle follower stays in the ISR although it cannot replicate.
+        let is_cut_off = facts
+            .broken_links
+            .iter()
+            .any(|(from, to)| from == id && state.isr.contains(to) && working.contains_key(to));
         working.get(id).is_some_and(|broker| {
             !is_sick
+                && !is_cut_off
                 && !broker.replicas_out_of_service.contains(&name)
                 && !broker.replicas_out_of_space.contains(&name)
         })

@@ -178,9 +178,18 @@ impl Leader {
         self.peers.get(&replica)?.bypass
     }
 
-    fn has_verdict(&self, now: MonotonicTime, replica: BrokerId) -> bool {
+    /// Returns how much a follower with a verdict would delay appends, on the scale of [`Bypass::Disk`].
+    fn severity(&self, now: MonotonicTime, replica: BrokerId) -> Option<u32> {
+        const OF_SLOW_BROKER: u32 = 1;
+        const OF_STRAGGLER: u32 = 2;
+        let of_bypass = self.bypass_of(replica).map(|bypass| match bypass {
+            Bypass::Disk { severity } => severity,
+            Bypass::Broker => OF_SLOW_BROKER,
+        });
         let exclusion = self.pace.exclusions.get(&replica);
-        self.bypass_of(replica).is_some() || exclusion.is_some_and(|period| period.is_running(now))
+        let is_straggler = exclusion.is_some_and(|period| period.is_running(now));
+        let severity = of_bypass.max(is_straggler.then_some(OF_STRAGGLER));
+        severity.filter(|_| replica != self.local_id)
     }
 
     /// Returns the followers that delay the high watermark, or would if they were not excluded. One with
@@ -188,22 +197,22 @@ impl Leader {
     fn timed_followers(&self, now: MonotonicTime) -> impl Iterator<Item = BrokerId> {
         self.followers.iter().filter_map(move |(id, follower)| {
             let matters = self.is_in_maximal_isr(*id)
-                || self.has_verdict(now, *id)
+                || self.severity(now, *id).is_some()
                 || self.is_joining_isr(now, *id, follower);
-            (matters && self.bypass_of(*id) != Some(Bypass::Disk)).then_some(*id)
+            (matters && !matches!(self.bypass_of(*id), Some(Bypass::Disk { .. }))).then_some(*id)
         })
     }
 
-    /// Returns whether a follower must stay out of the ISR. It may return early if the partition needs it.
+    /// Returns whether a follower must stay out of the ISR. If the partition needs a follower with a verdict,
+    /// it uses the least affected one. Among equals, the ISR stays as it is.
     pub(super) fn is_excluded(&self, now: MonotonicTime, replica: BrokerId) -> bool {
-        let remaining = self
-            .committed
-            .isr
-            .iter()
-            .filter(|id| **id == self.local_id || !self.has_verdict(now, **id));
-        replica != self.local_id
-            && self.has_verdict(now, replica)
-            && remaining.count() >= self.peers_min()
+        let severity = self.severity(now, replica);
+        let isr = &self.committed.isr;
+        let preferred = isr.iter().filter(|member| {
+            let of_member = self.severity(now, **member);
+            of_member < severity || (of_member == severity && !isr.contains(&replica))
+        });
+        severity.is_some() && preferred.count() >= self.peers_min()
     }
 
     /// Returns from when an excluded follower may be removed, which is once no other member can hold a lease.

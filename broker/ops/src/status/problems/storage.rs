@@ -95,7 +95,7 @@ fn of_disks(replicas: &Replicas) -> impl Iterator<Item = Problem> {
     let statuses = context.disks.statuses().into_iter();
     statuses.filter_map(move |(id, status)| {
         replicas.dirs().get(id).filter(|dir| !dir.has_failed())?;
-        let problem = Problem::of_disk("the log directory", &status, bypassed.contains(&id))?;
+        let problem = Problem::of_disk("the log directory", &status, bypassed.contains_key(&id))?;
         let image = context.current_image();
         let partitions = image
             .partitions_hosted_on(context.broker_id)

@@ -135,7 +135,9 @@ impl Owner {
     /// Gives the leader what it needs to judge its replicas in a tick that is `timer_delay` late.
     pub(super) fn prepare_verdicts(&mut self, timer_delay: Duration) {
         if let Role::Leader(leader) = self.replication.role_mut() {
-            if timer_delay >= STALL_MIN {
+            // If all disks slow down at once, the peers may have reached the sample just before.
+            let disks = &self.context.broker.disks;
+            if timer_delay >= STALL_MIN || disks.is_stalled(self.context.dir.directory_id) {
                 leader.discard_pace(self.context.now());
             }
             leader.update_contacts(|id| self.context.broker.stragglers.last_contact(id));

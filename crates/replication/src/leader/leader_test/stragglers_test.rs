@@ -78,7 +78,10 @@ impl SteadyLoad {
 
     fn deliver_verdict(&mut self) {
         let of_broker = self.pace.is_slow(at(self.now)).then_some(Bypass::Broker);
-        let bypass = self.has_sick_disk.then_some(Bypass::Disk).or(of_broker);
+        let bypass = self
+            .has_sick_disk
+            .then_some(Bypass::Disk { severity: 1 })
+            .or(of_broker);
         if std::mem::replace(&mut self.bypass, bypass) != bypass {
             let mut peers = peers();
             peers.get_mut(&BrokerId(3)).unwrap().bypass = bypass;
@@ -213,4 +216,19 @@ fn slow_follower_is_found_at_any_rate_of_appends() {
             load.isr_changes
         );
     }
+}
+
+#[test]
+fn partition_uses_the_better_of_two_bypassed_disks() {
+    let mut load = SteadyLoad::new(2);
+    for (severities, isr) in [([1, 2], [1, 2]), ([2, 2], [1, 2]), ([3, 0], [1, 3])] {
+        let mut peers = peers();
+        for (id, severity) in (2..).zip(severities) {
+            peers.get_mut(&BrokerId(id)).unwrap().bypass = Some(Bypass::Disk { severity });
+        }
+        load.apply(Event::Peers(peers));
+        load.run_until(load.now + 5_000, [10, 10, 10]);
+        assert_eq!(load.leader.isr(), ids(&isr), "{severities:?}");
+    }
+    assert_eq!(load.isr_changes.len(), 3);
 }
