@@ -18,8 +18,8 @@ const HUNG_MS: u64 = 9_000;
 const FAULT_MS: u64 = 2_000;
 /// How many seconds of work make up for one second of stall.
 const RECOVERY_FACTOR: u64 = 3;
-/// How long a fault keeps the evidence of a longer call, so that it does not change with every burst.
-const EVIDENCE_MS: u64 = 5_000;
+/// A fault names the longest call of the last two such periods, so that it does not change with every burst.
+const EVIDENCE_PERIOD_MS: u64 = 5_000;
 /// The most time for which one sample stands, because the process may have been paused.
 const SAMPLE_MS_MAX: u64 = 500;
 /// At saturation, the whole queue forms at the slowest disk, however small its disadvantage. Each call
@@ -84,7 +84,8 @@ struct Suspicion {
     score_ms: u64,
     probation: Probation,
     fault: Option<DiskFault>,
-    fault_observed_at: MonotonicTime,
+    period_start: MonotonicTime,
+    period_peak: Option<DiskFault>,
 }
 
 impl Suspicion {
@@ -104,16 +105,23 @@ impl Suspicion {
             return;
         }
         self.probation.renew(now);
-        let is_weaker = self.fault.as_ref().is_some_and(|fault| {
-            evidence.error.is_none()
-                && evidence.call == fault.call
-                && evidence.duration_ms < fault.duration_ms
-        });
-        if !is_weaker || now.ms_since(self.fault_observed_at) >= EVIDENCE_MS {
-            self.fault = Some(evidence);
-            self.fault_observed_at = now;
+        if now.ms_since(self.period_start) >= EVIDENCE_PERIOD_MS {
+            self.period_start = now;
+            self.fault = self.period_peak.take().filter(|_| continues);
         }
+        self.period_peak = Some(stronger(self.period_peak.take(), evidence.clone()));
+        self.fault = Some(stronger(self.fault.take(), evidence));
     }
+}
+
+/// Returns the later evidence, unless it only shows a shorter call of the same kind.
+fn stronger(earlier: Option<DiskFault>, later: DiskFault) -> DiskFault {
+    let is_longer = |earlier: &DiskFault| {
+        later.error.is_none()
+            && later.call == earlier.call
+            && later.duration_ms < earlier.duration_ms
+    };
+    earlier.filter(is_longer).unwrap_or(later)
 }
 
 /// The recent calls to one directory.

@@ -59,11 +59,10 @@ impl Sample {
     }
 }
 
-/// A follower that is late for a sample.
+/// A follower that is late for one sample. Its entries end when it becomes a straggler, which bounds their number.
 #[derive(Debug, Clone, Copy)]
 struct Suspect {
     replica: BrokerId,
-    /// The end of the oldest such sample.
     end: Offset,
     late_at: MonotonicTime,
     last_contact: MonotonicTime,
@@ -263,18 +262,19 @@ impl Leader {
                 });
                 continue;
             }
-            let earlier = self
-                .pace
-                .suspects
-                .iter()
-                .find(|suspect| suspect.replica == replica);
-            suspects.push(earlier.copied().unwrap_or(Suspect {
+            let earlier = self.pace.suspects.iter();
+            suspects.extend(
+                earlier
+                    .filter(|suspect| suspect.replica == replica)
+                    .copied(),
+            );
+            suspects.push(Suspect {
                 replica,
                 end,
                 late_at: now,
                 last_contact: now,
                 had_fetched: self.has_fetched(replica),
-            }));
+            });
         }
         self.pace.suspects = suspects;
     }
@@ -285,16 +285,19 @@ impl Leader {
         if let Some(sample) = self.pace.sample.take_if(is_overdue) {
             self.end_sample(now, sample.end, actions);
         }
-        for suspect in self.pace.suspects.clone() {
-            if self.verdict_at(&suspect).is_some_and(|at| at <= now) {
-                let replica = suspect.replica;
-                actions.push(Action::ReportStraggler(Straggler {
-                    replica,
-                    is_silent: self.silent_at(&suspect) <= now,
-                    until: self.pace.exclude(now, replica),
-                }));
-            }
+        while let Some(suspect) = self.first_straggler(now) {
+            let replica = suspect.replica;
+            actions.push(Action::ReportStraggler(Straggler {
+                replica,
+                is_silent: self.silent_at(&suspect) <= now,
+                until: self.pace.exclude(now, replica),
+            }));
         }
+    }
+
+    fn first_straggler(&self, now: MonotonicTime) -> Option<Suspect> {
+        let mut suspects = self.pace.suspects.iter().copied();
+        suspects.find(|suspect| self.verdict_at(suspect).is_some_and(|at| at <= now))
     }
 
     fn has_fetched(&self, replica: BrokerId) -> bool {
