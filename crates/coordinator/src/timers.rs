@@ -17,6 +17,8 @@ pub(crate) enum Timer {
     JoinPhase(GroupId),
     /// The members of a classic group did not all send SyncGroup in time.
     SyncPhase(GroupId),
+    /// A large group may compute its next target assignment.
+    AssignmentInterval(GroupId),
     /// The periodic check for expired offsets is due.
     OffsetExpiry,
 }
@@ -50,6 +52,10 @@ impl<T: Clone + Ord> Timers<T> {
         if !self.deadlines.contains_key(&timer) {
             self.set(timer, deadline);
         }
+    }
+
+    pub(crate) fn is_running(&self, timer: &T) -> bool {
+        self.deadlines.contains_key(timer)
     }
 
     pub(crate) fn clear(&mut self, timer: &T) {

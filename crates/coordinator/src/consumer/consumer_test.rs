@@ -333,3 +333,61 @@ fn unsubscribing_revokes_partitions_even_during_another_revocation() {
     let topics: Vec<_> = assignment.iter().map(|it| it.topic_id).collect();
     assert_eq!(topics, [world.topic_id("x")]);
 }
+
+/// Returns a stable group of 21 members that subscribe to 100 topics, just after its last assignment.
+fn large_group() -> (World, Vec<String>) {
+    let names: Vec<String> = (0..100).map(|number| format!("topic-{number}")).collect();
+    let topics: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut world = World::new(&Vec::from_iter(topics.iter().map(|name| (*name, 1))));
+    for number in 0..21 {
+        world.join(&format!("member-{number}"), &topics);
+    }
+    world.settle();
+    (world, names)
+}
+
+#[test]
+fn large_group_assigns_the_joins_and_leaves_of_one_second_together() {
+    let (mut world, names) = large_group();
+    let topics: Vec<&str> = names.iter().map(String::as_str).collect();
+    let epoch = world.heartbeat("member-1").unwrap().epoch;
+    for id in ["a", "b", "c", "d", "e"] {
+        let reply = world.join(id, &topics);
+        assert_eq!(
+            (reply.epoch, reply.assignment.len(), reply.settled),
+            (epoch, 0, false)
+        );
+    }
+    world.leave(&leave("member-0")).unwrap();
+    world.advance_time(999);
+    assert_eq!(world.heartbeat("a").unwrap().epoch, epoch);
+    assert_eq!(state(&world), GroupState::Assigning);
+    world.advance_time(1);
+    world.settle();
+    assert_eq!(world.owned_counts(), [4; 25]);
+
+    // After a quiet interval, the next change is assigned immediately.
+    world.advance_time(1_000);
+    world.leave(&leave("a")).unwrap();
+    assert_eq!(state(&world), GroupState::Reconciling);
+}
+
+#[test]
+fn new_coordinator_computes_a_deferred_assignment() {
+    let (mut world, names) = large_group();
+    world.join("a", &Vec::from_iter(names.iter().map(String::as_str)));
+    assert_eq!(state(&world), GroupState::Assigning);
+    world.fail_over();
+    world.settle();
+    assert!(world.owned_counts().iter().all(|count| *count >= 4));
+}
+
+#[test]
+fn large_group_revokes_unsubscribed_topics_immediately() {
+    let (mut world, _) = large_group();
+    let request = Heartbeat {
+        subscription: Some(names(&["other"])),
+        ..world.next_heartbeat("member-0")
+    };
+    assert!(world.send(&request).unwrap().assignment.is_empty());
+}

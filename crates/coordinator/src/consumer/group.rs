@@ -40,6 +40,11 @@ impl ConsumerGroup {
         self.target_epoch.unwrap_or_default()
     }
 
+    /// Returns whether the target assignment was computed for an earlier group epoch.
+    pub(crate) fn has_stale_target(&self) -> bool {
+        self.epoch() > self.target_epoch()
+    }
+
     pub(crate) fn target(&self, member: &MemberId) -> &Partitions {
         self.targets.get(member).unwrap_or(&NO_PARTITIONS)
     }
@@ -122,7 +127,7 @@ impl ConsumerGroup {
         };
         if self.members.is_empty() {
             GroupState::Empty
-        } else if self.epoch() > target_epoch {
+        } else if self.has_stale_target() {
             GroupState::Assigning
         } else if self.members.keys().all(is_settled) {
             GroupState::Stable

@@ -4,7 +4,7 @@ use trimaran_types::TopicIdPartition;
 
 use super::messages::{Heartbeat, HeartbeatReply};
 use super::reconcile::{self, Target};
-use super::target::{assign_partitions, preferred_assignor};
+use super::target::{AssignmentTiming, assign_partitions, preferred_assignor, reassign};
 use super::{ConsumerGroup, CurrentAssignment, MemberMetadata};
 use crate::groups::Changes;
 use crate::records::{Partitions, Payload};
@@ -32,11 +32,14 @@ pub(crate) fn heartbeat(
     settings: &CoordinatorSettings,
     request: &Heartbeat,
     classic: Option<&[(String, Vec<u8>)]>,
+    timing: AssignmentTiming,
 ) -> Result<HeartbeatReply, GroupError> {
     let admission = admit(changes, settings, request)?;
     let group = changes.consumer(&request.group);
     let update = MemberUpdate::from_heartbeat(group, request, &admission, classic)?;
     let id = &request.group;
+    let is_new_member = matches!(admission, Admission::Joining)
+        && group.is_none_or(|group| !group.members.contains_key(&request.member));
     if changes
         .group(id)
         .is_some_and(|group| group.classic.is_some())
@@ -50,9 +53,12 @@ pub(crate) fn heartbeat(
     update.write(changes, request);
     let has_new_assignor = assignor_before.is_some_and(|previous| previous != assignor(changes));
     let group = changes.consumer(id);
-    let target_is_stale = group.is_some_and(|group| group.epoch() > group.target_epoch());
-    if subscription_changed || has_new_assignor || target_is_stale {
+    let target_is_stale = group.is_some_and(ConsumerGroup::has_stale_target);
+    // The target of an existing member may hold partitions of a topic that it has just unsubscribed from.
+    if has_new_assignor || (subscription_changed && !is_new_member) {
         assign_partitions(changes, context, id);
+    } else if is_new_member || target_is_stale {
+        reassign(changes, context, id, timing);
     }
     let reply = reconcile_member(
         changes,
@@ -101,7 +107,7 @@ fn reconcile_member(
             topic.is_some_and(|topic| metadata.subscription.includes(&topic.name))
         });
     }
-    let settled = current.is_settled(target.epoch);
+    let settled = current.is_settled(target.epoch) && !group.has_stale_target();
     let interval_ms = settings
         .consumer_timing(context.image, id.as_str())
         .heartbeat_interval_ms;

@@ -1,7 +1,7 @@
 //! Removal of members that [`leave`] or time out ([`remove_members`]).
 
 use super::messages::Leave;
-use super::target::assign_partitions;
+use super::target::{AssignmentTiming, reassign};
 use crate::groups::Changes;
 use crate::records::Payload;
 use crate::{Context, GroupError, GroupId, MemberId};
@@ -11,6 +11,7 @@ pub(crate) fn leave(
     changes: &mut Changes<'_>,
     context: Context<'_>,
     request: &Leave,
+    timing: AssignmentTiming,
 ) -> Result<(), GroupError> {
     let Leave {
         group: id,
@@ -31,7 +32,7 @@ pub(crate) fn leave(
         let departed = current.left_temporarily();
         changes.write(id, Payload::Current(member.clone(), Some(departed)));
     } else {
-        remove_members(changes, context, id, std::slice::from_ref(member));
+        remove_members(changes, context, id, std::slice::from_ref(member), timing);
     }
     Ok(())
 }
@@ -42,9 +43,10 @@ pub(crate) fn remove_members(
     context: Context<'_>,
     id: &GroupId,
     members: &[MemberId],
+    timing: AssignmentTiming,
 ) {
     for member in members {
         changes.remove_member(id, member);
     }
-    assign_partitions(changes, context, id);
+    reassign(changes, context, id, timing);
 }

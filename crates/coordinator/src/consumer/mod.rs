@@ -1,7 +1,8 @@
 //! Consumer groups whose assignment the coordinator computes (KIP-848).
 //!
 //! A change reaches the members through three epochs. The *group epoch* increases when members,
-//! subscriptions or topics change. The *target assignment* for that epoch is computed immediately.
+//! subscriptions or topics change. The *target assignment* for that epoch is computed immediately,
+//! except that a large group handles the joins and leaves of one second together (KIP-1263).
 //! Each *member* then converges through its heartbeats, and advances to the target's epoch once it
 //! has released the partitions that move to other members.
 
@@ -21,4 +22,4 @@ pub(crate) use heartbeat::heartbeat;
 pub(crate) use leave::{leave, remove_members};
 pub(crate) use member::{AssignmentEpochs, CurrentAssignment, MemberMetadata, MemberState};
 pub use messages::{Heartbeat, HeartbeatReply, Leave};
-pub(crate) use target::{preferred_assignor, refresh_target};
+pub(crate) use target::{AssignmentTiming, is_large, preferred_assignor, refresh_target};

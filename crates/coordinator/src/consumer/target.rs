@@ -14,6 +14,49 @@ use crate::{AssignorName, Context, GroupId, MemberId, Subscription};
 /// The epoch of a group before its first member joins, as in Kafka.
 const INITIAL_EPOCH: i32 = 1;
 
+/// The product of members and subscribed topics above which a group is large. Computing an assignment then
+/// costs more than the rest of a join.
+const LARGE_GROUP_SUBSCRIPTIONS: usize = 2_000;
+
+/// When a join or a leave changes the target assignment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AssignmentTiming {
+    Immediate,
+    /// If the group is large, the caller calls [`refresh_target`] later.
+    Deferrable,
+}
+
+/// Returns whether the group's assignment is worth deferring. A classic member could not wait for it, because
+/// it receives its assignment only in a rebalance.
+pub(crate) fn is_large(group: &ConsumerGroup) -> bool {
+    let topics = group.topics.as_ref().map_or(0, SubscribedTopics::len);
+    let mut members = group.members.values();
+    members.len() * topics > LARGE_GROUP_SUBSCRIPTIONS
+        && members.all(|member| member.classic_protocols.is_none())
+}
+
+/// Computes the target assignment after members have joined or left, or only marks it as stale.
+pub(super) fn reassign(
+    changes: &mut Changes<'_>,
+    context: Context<'_>,
+    id: &GroupId,
+    timing: AssignmentTiming,
+) {
+    let may_defer =
+        |group: &&ConsumerGroup| timing == AssignmentTiming::Deferrable && is_large(group);
+    match changes.consumer(id).filter(may_defer) {
+        None => assign_partitions(changes, context, id),
+        Some(group) if group.has_stale_target() => {}
+        Some(group) => {
+            let epoch = GroupEpoch {
+                epoch: group.epoch().saturating_add(1),
+                empty_since: None,
+            };
+            changes.write(id, Payload::Epoch(Some(epoch)));
+        }
+    }
+}
+
 /// Recomputes the target assignment if the subscribed topics have changed, or if the target is
 /// older than the group epoch.
 pub(crate) fn refresh_target(changes: &mut Changes<'_>, context: Context<'_>, id: &GroupId) {
@@ -24,7 +67,7 @@ pub(crate) fn refresh_target(changes: &mut Changes<'_>, context: Context<'_>, id
         return;
     };
     let topics = subscribed_topics(group, context.image);
-    if group.epoch() > group.target_epoch() || group.topics.as_ref() != Some(&topics) {
+    if group.has_stale_target() || group.topics.as_ref() != Some(&topics) {
         assign_partitions(changes, context, id);
     }
 }

@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 use trimaran_types::{MonotonicTime, TopicIdPartition};
 
 use super::Coordinator;
-use crate::consumer::{self, CurrentAssignment, MemberState};
+use crate::consumer::{self, AssignmentTiming, CurrentAssignment, MemberState};
 use crate::groups::Changes;
 use crate::timers::Timer;
 use crate::{
     Context, Decision, GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch,
     MemberId, Subscription,
 };
+
+/// The least time between the assignments for the joins and leaves of a large group, as in Kafka.
+const ASSIGNMENT_INTERVAL_MS: u64 = 1_000;
 
 impl Coordinator {
     /// Handles a heartbeat, with which a member joins, renews its session or reports its owned
@@ -24,12 +27,15 @@ impl Coordinator {
         let Heartbeat { group, member, .. } = request;
         let upgrade_records = self.prepare_upgrade(context, request)?;
         let previous = self.current_assignment(group, member).cloned();
+        let timing = self.assignment_timing(group);
         let mut changes = Changes::new(&mut self.groups);
         for payload in upgrade_records {
             changes.write(group, payload);
         }
-        let reply = consumer::heartbeat(&mut changes, context, &self.settings, request, None)?;
+        let reply =
+            consumer::heartbeat(&mut changes, context, &self.settings, request, None, timing)?;
         let mut decision = changes.into_decision(reply);
+        self.start_assignment_interval(context.now, group, decision.rebalances);
         decision.completions = self.remove_classic_state(context, group);
         self.renew_session(context, group, member);
         self.update_revocation_timer(context.now, group, member, previous.as_ref());
@@ -42,10 +48,12 @@ impl Coordinator {
         context: Context<'_>,
         request: &Leave,
     ) -> Result<Decision<()>, GroupError> {
-        let mut changes = Changes::new(&mut self.groups);
-        consumer::leave(&mut changes, context, request)?;
-        let mut decision = changes.into_decision(());
         let Leave { group, member, .. } = request;
+        let timing = self.assignment_timing(group);
+        let mut changes = Changes::new(&mut self.groups);
+        consumer::leave(&mut changes, context, request, timing)?;
+        let mut decision = changes.into_decision(());
+        self.start_assignment_interval(context.now, group, decision.rebalances);
         self.timers
             .clear(&Timer::Revocation(group.clone(), member.clone()));
         if self.current_assignment(group, member).is_none() {
@@ -54,6 +62,45 @@ impl Coordinator {
         }
         decision.extend(self.maybe_downgrade(context, group));
         Ok(decision)
+    }
+
+    pub(super) fn assignment_timing(&self, group: &GroupId) -> AssignmentTiming {
+        if self
+            .timers
+            .is_running(&Timer::AssignmentInterval(group.clone()))
+        {
+            AssignmentTiming::Deferrable
+        } else {
+            AssignmentTiming::Immediate
+        }
+    }
+
+    /// Starts the interval of a large group after an operation that has computed `assignments` for it.
+    pub(super) fn start_assignment_interval(
+        &mut self,
+        now: MonotonicTime,
+        id: &GroupId,
+        assignments: u64,
+    ) {
+        let group = self.groups.get(id);
+        if assignments > 0 && group.is_some_and(|group| consumer::is_large(&group.consumer)) {
+            let timer = Timer::AssignmentInterval(id.clone());
+            self.timers
+                .set_if_absent(timer, now.plus_ms(ASSIGNMENT_INTERVAL_MS));
+        }
+    }
+
+    /// Computes the assignment for the joins and leaves that the interval has deferred.
+    pub(super) fn end_assignment_interval(
+        &mut self,
+        context: Context<'_>,
+        group: &GroupId,
+    ) -> Decision<()> {
+        let mut changes = Changes::new(&mut self.groups);
+        consumer::refresh_target(&mut changes, context, group);
+        let decision = changes.into_decision(());
+        self.start_assignment_interval(context.now, group, decision.rebalances);
+        decision
     }
 
     /// Returns the members whose next heartbeat would revoke or assign partitions. A broker that

@@ -62,7 +62,14 @@ impl Coordinator {
         for payload in &payloads {
             trial.write(id, payload.clone());
         }
-        consumer::heartbeat(&mut trial, context, &self.settings, request, None)?;
+        consumer::heartbeat(
+            &mut trial,
+            context,
+            &self.settings,
+            request,
+            None,
+            consumer::AssignmentTiming::Immediate,
+        )?;
         Ok(payloads)
     }
 
@@ -180,7 +187,14 @@ impl Coordinator {
         }
         let protocols = Some(&request.protocols[..]);
         let settings = &self.settings;
-        let reply = consumer::heartbeat(&mut changes, context, settings, &heartbeat, protocols)?;
+        let reply = consumer::heartbeat(
+            &mut changes,
+            context,
+            settings,
+            &heartbeat,
+            protocols,
+            consumer::AssignmentTiming::Immediate,
+        )?;
         let mut decision = changes.into_decision(());
         self.renew_session(context, id, &member);
         self.update_revocation_timer(context.now, id, &member, previous.as_ref());

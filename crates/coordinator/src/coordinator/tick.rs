@@ -23,6 +23,8 @@ struct ExpiredTimers {
     expired_members: BTreeMap<GroupId, Vec<MemberId>>,
     /// Classic groups whose join or sync phase has timed out, each with its handler.
     rebalance_timeouts: Vec<(GroupId, TimeoutHandler)>,
+    /// Large groups whose assignment interval has ended.
+    assignments_due: Vec<GroupId>,
     offset_expiry: bool,
 }
 
@@ -42,6 +44,9 @@ impl Coordinator {
         }
         for (group, members) in expired.expired_members {
             decision.extend(self.remove_members(context, &group, members));
+        }
+        for group in expired.assignments_due {
+            decision.extend(self.end_assignment_interval(context, &group));
         }
         if expired.offset_expiry {
             let mut changes = Changes::new(&mut self.groups);
@@ -67,6 +72,7 @@ impl Coordinator {
             match self.timers.pop_expired(now) {
                 None => break,
                 Some(Timer::OffsetExpiry) => expired.offset_expiry = true,
+                Some(Timer::AssignmentInterval(group)) => expired.assignments_due.push(group),
                 Some(Timer::JoinPhase(group)) => expired
                     .rebalance_timeouts
                     .push((group, classic::on_join_timeout)),
@@ -104,13 +110,15 @@ impl Coordinator {
             self.remove_classic_if_unused(group);
             return decision;
         }
+        let timing = self.assignment_timing(group);
         let mut changes = Changes::new(&mut self.groups);
         let consumer_group = changes.consumer(group);
         members.retain(|member| consumer_group.is_some_and(|it| it.members.contains_key(member)));
         if !members.is_empty() {
-            consumer::remove_members(&mut changes, context, group, &members);
+            consumer::remove_members(&mut changes, context, group, &members, timing);
         }
         let mut decision = changes.into_decision(());
+        self.start_assignment_interval(context.now, group, decision.rebalances);
         decision.extend(self.maybe_downgrade(context, group));
         decision
     }
