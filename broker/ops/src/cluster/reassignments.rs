@@ -191,8 +191,8 @@ impl ClusterOps {
     /// Starts or cancels reassignments independently of each other, and returns their results in the
     /// same order.
     ///
-    /// The valid ones are first submitted together. Only if the controllers reject that request is
-    /// each one submitted separately.
+    /// The valid ones are first submitted together. If the controllers reject that request, they are
+    /// submitted in groups, and those of a rejected group separately.
     ///
     /// # Errors
     /// Fails as a whole without Alter on the cluster.
@@ -202,6 +202,7 @@ impl ClusterOps {
         requested: &[RequestedReassignment<'_>],
         allows_factor_change: bool,
     ) -> OpResult<Vec<OpResult<()>>> {
+        const GROUP_SIZE: usize = 100;
         self.authorizer
             .require_on_cluster(context, Operation::Alter)?;
         let image = self.metadata.image();
@@ -209,14 +210,42 @@ impl ClusterOps {
             .iter()
             .map(|it| validate_reassignment(&image, *it, allows_factor_change))
             .collect();
-        let valid: Vec<Reassignment> = validated.iter().flatten().cloned().collect();
-        if valid.is_empty() || self.submit_reassignments(context, valid).await.is_ok() {
-            return Ok(validated.into_iter().map(|it| it.map(drop)).collect());
+        if self.submit_together(context, &validated).await {
+            return Ok(validated
+                .into_iter()
+                .map(|result| result.map(drop))
+                .collect());
         }
-        let separate_requests = validated
+        let mut is_accepted = vec![false];
+        if validated.len() > GROUP_SIZE {
+            let groups = validated.chunks(GROUP_SIZE);
+            is_accepted =
+                join_changes(groups.map(|group| self.submit_together(context, group))).await;
+        }
+        let results = validated
             .into_iter()
-            .map(|it| async { self.submit_reassignments(context, vec![it?]).await });
-        Ok(join_changes(separate_requests).await)
+            .enumerate()
+            .map(|(index, reassignment)| {
+                let is_done = is_accepted[index / GROUP_SIZE];
+                async move {
+                    let reassignment = reassignment?;
+                    if is_done {
+                        return Ok(());
+                    }
+                    self.submit_reassignments(context, vec![reassignment]).await
+                }
+            });
+        Ok(join_changes(results).await)
+    }
+
+    /// Submits the valid ones among `validated` in one request, and returns whether it has succeeded.
+    async fn submit_together(
+        &self,
+        context: &RequestContext,
+        validated: &[OpResult<Reassignment>],
+    ) -> bool {
+        let valid: Vec<Reassignment> = validated.iter().flatten().cloned().collect();
+        valid.is_empty() || self.submit_reassignments(context, valid).await.is_ok()
     }
 
     async fn submit_reassignments(

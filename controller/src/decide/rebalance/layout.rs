@@ -211,6 +211,24 @@ impl ReplicaLayout {
             .flat_map(|hosted| hosted.preferred.iter().copied())
     }
 
+    /// Returns the indexes of the broker's partitions that the plan may change. At the move limit, it visits
+    /// only those that have changed already.
+    pub(super) fn changeable_on(&self, broker: BrokerId) -> impl Iterator<Item = usize> {
+        let hosted = self.hosted.get(&broker).map(|hosted| &hosted.replicas);
+        let candidates = if self.is_at_move_limit() {
+            Some(&self.moved)
+        } else {
+            hosted
+        };
+        candidates
+            .into_iter()
+            .flatten()
+            .copied()
+            .filter(move |index| {
+                self.partitions[*index].replicas.contains(&broker) && self.may_change(*index)
+            })
+    }
+
     /// Returns the partitions that the plan changes.
     pub(super) fn moves(&self) -> impl Iterator<Item = &PlannedPartition> {
         let changed = |partition: &&PlannedPartition| {

@@ -156,7 +156,7 @@ impl ReplicaLayout {
                     by_topic.get(&(broker, topic)).copied().unwrap_or(0)
                 };
                 let candidates = self
-                    .hosted_by(*from)
+                    .changeable_on(*from)
                     .filter(|index| self.can_move_replica(*index, *from, *to));
                 let most_skewed = candidates.min_by_key(|index| {
                     let gap = topic_replica_count(*from, *index)
@@ -218,7 +218,7 @@ impl ReplicaLayout {
     fn best_swap(&self, from: BrokerId, to: BrokerId, gap: u64, gap_min: u64) -> Option<Swap> {
         let bytes = |index: usize| self.partition(index).bytes;
         let mut counterparts: Vec<(u64, Option<usize>)> = self
-            .hosted_by(to)
+            .changeable_on(to)
             .filter(|index| self.can_move_replica(*index, to, from))
             .map(|index| (bytes(index), Some(index)))
             .collect();
@@ -227,7 +227,7 @@ impl ReplicaLayout {
         }
         counterparts.sort_unstable();
         let mut best: Option<((u64, u64), Swap)> = None;
-        let candidates = self.hosted_by(from).filter(|index| bytes(*index) > 0);
+        let candidates = self.changeable_on(from).filter(|index| bytes(*index) > 0);
         for large in candidates.filter(|index| self.can_move_replica(*index, from, to)) {
             // Ideally half the gap moves, so try the two counterparts closest to the size that
             // achieves this.
@@ -290,7 +290,8 @@ impl ReplicaLayout {
         let mut predecessors: BTreeMap<BrokerId, (usize, BrokerId)> = BTreeMap::new();
         let mut queue = VecDeque::from([from]);
         while let Some(broker) = queue.pop_front() {
-            for index in self.led_by(broker).filter(|index| self.may_change(*index)) {
+            let is_led = |index: &usize| self.partition(*index).replicas[0] == broker;
+            for index in self.changeable_on(broker).filter(is_led) {
                 for replica in &self.partition(index).replicas {
                     let is_unvisited = *replica != from && !predecessors.contains_key(replica);
                     if !is_unvisited || !self.is_usable(*replica) {
