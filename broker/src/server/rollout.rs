@@ -14,7 +14,7 @@ use trimaran_broker_ops::readiness::rollout::{Blocker, Cause, find_blockers, fin
 use trimaran_metadata::MetadataImage;
 use trimaran_types::BrokerId;
 
-/// Interval between checks. Each one visits all partitions.
+/// Interval between checks. Each one visits all of the broker's replicas.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The least interval between the checks of a broker that had caught up.
 const RELAPSE_CHECK_INTERVAL: Duration = Duration::from_secs(1);

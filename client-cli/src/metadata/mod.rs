@@ -20,7 +20,7 @@ use source::SourceArguments;
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::output::Printer;
+use crate::output::{OutputFormat, Printer};
 
 /// The `metadata` subcommands.
 #[derive(Debug, Subcommand)]
@@ -96,11 +96,17 @@ impl MetadataCommand {
                 printer.flush()
             }
             Self::Ls { path, of } => {
-                let tree = Source::from(of).tree(connection, &path).await?;
+                let depth = required_depth(printer.format(), 1);
+                let tree = Source::from(of)
+                    .tree_to_depth(connection, &path, depth)
+                    .await?;
                 printer.result(&tree, tree_text::children_table)
             }
             Self::Tree { path, depth, of } => {
-                let tree = Source::from(of).tree(connection, &path).await?;
+                let required = required_depth(printer.format(), depth);
+                let tree = Source::from(of)
+                    .tree_to_depth(connection, &path, required)
+                    .await?;
                 printer.result(&tree, |tree| tree_text::indented(tree, depth))
             }
             Self::Diff { old, new, path } => {
@@ -112,6 +118,15 @@ impl MetadataCommand {
             }
             Self::Save { file } => save(connection, file, &mut printer).await,
         }
+    }
+}
+
+/// Returns the levels that an output needs. A text counts the entries below the last level that it shows, and
+/// JSON has the whole tree.
+fn required_depth(format: OutputFormat, shown: usize) -> usize {
+    match format {
+        OutputFormat::Table => shown.max(1).saturating_add(1),
+        OutputFormat::Json => usize::MAX,
     }
 }
 

@@ -30,7 +30,11 @@ impl ReplayState {
     ///
     /// If the request fails, topic ids are shown instead.
     pub(super) async fn load_topic_names(&mut self, connection: &Connection) {
-        if let Ok(topics) = connection.get::<TopicsResponse>(paths::TOPICS, &[]).await {
+        let query = [("partitions", false.to_string())];
+        if let Ok(topics) = connection
+            .get::<TopicsResponse>(paths::TOPICS, &query)
+            .await
+        {
             let names = topics.topics.into_iter();
             self.topics
                 .extend(names.map(|topic| (topic.topic_id, topic.name.to_string())));

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use clap::Args;
+use serde::Serialize;
 use serde_json::Value;
 use trimaran_api::controller::MetadataSnapshot;
 use trimaran_api::{headers, paths, subtree};
@@ -76,15 +77,34 @@ impl Source {
 
     /// Returns the subtree of the metadata at `path`.
     pub(crate) async fn tree(&self, connection: &Connection, path: &str) -> Result<Value> {
+        self.tree_to_depth(connection, path, usize::MAX).await
+    }
+
+    /// Returns the subtree at `path`, of which only the names in the first `depth` levels must be complete.
+    pub(crate) async fn tree_to_depth(
+        &self,
+        connection: &Connection,
+        path: &str,
+        depth: usize,
+    ) -> Result<Value> {
+        /// The level of the index in `topics/NAME/partitions/INDEX`.
+        const PARTITION_LEVEL: usize = 4;
+        let path_depth = path.split('/').filter(|name| !name.is_empty()).count();
+        let includes_partitions = path_depth.saturating_add(depth) >= PARTITION_LEVEL;
         let result = match self {
             // The controllers resolve the path and return only the requested subtree.
             Self::Now => {
                 let request_path = format!("{}/{path}", paths::METADATA_TREE);
-                connection.get(&request_path, &[]).await
+                let query = (!includes_partitions).then(|| ("partitions", false.to_string()));
+                connection.get(&request_path, query.as_slice()).await
             }
             Self::Index(_) | Self::File(_) => {
                 let image = self.image(connection).await?;
-                subtree(image_to_tree(&image)?, path).map_err(Failure::failed)
+                subtree(
+                    image_to_tree(&image.excerpt(path, includes_partitions))?,
+                    path,
+                )
+                .map_err(Failure::failed)
             }
         };
         result.map_err(|failure| {
@@ -98,7 +118,7 @@ impl Source {
 }
 
 /// Converts an image to the JSON tree that the `metadata` commands browse.
-pub(super) fn image_to_tree(image: &MetadataImage) -> Result<Value> {
+pub(super) fn image_to_tree(image: &impl Serialize) -> Result<Value> {
     serde_json::to_value(image)
         .map_err(|error| Failure::failed(format!("cannot convert the metadata to JSON: {error}")))
 }

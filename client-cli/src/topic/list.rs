@@ -1,15 +1,27 @@
 //! `trimaran topic list`: lists all topics with their health.
 
-use trimaran_api::controller::{PartitionStatus, TopicStatus, TopicsResponse};
+use trimaran_api::controller::{PartitionCounts, PartitionStatus, TopicStatus, TopicsResponse};
 use trimaran_api::paths;
 
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::table;
 
-/// Fetches all topics.
+/// Fetches all topics with the states of their partitions.
 pub(crate) async fn fetch_all(connection: &Connection) -> Result<TopicsResponse> {
     connection.get(paths::TOPICS, &[]).await
+}
+
+/// Fetches all topics with at least the numbers of their partitions.
+pub(crate) async fn fetch_counted(connection: &Connection) -> Result<TopicsResponse> {
+    let query = [("partitions", false.to_string())];
+    let response: TopicsResponse = connection.get(paths::TOPICS, &query).await?;
+    // A broker of an earlier release drops the counts when it filters the list.
+    let lacks_counts = |topic: &TopicStatus| topic.counts.is_none() && topic.partitions.is_empty();
+    if response.topics.iter().any(lacks_counts) {
+        return fetch_all(connection).await;
+    }
+    Ok(response)
 }
 
 /// Formats the topics as a table.
@@ -22,17 +34,30 @@ pub(crate) fn format_topics(response: &TopicsResponse) -> String {
 }
 
 fn row(topic: &TopicStatus) -> Vec<String> {
-    let replicas = topic
-        .partitions
-        .iter()
-        .map(|partition| partition.replicas.len())
-        .max();
+    let counts = counts(topic);
     vec![
         topic.name.to_string(),
-        topic.partitions.len().to_string(),
-        replicas.unwrap_or(0).to_string(),
+        counts.partitions.to_string(),
+        counts.replicas.to_string(),
         health(topic),
     ]
+}
+
+fn counts(topic: &TopicStatus) -> PartitionCounts {
+    let partitions = || topic.partitions.iter();
+    topic.counts.unwrap_or_else(|| PartitionCounts {
+        partitions: topic.partitions.len(),
+        replicas: partitions()
+            .map(|partition| partition.replicas.len())
+            .max()
+            .unwrap_or(0),
+        leaderless: partitions()
+            .filter(|partition| partition.leader.is_none())
+            .count(),
+        under_replicated: partitions()
+            .filter(|partition| is_under_replicated(partition))
+            .count(),
+    })
 }
 
 /// Returns whether the ISR is incomplete, ignoring replicas that a reassignment is adding.
@@ -47,17 +72,8 @@ pub(super) fn is_unhealthy(partition: &PartitionStatus) -> bool {
 
 /// Returns `OK`, or the numbers of leaderless and under-replicated partitions.
 pub(super) fn health(topic: &TopicStatus) -> String {
-    let leaderless = topic
-        .partitions
-        .iter()
-        .filter(|p| p.leader.is_none())
-        .count();
-    let under_replicated = topic
-        .partitions
-        .iter()
-        .filter(|partition| is_under_replicated(partition))
-        .count();
-    match (leaderless, under_replicated) {
+    let counts = counts(topic);
+    match (counts.leaderless, counts.under_replicated) {
         (0, 0) => "OK".to_owned(),
         (0, under_replicated_count) => format!("{under_replicated_count} under-replicated"),
         (leaderless_count, under_replicated_count) => {

@@ -21,7 +21,7 @@ pub(crate) use describe::{DescribeArguments, describe, describe_created, text as
 use crate::config::{ConfigResource, warning as setting_warning};
 use crate::connection::Connection;
 use crate::failure::Result;
-use crate::output::{Printer, notice};
+use crate::output::{OutputFormat, Printer, notice};
 
 /// Subcommands of `trimaran topic`.
 #[derive(Debug, Subcommand)]
@@ -75,7 +75,11 @@ impl TopicCommand {
             ),
             Self::Undelete(arguments) => arguments.run(connection, printer).await,
             Self::List { .. } => {
-                printer.result(&list::fetch_all(connection).await?, list::format_topics)
+                let topics = match printer.format() {
+                    OutputFormat::Json => list::fetch_all(connection).await?,
+                    OutputFormat::Table => list::fetch_counted(connection).await?,
+                };
+                printer.result(&topics, list::format_topics)
             }
             Self::Describe(arguments) => arguments.run(connection, &mut printer).await,
             Self::Alter(arguments) => {

@@ -1,7 +1,6 @@
 //! `/v1/brokers`, `/v1/broker-configs` and `/v1/producer-ids`: registration, removal, heartbeats,
 //! session connections, status, dynamic settings and blocks of producer ids.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -282,48 +281,20 @@ pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> Handl
     .await
 }
 
-/// The numbers of partitions in which a broker has each role.
-#[derive(Debug, Clone, Copy, Default)]
-struct PartitionCounts {
-    leaders: usize,
-    replicas: usize,
-    in_sync: usize,
-}
-
-/// Counts for all brokers in one pass over the partitions.
-fn count_partitions(image: &MetadataImage) -> BTreeMap<BrokerId, PartitionCounts> {
-    let mut counts: BTreeMap<BrokerId, PartitionCounts> = BTreeMap::new();
-    for partition in image.partitions() {
-        let state = partition.state;
-        for broker in &state.replicas {
-            let counts = counts.entry(*broker).or_default();
-            counts.leaders += usize::from(state.leader == Some(*broker));
-            counts.replicas += 1;
-            counts.in_sync += usize::from(state.isr.contains(broker));
-        }
-    }
-    counts
-}
-
 fn list_brokers(node: &Node) -> BrokersResponse {
     let image = node.raft.published().image();
-    let counts = count_partitions(&image);
-    let brokers = image.brokers.iter().map(|broker| {
-        let counts = counts.get(&broker.broker_id).copied().unwrap_or_default();
-        broker_status(node, &image, broker, counts)
-    });
+    let brokers = image
+        .brokers
+        .iter()
+        .map(|broker| broker_status(node, &image, broker));
     BrokersResponse {
         brokers: brokers.collect(),
     }
 }
 
-fn broker_status(
-    node: &Node,
-    image: &MetadataImage,
-    broker: &BrokerRegistration,
-    counts: PartitionCounts,
-) -> BrokerStatus {
+fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration) -> BrokerStatus {
     let id = broker.broker_id;
+    let counts = image.replica_counts(id);
     let contact = node.proposer.active_term().and_then(|_| {
         node.sessions
             .lock()

@@ -11,6 +11,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::Response;
 use futures_util::{StreamExt as _, stream};
+use serde::Deserialize;
 use trimaran_api::controller::{
     MetadataLogQuery, MetadataSnapshot, MetadataSnapshotQuery, SNAPSHOT_PART_BYTES,
     SNAPSHOT_STREAM, SnapshotFrames,
@@ -113,7 +114,7 @@ fn take_snapshot(image: &MetadataImage, credentials: Credentials) -> Snapshot {
     snapshot
 }
 
-fn bad_query(error: &QueryRejection) -> ApiError {
+pub(super) fn bad_query(error: &QueryRejection) -> ApiError {
     ApiError::kafka(
         KafkaError::InvalidRequest,
         describe_query_error(&error.body_text()),
@@ -162,20 +163,38 @@ fn stream_snapshot(
     response
 }
 
+/// The query of a view that grows with the number of partitions.
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct DetailQuery {
+    partitions: Option<bool>,
+}
+
+impl DetailQuery {
+    pub(super) fn includes_partitions(&self) -> bool {
+        self.partitions.unwrap_or(true)
+    }
+}
+
 /// Returns the whole image as a tree.
-pub(super) async fn tree(state: State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
-    subtree(state, Path(String::new()), headers).await
+pub(super) async fn tree(
+    state: State<Arc<App>>,
+    query: Result<Query<DetailQuery>, QueryRejection>,
+    headers: HeaderMap,
+) -> HandlerResult {
+    subtree(state, Path(String::new()), query, headers).await
 }
 
 /// Returns the subtree at a path such as `topics/flights/partitions/0`.
 pub(super) async fn subtree(
     State(app): State<Arc<App>>,
     Path(path): Path<String>,
+    query: Result<Query<DetailQuery>, QueryRejection>,
     headers: HeaderMap,
 ) -> HandlerResult {
+    let Query(query) = query.map_err(|error| bad_query(&error))?;
     let image = app.node()?.raft.published().image();
     trimaran_runtime::spawn_blocking(move || {
-        let tree = serde_json::to_value(image.as_ref())
+        let tree = serde_json::to_value(image.excerpt(&path, query.includes_partitions()))
             .map_err(|error| ApiError::new(500, error.to_string()))?;
         let value =
             trimaran_api::subtree(tree, &path).map_err(|cause| ApiError::new(404, cause))?;

@@ -66,7 +66,14 @@ async fn local_report(app: Arc<App>, kind: ReportKind) -> HandlerResult {
         }
         ReportKind::Quorum => quorum::status(State(app), headers).await,
         ReportKind::Metrics => status::metrics(State(app), headers).await,
-        ReportKind::Metadata => metadata::tree(State(app), headers).await,
+        ReportKind::Metadata => {
+            metadata::tree(
+                State(app),
+                Ok(Query(metadata::DetailQuery::default())),
+                headers,
+            )
+            .await
+        }
         ReportKind::Problems => {
             Err(ApiError::new(400, "a controller's problems are in quorum.json").into())
         }

@@ -9,7 +9,7 @@ use trimaran_api::controller::{
     AddPartitionsRequest, AlterTopicConfigsRequest, CreateTopicRequest, TopicStatus,
     TopicsResponse, UndeleteTopicRequest,
 };
-use trimaran_api::{ApiError, describe_query_error, headers};
+use trimaran_api::{ApiError, headers};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName};
 use uuid::Uuid;
@@ -19,9 +19,11 @@ use super::codec::{HandlerResult, encode_response};
 use super::forward::{
     ADMIN_WAIT, LeaderCall, ensure_active, on_leader, on_leader_or, on_leader_or_locally,
 };
+use super::metadata::{DetailQuery, bad_query};
 use crate::decide::topics::{
-    Deletion, add_partitions as decide_partitions, alter_topic_configs, create_topic, defer_marker,
-    delete_topic, purge_deleted, single_partition_topic_status, topic_status, undelete_topic,
+    Deletion, add_partitions as decide_partitions, alter_topic_configs, counted_topic_status,
+    create_topic, defer_marker, delete_topic, purge_deleted, single_partition_topic_status,
+    topic_status, undelete_topic,
 };
 use crate::decide::{self, Decision};
 use crate::proposer::Confirm;
@@ -93,13 +95,7 @@ pub(super) async fn delete(
     query: Result<Query<DeleteQuery>, QueryRejection>,
     request: Request,
 ) -> HandlerResult {
-    let Query(DeleteQuery { topic_id, purge }) = query.map_err(|error| {
-        ApiError::kafka(
-            KafkaError::InvalidRequest,
-            describe_query_error(&error.body_text()),
-        )
-        .with_code(400)
-    })?;
+    let Query(DeleteQuery { topic_id, purge }) = query.map_err(|error| bad_query(&error))?;
     on_leader_for_topic(&app, &topic, request, |call, name| async move {
         check_deletion_enabled(&call)?;
         let deletion = if purge {
@@ -206,13 +202,23 @@ pub(super) async fn add_partitions(
 
 /// Lists all topics from the active controller's image, or from the local image if no controller is
 /// active.
-pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
+pub(super) async fn list(
+    State(app): State<Arc<App>>,
+    query: Result<Query<DetailQuery>, QueryRejection>,
+    request: Request,
+) -> HandlerResult {
+    let Query(query) = query.map_err(|error| bad_query(&error))?;
+    let describe = if query.includes_partitions() {
+        topic_status
+    } else {
+        counted_topic_status
+    };
     on_leader_or_locally(&app, request, |node, headers| {
         let image = node.raft.published().image();
         let topics = image
             .topics
             .iter()
-            .map(|topic| topic_status(&image, topic))
+            .map(|topic| describe(&image, topic))
             .collect();
         encode_response(headers, &TopicsResponse { topics })
     })
@@ -237,13 +243,7 @@ pub(super) async fn describe(
     request: Request,
 ) -> HandlerResult {
     let name = topic_name(&topic)?;
-    let Query(query) = query.map_err(|error| {
-        ApiError::kafka(
-            KafkaError::InvalidRequest,
-            describe_query_error(&error.body_text()),
-        )
-        .with_code(400)
-    })?;
+    let Query(query) = query.map_err(|error| bad_query(&error))?;
     let partition_filter = query.partition.map(PartitionIndex);
     let is_linearizable = request.headers().contains_key(headers::LINEARIZABLE);
     let handle_on_leader = |call: LeaderCall| {

@@ -10,8 +10,8 @@ use crate::{ClusterFacts, Explanation};
 /// Explains the state of a broker. Returns `None` if no broker is registered under this id.
 pub(crate) fn explain_broker(facts: &ClusterFacts, id: BrokerId) -> Option<Explanation> {
     let registration = facts.image.brokers.get(id)?;
-    let led = facts.image.partitions_led_by(id).count();
-    let hosted = facts.image.partitions_hosted_on(id).count();
+    let led = facts.image.replica_counts(id).leaders;
+    let hosted = facts.image.replica_counts(id).replicas;
     let in_sync = facts.image.partitions_in_sync_on(id).count();
     let since = facts.format_age(registration.last_change.origin.at);
     if registration.is_active() {

@@ -38,8 +38,8 @@ pub use image::{
     FeaturesImage, ImagePosition, InvalidImage, InvalidPartition, MIN_INSYNC_REPLICAS_DEFAULT,
     MetadataImage, MirroredTopic, MirrorsImage, NO_FINGERPRINT, PartitionLastChange, PartitionRef,
     PartitionState, ProducerIdBlockOwner, ProducerIdsImage, RegistrationBasis,
-    RegistrationLastChange, SchemasImage, StoredSchema, SubjectImage, TopicImage, TopicsImage,
-    VersionEntry, schema_fingerprint,
+    RegistrationLastChange, ReplicaCounts, SchemasImage, StoredSchema, SubjectImage, TopicImage,
+    TopicsImage, VersionEntry, schema_fingerprint,
 };
 pub use image_file::ImageFile;
 pub use metadata_version::MetadataVersion;

@@ -291,6 +291,7 @@ proptest! {
         for (index, term, entry) in history(&choices) {
             let (next, outcome) = image.apply(index, term, &entry);
             prop_assert_eq!(next.validate(), Ok(()));
+            assert_index_matches_partitions(&next);
             match outcome {
                 ApplyOutcome::Rejected(_) => prop_assert_eq!(&next, &image.advance(index, term)),
                 ApplyOutcome::Applied { base_offset, end_offset } => {
@@ -479,5 +480,33 @@ fn client_gets_the_address_of_the_listener_that_it_used() {
     ] {
         let addresses = (named.kafka_address_for(name), named.http_address_for(name));
         assert_eq!(addresses, (kafka, http), "{name}");
+    }
+}
+
+/// Compares the queries that use the index by broker with a scan of all partitions.
+fn assert_index_matches_partitions(image: &MetadataImage) {
+    for broker in (0..10).map(BrokerId) {
+        let hosted: Vec<_> = image
+            .partitions()
+            .filter(|partition| partition.state.replicas.contains(&broker))
+            .collect();
+        let indexed = image
+            .partitions_hosted_on(broker)
+            .map(|partition| partition.id());
+        assert!(indexed.eq(hosted.iter().map(crate::PartitionRef::id)));
+        let states = || hosted.iter().map(|partition| partition.state);
+        let expected = crate::ReplicaCounts {
+            leaders: states()
+                .filter(|state| state.leader == Some(broker))
+                .count(),
+            replicas: hosted.len(),
+            in_sync: states().filter(|state| state.isr.contains(&broker)).count(),
+        };
+        assert_eq!(image.replica_counts(broker), expected);
+        let directories = || states().filter_map(|state| state.directory_of(broker));
+        for directory in directories() {
+            let count = directories().filter(|other| *other == directory).count();
+            assert_eq!(image.replicas_in_directory(broker, directory), count);
+        }
     }
 }

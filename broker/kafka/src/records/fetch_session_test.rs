@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::fetch_request::ForgottenTopic;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_test_replicas::partition;
 use trimaran_types::KafkaError;
 
@@ -81,7 +82,7 @@ async fn incremental_fetch_returns_only_changed_partitions() {
 }
 
 #[tokio::test]
-async fn idle_partitions_are_read_only_after_they_or_the_metadata_change() {
+async fn idle_partitions_are_read_only_after_they_or_the_acls_change() {
     let mut client = client_with_two_filled_partitions().await;
     let broker = Arc::clone(&client.broker);
     let counted = std::cell::Cell::new(0);
@@ -114,7 +115,42 @@ async fn idle_partitions_are_read_only_after_they_or_the_metadata_change() {
     assert_eq!(take_reads(), 1);
     broker.edit_image(|_| {});
     client.call(12, &session_fetch(12, id, 4, &[])).await;
+    assert_eq!(take_reads(), 0);
+    broker.allow("other", Operation::Describe, Resource::CLUSTER);
+    client.call(12, &session_fetch(12, id, 5, &[])).await;
     assert_eq!(take_reads(), 2);
+}
+
+#[tokio::test]
+async fn idle_session_reports_the_deletion_of_its_topic() {
+    let mut client = client_with_two_filled_partitions().await;
+    let id = client
+        .call(12, &session_fetch(12, 0, 0, &[(0, 1)]))
+        .await
+        .session_id;
+    client
+        .broker
+        .edit_image(|image| image.topics = Default::default());
+    let response = client.call(12, &session_fetch(12, id, 1, &[])).await;
+    let error = response.responses[0].partitions[0].error_code;
+    assert_eq!(error, KafkaError::UnknownTopicOrPartition.code());
+}
+
+#[tokio::test]
+async fn rack_does_not_make_a_leader_without_a_selector_read_idle_partitions() {
+    let mut client = client_with_two_filled_partitions().await;
+    let both = session_fetch(12, 0, 0, &[(0, 1), (1, 1)]).with_rack_id("a".into());
+    let id = client.call(12, &both).await.session_id;
+    let reads = client.broker.partitions.read_count();
+    // The wait outlasts the interval of the checks for a nearer replica.
+    let waiting = session_fetch(12, id, 1, &[]).with_rack_id("a".into());
+    client
+        .call(12, &waiting.with_min_bytes(1).with_max_wait_ms(200))
+        .await;
+    client
+        .call(12, &session_fetch(12, id, 2, &[]).with_rack_id("a".into()))
+        .await;
+    assert_eq!(client.broker.partitions.read_count(), reads);
 }
 
 #[tokio::test]

@@ -245,6 +245,7 @@ mod tests {
             topic_id: TopicId::from_uuid(uuid(9)),
             configs: BTreeMap::new(),
             partitions: Vec::new(),
+            counts: None,
         });
         let denied = KafkaError::TopicAuthorizationFailed.into();
         let response = to_response(ops, &alice, &topic, &created);

@@ -363,6 +363,7 @@ mod tests {
             topic_id: TopicId::from_uuid(uuid(1)),
             configs: [("retention.ms".to_owned(), "7".to_owned())].into(),
             partitions: Vec::new(),
+            counts: None,
         };
         let mut topics = Vec::from(["both", "described", "none", "settings-only"].map(status));
         let (ops, alice) = (broker.app.ops().unwrap(), user_context("alice"));

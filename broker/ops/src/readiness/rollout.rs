@@ -85,7 +85,7 @@ impl Blocker {
 }
 
 /// Returns what keeps the broker with this id and epoch from having caught up, the most severe
-/// cause first. `report` provides the state of its storage. O(partitions).
+/// cause first. `report` provides the state of its storage. O(its replicas).
 pub fn find_blockers(
     broker: BrokerId,
     epoch: BrokerEpoch,
@@ -126,30 +126,23 @@ pub fn find_blockers(
 
 /// Returns the blocker of a broker that had caught up, and has left an ISR since. It has one only while another
 /// active broker is in all of its ISRs, so that these blockers never remove every broker from service.
-/// O(partitions).
 pub fn find_relapse(broker: BrokerId, image: &MetadataImage) -> Vec<Blocker> {
+    let is_in_sync = |id: BrokerId| {
+        let counts = image.replica_counts(id);
+        let mut hosted = image.partitions_hosted_on(id);
+        counts.in_sync == counts.replicas || !hosted.any(|partition| is_behind(partition.state, id))
+    };
+    let mut active = image.brokers.iter().filter(|other| other.is_active());
     let mut blockers = Vec::new();
+    if is_in_sync(broker) || !active.any(|other| is_in_sync(other.broker_id)) {
+        return blockers;
+    }
     for partition in image.partitions_hosted_on(broker) {
         if is_behind(partition.state, broker) {
             add(&mut blockers, Cause::ReplicaBehind, || {
                 format!("{}-{}", partition.topic.name, partition.partition)
             });
         }
-    }
-    if blockers.is_empty() {
-        return blockers;
-    }
-    let active = image.brokers.iter().filter(|other| other.is_active());
-    let mut in_sync: BTreeSet<BrokerId> = active.map(|other| other.broker_id).collect();
-    for partition in image.partitions() {
-        for replica in &partition.state.replicas {
-            if is_behind(partition.state, *replica) {
-                in_sync.remove(replica);
-            }
-        }
-    }
-    if in_sync.is_empty() {
-        return Vec::new();
     }
     blockers
 }

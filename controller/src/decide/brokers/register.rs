@@ -363,7 +363,7 @@ pub(crate) fn unregister(
     broker: BrokerId,
 ) -> Result<Decision<()>, DecisionError> {
     let registration = find_registration(view, broker)?;
-    let hosted = view.partitions_hosted_on(broker).count();
+    let hosted = view.replica_counts(broker).replicas;
     if hosted > 0 {
         let message = format!(
             "broker {broker} has replicas of {hosted} partitions; move them to other brokers \

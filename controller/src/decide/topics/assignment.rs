@@ -281,11 +281,9 @@ impl<'a> DirectoryLoad<'a> {
         }
         let view = self.view;
         let counts = self.counts.entry(broker).or_insert_with(|| {
-            count_replicas(
-                view,
-                broker,
-                &view.open_directories(broker).collect::<Vec<_>>(),
-            )
+            let open = view.open_directories(broker);
+            open.map(|id| (id, view.replicas_in_directory(broker, id)))
+                .collect()
         });
         let least_loaded = counts
             .iter_mut()
@@ -293,25 +291,4 @@ impl<'a> DirectoryLoad<'a> {
         least_loaded.1 += 1;
         Some(least_loaded.0)
     }
-}
-
-fn count_replicas(
-    view: &MetadataImage,
-    broker: BrokerId,
-    directories: &[DirectoryId],
-) -> Vec<(DirectoryId, usize)> {
-    let mut counts: Vec<(DirectoryId, usize)> = directories
-        .iter()
-        .map(|directory| (*directory, 0))
-        .collect();
-    for partition in view.partitions_hosted_on(broker) {
-        let recorded = partition.state.directory_of(broker);
-        if let Some((_, replicas)) = counts
-            .iter_mut()
-            .find(|(directory, _)| Some(*directory) == recorded)
-        {
-            *replicas += 1;
-        }
-    }
-    counts
 }

@@ -18,7 +18,7 @@ pub(crate) use lifecycle::create_topic;
 pub(crate) use purging::{
     DeletionAges, SizeReport, early_purge_in, nearly_full_directories, purge_due,
 };
-pub(crate) use status::{single_partition_topic_status, topic_status};
+pub(crate) use status::{counted_topic_status, single_partition_topic_status, topic_status};
 
 #[cfg(test)]
 mod deletion_test;

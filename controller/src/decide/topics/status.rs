@@ -1,7 +1,7 @@
 //! [`topic_status`] builds a topic's status for API responses, including the reason for each
 //! partition's last change.
 
-use trimaran_api::controller::{PartitionStatus, TopicStatus};
+use trimaran_api::controller::{PartitionCounts, PartitionStatus, TopicStatus};
 use trimaran_metadata::{MetadataImage, PartitionState, TopicImage};
 use trimaran_types::PartitionIndex;
 
@@ -13,6 +13,21 @@ pub(crate) fn topic_status(view: &MetadataImage, topic: &TopicImage) -> TopicSta
         topic,
         partitions.map(|(index, state)| partition_status(index, state)),
     )
+}
+
+/// Returns the topic's status with the numbers of its partitions instead of their states.
+pub(crate) fn counted_topic_status(view: &MetadataImage, topic: &TopicImage) -> TopicStatus {
+    let mut counts = PartitionCounts::default();
+    for (_, state) in topic.partitions() {
+        counts.partitions += 1;
+        counts.replicas = counts.replicas.max(state.replicas.len());
+        counts.leaderless += usize::from(state.leader.is_none());
+        counts.under_replicated += usize::from(state.is_under_replicated());
+    }
+    TopicStatus {
+        counts: Some(counts),
+        ..status(view, topic, std::iter::empty())
+    }
 }
 
 /// Returns the topic's status with only `partition`, or with no partitions if it does not exist.
@@ -39,6 +54,7 @@ fn status(
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .collect(),
         partitions: partitions.collect(),
+        counts: None,
     }
 }
 

@@ -66,6 +66,6 @@ pub use snapshot_stream::{
 };
 pub use topics::{
     AddPartitionsRequest, AlterTopicConfigsRequest, ConfigEntry, CreateTopicRequest,
-    CreateTopicResponse, DeletedLogs, DeletedTopicStatus, DeletedTopics, PartitionStatus,
-    RestoredTopic, TopicStatus, TopicsResponse, UndeleteTopicRequest,
+    CreateTopicResponse, DeletedLogs, DeletedTopicStatus, DeletedTopics, PartitionCounts,
+    PartitionStatus, RestoredTopic, TopicStatus, TopicsResponse, UndeleteTopicRequest,
 };

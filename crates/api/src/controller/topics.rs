@@ -93,6 +93,22 @@ pub struct TopicStatus {
     pub configs: BTreeMap<String, String>,
     /// The partitions, ordered by index.
     pub partitions: Vec<PartitionStatus>,
+    /// Replaces the partitions in the response to `GET /v1/topics?partitions=false`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<PartitionCounts>,
+}
+
+/// The numbers of a topic's partitions.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PartitionCounts {
+    /// All partitions.
+    pub partitions: usize,
+    /// The largest number of replicas of a partition.
+    pub replicas: usize,
+    /// The partitions without a leader.
+    pub leaderless: usize,
+    /// The partitions with a replica outside the ISR, other than one that is being added.
+    pub under_replicated: usize,
 }
 
 /// The response to `GET /v1/topics`.

@@ -5,6 +5,7 @@
 //! clone. Each part of the image has its own module, which keeps its maps private and consistent
 //! with each other.
 
+mod broker_index;
 mod brokers;
 mod configs;
 mod deleted_topics;
@@ -32,6 +33,7 @@ use trimaran_types::{
 
 use crate::metadata_version::MetadataVersion;
 
+pub use broker_index::ReplicaCounts;
 pub use brokers::{BrokerRegistration, BrokersImage, RegistrationLastChange};
 pub(crate) use configs::ConfigResource;
 pub use configs::{ConfigsImage, MIN_INSYNC_REPLICAS_DEFAULT};
@@ -122,6 +124,40 @@ impl MetadataImage {
     pub fn has_blank_users(&self) -> bool {
         let mut credentials = self.users.iter().flat_map(|(_, all)| all.values());
         credentials.any(|credential| credential.is_blank())
+    }
+
+    /// Returns a value that serialises to the same subtree at `path` as the image, such as `topics/orders`, but
+    /// lacks the large parts outside it. Unless it `includes_partitions`, all live topics appear to have none.
+    pub fn excerpt(&self, path: &str, includes_partitions: bool) -> impl Serialize + use<> {
+        let mut names = path.split('/').filter(|name| !name.is_empty());
+        let part = names.next();
+        let omits = |name: &str| part.is_some_and(|part| part != name);
+        let mut excerpt = self.clone();
+        if omits("schemas") {
+            excerpt.schemas = SchemasImage::default();
+        }
+        if omits("deleted_topics") {
+            excerpt.deleted_topics = DeletedTopicsImage::default();
+        }
+        let topics: Vec<&TopicImage> = match names.next() {
+            _ if omits("topics") => Vec::new(),
+            Some(name) => Vec::from_iter(
+                TopicName::new(name)
+                    .ok()
+                    .and_then(|name| self.topics.by_name(&name)),
+            ),
+            None if includes_partitions => return excerpt,
+            None => self.topics.iter().collect(),
+        };
+        excerpt.topics = TopicsImage::default();
+        for topic in topics {
+            let mut topic = topic.clone();
+            if !includes_partitions {
+                topic.clear_partitions();
+            }
+            excerpt.topics.insert(topic);
+        }
+        excerpt
     }
 
     /// Returns the state of a partition.

@@ -1,12 +1,11 @@
-//! [`PartitionRef`], and queries over all partitions of an image.
+//! [`PartitionRef`], and queries over the partitions of an image.
 //!
-//! Each query visits every partition at about 20 ns each, which takes milliseconds for 100,000
-//! partitions. The queries run when a broker joins or leaves and for admin requests, never on the
-//! data path.
+//! A query for one broker visits only its replicas. The others visit every partition, which takes
+//! milliseconds for 100,000, so they never run on the data path.
 
-use trimaran_types::{BrokerId, PartitionIndex, TopicIdPartition};
+use trimaran_types::{BrokerId, DirectoryId, PartitionIndex, TopicIdPartition};
 
-use super::{MetadataImage, PartitionState, TopicImage};
+use super::{MetadataImage, PartitionState, ReplicaCounts, TopicImage};
 
 /// A reference to a partition and its topic in an image.
 #[derive(Debug, Clone, Copy)]
@@ -54,24 +53,47 @@ impl MetadataImage {
         })
     }
 
-    /// Iterates over the partitions that have a replica on `broker`. O(partitions).
+    /// Iterates over the partitions that have a replica on `broker`, in the same order. O(its replicas).
     pub fn partitions_hosted_on(&self, broker: BrokerId) -> impl Iterator<Item = PartitionRef<'_>> {
-        self.partitions()
-            .filter(move |partition| partition.state.replicas.contains(&broker))
+        let mut previous: Option<&TopicImage> = None;
+        self.topics
+            .by_broker()
+            .partitions(broker)
+            .filter_map(move |id| {
+                let same_topic = previous.filter(|topic| topic.topic_id == id.topic_id);
+                let topic = same_topic.or_else(|| self.topics.get(id.topic_id))?;
+                previous = Some(topic);
+                Some(PartitionRef {
+                    topic,
+                    partition: id.partition,
+                    state: topic.partition(id.partition)?,
+                })
+            })
     }
 
-    /// Iterates over the partitions that `broker` leads. O(partitions).
+    /// Returns how many partitions `broker` hosts, leads, and is in sync for.
+    pub fn replica_counts(&self, broker: BrokerId) -> ReplicaCounts {
+        self.topics.by_broker().counts(broker)
+    }
+
+    /// Returns the number of replicas of `broker` that are recorded in `directory`.
+    pub fn replicas_in_directory(&self, broker: BrokerId, directory: DirectoryId) -> usize {
+        self.topics.by_broker().replicas_in(broker, directory)
+    }
+
+    /// Iterates over the partitions that `broker` leads. O(its replicas).
     pub fn partitions_led_by(&self, broker: BrokerId) -> impl Iterator<Item = PartitionRef<'_>> {
-        self.partitions()
+        self.partitions_hosted_on(broker)
             .filter(move |partition| partition.state.leader == Some(broker))
+            .take(self.replica_counts(broker).leaders)
     }
 
-    /// Iterates over the partitions whose ISR contains `broker`. O(partitions).
+    /// Iterates over the partitions whose ISR contains `broker`. O(its replicas).
     pub fn partitions_in_sync_on(
         &self,
         broker: BrokerId,
     ) -> impl Iterator<Item = PartitionRef<'_>> {
-        self.partitions()
+        self.partitions_hosted_on(broker)
             .filter(move |partition| partition.state.isr.contains(&broker))
     }
 

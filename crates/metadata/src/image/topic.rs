@@ -121,6 +121,10 @@ impl TopicImage {
         self.deferred_markers.clear();
     }
 
+    pub(super) fn clear_partitions(&mut self) {
+        self.partitions.clear();
+    }
+
     pub(crate) const fn map(&self) -> &OrdMap<PartitionIndex, Arc<PartitionState>> {
         &self.partitions
     }

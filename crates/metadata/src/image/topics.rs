@@ -1,4 +1,4 @@
-//! [`TopicsImage`]: the topics, indexed by id and by name.
+//! [`TopicsImage`]: the topics, indexed by id, by name and by broker.
 //!
 //! Invariants: names and ids map one to one, and no two names are equal once `.` is replaced by `_`
 //! (Kafka's rule, which keeps metric names distinct).
@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::ser::{Serialize, SerializeMap, Serializer};
-use trimaran_types::{TopicId, TopicName};
+use trimaran_types::{TopicId, TopicIdPartition, TopicName};
 
-use super::TopicImage;
+use super::broker_index::BrokerIndex;
+use super::{PartitionState, TopicImage};
 
 /// The topics, by id and by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,6 +19,7 @@ pub struct TopicsImage {
     by_name: OrdMap<TopicName, TopicId>,
     /// Contains only names with a `.` or a `_`, because other names cannot collide.
     by_collision_key: OrdMap<String, TopicName>,
+    by_broker: BrokerIndex,
 }
 
 /// Returns the key under which `name` could collide with another name, or `None` if it cannot
@@ -32,6 +34,11 @@ impl TopicsImage {
     /// Returns the topic with this id.
     pub fn get(&self, id: TopicId) -> Option<&TopicImage> {
         self.by_id.get(&id).map(Arc::as_ref)
+    }
+
+    /// Returns the topic with this id. Images share it until the topic or one of its partitions changes.
+    pub fn get_shared(&self, id: TopicId) -> Option<&Arc<TopicImage>> {
+        self.by_id.get(&id)
     }
 
     /// Returns the topic with this name.
@@ -65,6 +72,10 @@ impl TopicsImage {
         self.by_id.is_empty()
     }
 
+    pub(super) const fn by_broker(&self) -> &BrokerIndex {
+        &self.by_broker
+    }
+
     pub(crate) const fn map(&self) -> &OrdMap<TopicId, Arc<TopicImage>> {
         &self.by_id
     }
@@ -78,6 +89,9 @@ impl TopicsImage {
         if let Some(key) = collision_key(&topic.name) {
             self.by_collision_key.insert(key, topic.name.clone());
         }
+        for (id, state) in partitions_with_ids(&topic) {
+            self.by_broker.update(id, None, Some(state));
+        }
         self.by_name.insert(topic.name.clone(), topic.topic_id);
         self.by_id.insert(topic.topic_id, Arc::new(topic));
     }
@@ -85,15 +99,47 @@ impl TopicsImage {
     pub(crate) fn remove(&mut self, id: TopicId) -> Option<Arc<TopicImage>> {
         let topic = self.by_id.remove(&id)?;
         self.by_name.remove(&topic.name);
+        for (id, state) in partitions_with_ids(&topic) {
+            self.by_broker.update(id, Some(state), None);
+        }
         if let Some(key) = collision_key(&topic.name) {
             self.by_collision_key.remove(&key);
         }
         Some(topic)
     }
 
+    /// Creates or replaces a partition. Returns `None` if its topic does not exist.
+    pub(crate) fn set_partition(
+        &mut self,
+        id: TopicIdPartition,
+        state: PartitionState,
+    ) -> Option<()> {
+        let topic = Arc::make_mut(self.by_id.get_mut(&id.topic_id)?);
+        self.by_broker
+            .update(id, topic.partition(id.partition), Some(&state));
+        topic.set_partition(id.partition, state);
+        Some(())
+    }
+
+    /// Returns a topic for a change that leaves its replicas, directories, leaders and ISRs as they are.
     pub(crate) fn get_mut(&mut self, id: TopicId) -> Option<&mut TopicImage> {
         self.by_id.get_mut(&id).map(Arc::make_mut)
     }
+}
+
+fn partitions_with_ids(
+    topic: &TopicImage,
+) -> impl Iterator<Item = (TopicIdPartition, &PartitionState)> {
+    let topic_id = topic.topic_id;
+    topic.partitions().map(move |(partition, state)| {
+        (
+            TopicIdPartition {
+                topic_id,
+                partition,
+            },
+            state,
+        )
+    })
 }
 
 /// Serialises as a map keyed by topic name. Each value contains the topic id.

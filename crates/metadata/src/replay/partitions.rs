@@ -1,6 +1,6 @@
 //! Replays the records that create and change partitions, and derives their epochs.
 
-use trimaran_types::{LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId};
+use trimaran_types::{LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId, TopicIdPartition};
 
 use super::{InvalidRecord, replica_history};
 use crate::image::{MetadataImage, PartitionLastChange, PartitionState, TopicImage};
@@ -145,10 +145,10 @@ fn store(
     {
         return Err(InvalidRecord::UnknownBroker { broker });
     }
-    image
-        .topics
-        .get_mut(topic_id)
-        .ok_or(InvalidRecord::UnknownTopic { topic_id })?
-        .set_partition(partition, state);
-    Ok(())
+    let id = TopicIdPartition {
+        topic_id,
+        partition,
+    };
+    let stored = image.topics.set_partition(id, state);
+    stored.ok_or(InvalidRecord::UnknownTopic { topic_id })
 }

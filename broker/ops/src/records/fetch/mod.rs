@@ -196,7 +196,7 @@ impl RecordOps {
     /// records as the request allows. Each partition succeeds or fails by itself.
     ///
     /// A consumer needs Read on each topic, and a follower ClusterAction on the cluster. A fetch
-    /// checks this for the partitions that it reads, which are all of its session after a metadata change.
+    /// checks this for the partitions that it reads, which are all of its session after a change of the ACLs.
     ///
     /// # Errors
     /// Fails if the request cannot continue the session that it names.
@@ -263,7 +263,7 @@ impl RecordOps {
             allowance.spend_bytes(bytes);
         }
         if let Some(session) = &mut session {
-            session.watch_idle(self, &topics, fetch.isolation);
+            session.watch_idle(self, &topics, &fetch);
             session.retain_changed(&mut topics);
         }
         let session_id = session.as_ref().map(FetchSession::id);

@@ -89,6 +89,31 @@ pub(super) fn redirect_all(
     }
 }
 
+/// Returns whether [`redirect_all`] may mark the partition later although the metadata stays the same.
+pub(super) fn may_redirect(ops: &RecordOps, id: TopicIdPartition, fetch: &Fetch) -> bool {
+    let Some(client_rack) = fetch.client_rack.as_deref() else {
+        return false;
+    };
+    let image = ops.metadata.image();
+    let local_id = ops.metadata.broker_id();
+    let Some(state) = image
+        .partition(id)
+        .filter(|state| state.leader == Some(local_id))
+    else {
+        return true;
+    };
+    let is_near = |broker: BrokerId| {
+        let rack = image
+            .brokers
+            .get(broker)
+            .and_then(|broker| broker.rack.as_deref());
+        rack == Some(client_rack)
+    };
+    ops.replica_selector != ReplicaSelector::Leader
+        && !is_near(local_id)
+        && state.replicas.iter().copied().any(is_near)
+}
+
 /// The inputs that are the same for all partitions of a fetch.
 struct Selection<'a> {
     ops: &'a RecordOps,

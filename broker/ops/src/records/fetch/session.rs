@@ -5,7 +5,8 @@
 //! its session creates a new one.
 //!
 //! A partition in which the client has read everything is watched instead of being read for each
-//! request, so the cost of a fetch does not grow with the number of idle partitions.
+//! request, so the cost of a fetch does not grow with the number of idle partitions. A change of the
+//! metadata makes only the partitions of changed topics due, unless it concerns the ACLs.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -15,10 +16,12 @@ use tokio::time::Instant;
 use trimaran_api::limits::Limit;
 use trimaran_api::replica::Isolation;
 use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
-use trimaran_metadata::MetadataImage;
+use trimaran_metadata::{BrokersImage, MetadataImage, TopicImage};
+use trimaran_security::acl::AclSet;
 use trimaran_types::{KafkaError, Offset};
 
 use super::partition_data::FetchedPartition;
+use super::replica_selection::may_redirect;
 use super::watches::{PartitionSet, Watches};
 use super::{ConsumerFetchPosition, Fetch, Fetcher, PartitionFetch, SessionAction};
 use crate::records::RecordOps;
@@ -29,8 +32,8 @@ const PARTITION_BYTES: usize = 640;
 /// The estimated memory per topic, excluding its name. Most of it is the map's minimum allocation.
 const TOPIC_BYTES: usize = 1024;
 
-/// How often all partitions are checked for a consumer that names its rack. No watch reports that
-/// it should move to another replica.
+/// How often the partitions are checked for which a consumer may have to move to another replica. No watch
+/// reports that.
 const RACK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The partitions that a client is fetching and the offsets last reported to it.
@@ -50,16 +53,23 @@ pub struct FetchSession {
     due: PartitionSet,
     pub(super) watches: Watches,
     last_full_read: Option<FullRead>,
+    /// The metadata in which the topics were last compared.
+    image: Weak<MetadataImage>,
+    /// The state of each topic in that metadata. It only serves to compare addresses.
+    topic_states: BTreeMap<TopicRef, Weak<TopicImage>>,
+    /// The idle partitions that another replica may have to serve, because of the consumer's rack.
+    redirectable: PartitionSet,
+    last_rack_check: Instant,
 }
 
 /// The conditions under which all partitions were last read. An idle partition's result depends on
-/// these and on its replica.
+/// these, on its topic and on its replica.
 #[derive(Debug)]
 struct FullRead {
-    at: Instant,
-    /// The metadata, which includes the ACLs.
-    image: Weak<MetadataImage>,
+    acls: AclSet,
     request: (Fetcher, bool, Isolation),
+    /// The consumer's rack, and the brokers whose racks it was compared with.
+    racks: Option<(String, BrokersImage)>,
 }
 
 #[derive(Debug)]
@@ -91,8 +101,12 @@ impl FetchSession {
             SessionAction::Create => {
                 *current = None;
                 let mut session = Self::new(uses_topic_ids, budget.share());
+                if !session.apply_changes(fetch) {
+                    return Ok(None);
+                }
                 session.read_all_if_needed(fetch, image);
-                Ok(session.apply_changes(fetch).then_some(session))
+                session.mark_changed_topics_as_due(image);
+                Ok(Some(session))
             }
             SessionAction::Continue { id, epoch } => {
                 match current.as_ref().filter(|session| session.id == id) {
@@ -113,6 +127,7 @@ impl FetchSession {
                     return Ok(None);
                 }
                 session.read_all_if_needed(fetch, image);
+                session.mark_changed_topics_as_due(image);
                 session.mark_changed_as_due();
                 fetch.topics = session.due_in_round_robin_order();
                 Ok(Some(session))
@@ -131,16 +146,22 @@ impl FetchSession {
             due: PartitionSet::default(),
             watches: Watches::default(),
             last_full_read: None,
+            image: Weak::new(),
+            topic_states: BTreeMap::new(),
+            redirectable: PartitionSet::default(),
+            last_rack_check: Instant::now(),
         }
     }
 
     /// Makes all partitions due if the watches do not cover what may have changed.
-    fn read_all_if_needed(&mut self, fetch: &Fetch, image: &Arc<MetadataImage>) {
+    fn read_all_if_needed(&mut self, fetch: &Fetch, image: &MetadataImage) {
         let request = (fetch.fetcher, fetch.accepts_followers, fetch.isolation);
+        let racks = fetch
+            .client_rack
+            .clone()
+            .map(|rack| (rack, image.brokers.clone()));
         let is_covered = self.last_full_read.as_ref().is_some_and(|last| {
-            last.image.as_ptr() == Arc::as_ptr(image)
-                && last.request == request
-                && (fetch.client_rack.is_none() || last.at.elapsed() < RACK_CHECK_INTERVAL)
+            last.acls.is_same(&image.acls) && last.request == request && last.racks == racks
         });
         // The watch of a forgotten partition stays until the partition changes, so limit their number.
         let partitions: usize = self.topics.values().map(BTreeMap::len).sum();
@@ -154,10 +175,36 @@ impl FetchSession {
             }
         }
         self.last_full_read = Some(FullRead {
-            at: Instant::now(),
-            image: Arc::downgrade(image),
+            acls: image.acls.clone(),
             request,
+            racks,
         });
+    }
+
+    /// Makes the partitions of the topics due that were created, deleted or changed since the last call.
+    fn mark_changed_topics_as_due(&mut self, image: &Arc<MetadataImage>) {
+        if self.image.as_ptr() == Arc::as_ptr(image) {
+            return;
+        }
+        self.image = Arc::downgrade(image);
+        self.topic_states
+            .retain(|topic, _| self.topics.contains_key(topic));
+        for (topic, cached_partitions) in &self.topics {
+            let found = topic.find(image).ok();
+            let shared = found.and_then(|found| image.topics.get_shared(found.topic_id));
+            let state = shared.map(Arc::downgrade).unwrap_or_default();
+            if self
+                .topic_states
+                .get(topic)
+                .is_some_and(|known| known.ptr_eq(&state))
+            {
+                continue;
+            }
+            self.topic_states.insert(topic.clone(), state);
+            for partition in cached_partitions.keys() {
+                self.due.insert(topic, *partition);
+            }
+        }
     }
 
     pub(super) const fn id(&self) -> i32 {
@@ -213,6 +260,10 @@ impl FetchSession {
 
     fn mark_changed_as_due(&mut self) {
         let mut changed = PartitionSet::default();
+        if self.last_rack_check.elapsed() >= RACK_CHECK_INTERVAL {
+            self.last_rack_check = Instant::now();
+            changed = std::mem::take(&mut self.redirectable);
+        }
         self.watches.take_changed(&mut changed);
         for (topic, positions) in self.positions(&changed, |_, _| true) {
             for position in positions {
@@ -254,13 +305,17 @@ impl FetchSession {
         &mut self,
         ops: &RecordOps,
         topics: &[(TopicRef, Vec<PartitionFetch>)],
-        isolation: Isolation,
+        fetch: &Fetch,
     ) {
         for (topic, partitions) in topics {
             for partition in partitions {
-                if partition.is_caught_up(isolation) {
+                if partition.is_caught_up(fetch.isolation) {
                     self.due.remove(topic, partition.position.partition);
                     self.watches.watch(ops, topic, partition);
+                    if partition.id.is_ok_and(|id| may_redirect(ops, id, fetch)) {
+                        self.redirectable
+                            .insert(topic, partition.position.partition);
+                    }
                 } else {
                     self.due.insert(topic, partition.position.partition);
                 }

@@ -97,10 +97,7 @@ fn of_disks(replicas: &Replicas) -> impl Iterator<Item = Problem> {
         replicas.dirs().get(id).filter(|dir| !dir.has_failed())?;
         let problem = Problem::of_disk("the log directory", &status, bypassed.contains_key(&id))?;
         let image = context.current_image();
-        let partitions = image
-            .partitions_hosted_on(context.broker_id)
-            .filter(|partition| partition.state.directory_of(context.broker_id) == Some(id))
-            .count();
+        let partitions = image.replicas_in_directory(context.broker_id, id);
         Some(Problem {
             partitions,
             ..problem

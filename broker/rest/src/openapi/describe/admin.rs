@@ -77,6 +77,11 @@ fn view_operations() -> Vec<Operation> {
             paths::TOPICS,
             "The topics, with the state of each partition",
         )
+        .query(
+            "partitions",
+            json!({ "type": "boolean" }),
+            "With `false`, each topic has `counts` and no partitions.",
+        )
         .response::<TopicsResponse>(200),
         get(paths::TOPIC, "A topic, with the state of each partition").response::<TopicStatus>(200),
     ]
@@ -87,6 +92,7 @@ fn view_operations() -> Vec<Operation> {
 
 /// Describes the routes that read the metadata log and the metadata image.
 fn metadata_operations() -> Vec<Operation> {
+    const WITHOUT_PARTITIONS: &str = "With `false`, the partitions of the topics are omitted.";
     let get = |path, summary| Operation::new(&VIEWS, Method::GET, path, summary);
     vec![
         get(
@@ -120,8 +126,20 @@ fn metadata_operations() -> Vec<Operation> {
         )
         .response::<Value>(200)
         .errors(&[404]),
-        get(paths::METADATA_TREE, "All metadata, as a tree").response::<Value>(200),
-        get(paths::METADATA_GET, "A subtree of the metadata").response::<Value>(200),
+        get(paths::METADATA_TREE, "All metadata, as a tree")
+            .query(
+                "partitions",
+                json!({ "type": "boolean" }),
+                WITHOUT_PARTITIONS,
+            )
+            .response::<Value>(200),
+        get(paths::METADATA_GET, "A subtree of the metadata")
+            .query(
+                "partitions",
+                json!({ "type": "boolean" }),
+                WITHOUT_PARTITIONS,
+            )
+            .response::<Value>(200),
     ]
 }
 
