@@ -6,6 +6,7 @@ use clap::{Parser, Subcommand};
 
 use crate::acl::AclArguments;
 use crate::backup::{BackupCommand, RestoreArguments};
+use crate::bench::BenchArguments;
 use crate::broker::BrokerCommand;
 use crate::certs::CertsArguments;
 use crate::clients::ClientsArguments;
@@ -109,6 +110,8 @@ pub(crate) enum Command {
     LogLevel(LogLevelArguments),
     /// Write the health, metadata, settings, metrics and logs of all nodes into one archive.
     SupportBundle(SupportBundleArguments),
+    /// Measure the throughput and the latency of writes over the Kafka protocol and HTTP.
+    Bench(BenchArguments),
     /// Create, list, describe, change, delete and restore topics.
     #[command(subcommand)]
     Topic(TopicCommand),
@@ -201,6 +204,9 @@ mod tests {
     fn usage_errors_exit_with_code_2() {
         for line in [
             vec!["trimaran", "quorums"],
+            vec!["trimaran", "bench", "--rate", "0"],
+            vec!["trimaran", "bench", "--record-size", "1"],
+            vec!["trimaran", "bench", "--duration", "10"],
             vec!["trimaran", "quorum", "add", "4"],
             vec!["trimaran", "topic", "create", "a/b"],
             vec!["trimaran", "topic", "create", "t", "--config", "no-equals"],

@@ -22,6 +22,7 @@ const TASKS: [(&str, &[&str]); 7] = [
             "log",
             "log-level",
             "support-bundle",
+            "bench",
         ],
     ),
     (

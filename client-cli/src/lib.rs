@@ -9,6 +9,7 @@
 mod acl;
 mod arguments;
 mod backup;
+mod bench;
 mod broker;
 mod certs;
 mod clients;
@@ -91,9 +92,13 @@ pub fn main() -> ExitCode {
 }
 
 /// Runs a command on a single thread, because nodes started by `dev` exit when the thread that
-/// spawned them exits.
+/// spawned them exits. Only a benchmark needs more than one core.
 fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Result {
-    let runtime = tokio::runtime::Builder::new_current_thread()
+    let mut builder = match command {
+        Command::Bench(_) => tokio::runtime::Builder::new_multi_thread(),
+        _ => tokio::runtime::Builder::new_current_thread(),
+    };
+    let runtime = builder
         .enable_all()
         .build()
         .map_err(|error| Failure::failed(format!("cannot start: {error}")))?;
@@ -117,6 +122,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::SupportBundle(bundle) => {
                 Box::pin(bundle.run(&options.connect()?, printer)).await
             }
+            Command::Bench(bench) => Box::pin(bench.run(&options.connect()?, printer)).await,
             Command::Whoami => whoami::run(&options.connect()?, printer).await,
             Command::Clients(clients) => clients.run(&options.connect()?, printer).await,
             Command::Quorum(quorum) => quorum.run(&options.connect()?, printer).await,

@@ -54,6 +54,11 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::Only(&["parking_lot", "schemars", "serde", "tokio"]),
     },
     Rule {
+        name: "load",
+        internal: &[],
+        external: ExternalCrates::Only(&["hdrhistogram", "rand", "tokio"]),
+    },
+    Rule {
         name: "platform",
         internal: &[],
         external: ExternalCrates::Only(&["rustix"]),
@@ -465,6 +470,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "cli",
         internal: &[
+            "load",
             "platform",
             "types",
             "security",
@@ -519,6 +525,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "tests",
         internal: &[
+            "load",
             "test-support",
             "kafka-wire",
             "kafka-client",

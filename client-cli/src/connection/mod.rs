@@ -277,7 +277,8 @@ impl Connection {
         Ok(response.json().map_err(RequestError::from)?)
     }
 
-    async fn send_with_retries(
+    /// Sends a request that may take effect more than once, and retries it like a read.
+    pub(crate) async fn send_with_retries(
         &self,
         request: BuildRequest<'_>,
     ) -> Result<BufferedResponse, RequestError> {

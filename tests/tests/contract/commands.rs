@@ -36,6 +36,8 @@ const LINES: &[&str] = &[
     "trimaran token list",
     "trimaran token ls",
     "trimaran token revoke 0123456789abcdef0123456789abcdef",
+    "trimaran bench --protocol kafka,http --rate 5 --batch 2 --record-size 1KiB --concurrency 3 --acks -1",
+    "trimaran bench --duration 1m --warm-up 0s -p 6 -r 3 -c a=b --bootstrap-server HOST:1 --command-config FILE",
     "trimaran broker list",
     "trimaran broker ls",
     "trimaran broker can-stop 1 2 --controller 3 --wait --timeout 5m",

@@ -4,6 +4,7 @@
 mod active_controller_killed;
 mod administration;
 mod backup_commands;
+mod bench_command;
 mod broker_disk_wiped;
 mod brokers_added_and_removed;
 mod browser_requests;

@@ -29,7 +29,7 @@ pub(super) async fn write(
     for (index, server) in (0..ROW.connections).zip(servers.iter().cycle()) {
         let partition = index % partitions.max(1);
         let path = format!("/topics/{topic}/partitions/{partition}");
-        let (server, bytes): (_, Arc<[u8]>) = (server.clone(), request(ROW, &path, index).into());
+        let (server, bytes): (_, Arc<[u8]>) = (server.clone(), request(ROW, &path).into());
         writers.spawn(async move {
             let mut connection = Connection::open(&server).await?;
             for _ in 0..requests {

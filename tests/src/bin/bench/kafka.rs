@@ -9,23 +9,22 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use hdrhistogram::Histogram;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{FetchRequest, ProduceRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use trimaran_load::{Load, Measurement, Progress, Sender};
 use trimaran_records::{BatchBuilder, TimestampType};
 use trimaran_tests::client::KafkaConnection;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, Storage};
 use trimaran_types::Timestamp;
 
 use super::options::Options;
-use super::produce::histogram;
 use super::report::Report;
 use super::resources::cpu_seconds;
-use super::statistics::{median, ms};
+use super::statistics::median;
 
 const PART: &str = "kafka";
 pub(super) const TOPIC: &str = "batches";
@@ -84,19 +83,18 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
 /// Statistics of producing to a new topic.
 pub(super) struct WriteStats {
     batch: Bytes,
-    latencies: Histogram<u64>,
-    elapsed: Duration,
+    measured: Measurement,
     /// Total CPU time of all nodes, in seconds.
     cpu: f64,
 }
 
 impl WriteStats {
     fn bytes(&self) -> f64 {
-        size(self.latencies.len() * self.batch.len() as u64)
+        size(self.measured.requests() * self.batch.len() as u64)
     }
 
     pub(super) fn mb_per_second(&self) -> f64 {
-        self.bytes() / 1e6 / self.elapsed.as_secs_f64()
+        self.bytes() / 1e6 / self.measured.elapsed.as_secs_f64()
     }
 
     pub(super) fn cpu_seconds_per_gb(&self) -> f64 {
@@ -122,13 +120,12 @@ pub(super) async fn write(
         .await?;
     let (servers, batch) = (cluster.bootstrap_servers(), batch(RECORDS)?);
     load(&servers, &batch, options.warm_up()).await?;
-    let (began, before) = (Instant::now(), cpu_seconds(cluster)?);
-    let latencies = load(&servers, &batch, options.row_duration()).await?;
-    let (elapsed, cpu) = (began.elapsed(), cpu_seconds(cluster)? - before);
+    let before = cpu_seconds(cluster)?;
+    let measured = load(&servers, &batch, options.row_duration()).await?;
+    let cpu = cpu_seconds(cluster)? - before;
     Ok(WriteStats {
         batch,
-        latencies,
-        elapsed,
+        measured,
         cpu,
     })
 }
@@ -147,7 +144,7 @@ async fn run_round(
     rounds: &mut Rounds,
 ) -> Result<()> {
     let written = write(options, cluster, flush_messages).await?;
-    let (bytes, count) = (written.bytes(), written.latencies.len());
+    let (bytes, count) = (written.bytes(), written.measured.requests());
     let servers = cluster.bootstrap_servers();
     let (began, read) = (Instant::now(), read_all(&servers).await?);
     let read = size(read) / began.elapsed().as_secs_f64();
@@ -159,13 +156,11 @@ async fn run_round(
         tokio::task::spawn_blocking(move || plain(&folder, &batch, count, is_synced)).await??
     };
     std::fs::remove_dir_all(&folder)?;
-    let latencies = &written.latencies;
-    let quantile = |quantile| ms(Duration::from_micros(latencies.value_at_quantile(quantile)));
     rounds.written.push(written.mb_per_second());
-    let share = 100.0 * plain.write.as_secs_f64() / written.elapsed.as_secs_f64();
+    let share = 100.0 * plain.write.as_secs_f64() / written.measured.elapsed.as_secs_f64();
     rounds.of_plain_writes.push(share);
-    rounds.p50.push(quantile(0.5));
-    rounds.p99.push(quantile(0.99));
+    rounds.p50.push(written.measured.latency_ms(0.5));
+    rounds.p99.push(written.measured.latency_ms(0.99));
     rounds.cpu.push(written.cpu_seconds_per_gb());
     rounds.read.push(read / 1e6);
     let share = 100.0 * read * plain.read.as_secs_f64() / bytes;
@@ -243,29 +238,35 @@ pub(super) async fn fetch(leader: &mut KafkaConnection, request: &FetchRequest) 
     Ok(found.records.unwrap_or_default())
 }
 
-/// Produces to all partitions for `length`, and returns the request latencies in microseconds.
-async fn load(servers: &str, batch: &Bytes, length: Duration) -> Result<Histogram<u64>> {
-    let mut callers = JoinSet::new();
-    let end = Instant::now() + length;
+/// Produces to all partitions for `duration`.
+async fn load(servers: &str, batch: &Bytes, duration: Duration) -> Result<Measurement> {
+    let mut senders = Vec::new();
     for number in (0..PARTITIONS * IN_FLIGHT).map(|number| number % PARTITIONS) {
         let number = i32::try_from(number)?;
-        let (_, mut leader) = KafkaConnection::to_leader(servers, TOPIC, number).await?;
+        let (_, leader) = KafkaConnection::to_leader(servers, TOPIC, number).await?;
         let request = produce_request(TOPIC, number, batch);
-        callers.spawn(async move {
-            let mut latencies = histogram()?;
-            while Instant::now() < end {
-                let sent = Instant::now();
-                produce(&mut leader, &request).await?;
-                latencies.saturating_record(u64::try_from(sent.elapsed().as_micros())?);
-            }
-            anyhow::Ok(latencies)
-        });
+        senders.push(KafkaSender { leader, request });
     }
-    let mut latencies = histogram()?;
-    while let Some(ended) = callers.join_next().await {
-        latencies.add(ended.context("a caller panicked")??)?;
+    let load = Load {
+        warm_up: Duration::ZERO,
+        duration,
+        requests_per_second: None,
+    };
+    load.run(senders, &Progress::default()).await
+}
+
+/// Repeats one request.
+struct KafkaSender {
+    leader: KafkaConnection,
+    request: ProduceRequest,
+}
+
+impl Sender for KafkaSender {
+    type Error = anyhow::Error;
+
+    async fn send(&mut self) -> Result<()> {
+        produce(&mut self.leader, &self.request).await
     }
-    Ok(latencies)
 }
 
 /// Fetches all partitions concurrently from start to end, and returns the bytes fetched.

@@ -11,10 +11,12 @@ mod connection;
 mod controller_failover;
 mod controller_memory;
 mod failover;
+mod fake_broker;
 mod fan_out;
 mod file_load;
 
 mod groups;
+mod growth;
 mod idle;
 mod kafka;
 mod machine;
@@ -114,6 +116,9 @@ async fn run(options: &Options) -> Result<()> {
     }
     if options.is_selected(Part::ControllerMemory) {
         controller_memory::measure(options, &mut report).await?;
+    }
+    if options.is_selected(Part::Growth) {
+        growth::measure(options, &mut report).await?;
     }
     report.write(&options.json)?;
     println!("JSON results written to {}", options.json.display());

@@ -55,6 +55,8 @@ pub(crate) enum Part {
     CatchUp,
     /// Controller memory with 100,000 partitions.
     ControllerMemory,
+    /// CPU time of plans, views, joins and fetches, at one size and at ten times that size.
+    Growth,
 }
 
 /// Measures a cluster of six real processes on this machine.
@@ -114,6 +116,11 @@ impl Options {
     /// Returns whether to run `row`. All rows run unless `--row` is given.
     pub(crate) fn is_row_selected(&self, row: Row) -> bool {
         self.row.is_none_or(|selected| selected == row)
+    }
+
+    /// Factor of the sizes in the growth part.
+    pub(crate) const fn growth_scale(&self) -> u32 {
+        if self.quick { 1 } else { 10 }
     }
 
     /// Number of cold starts to measure.

@@ -1,12 +1,10 @@
 //! Closed-loop HTTP produce benchmark: throughput, latency and server CPU cost.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use hdrhistogram::Histogram;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
+use trimaran_load::{Load, Measurement, Progress, Sender, json_records};
 use trimaran_tests::client::{Admin, Rest};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, Storage};
 
@@ -25,13 +23,6 @@ const PARTITIONS: usize = 6;
 
 /// The size of each record's value, in bytes.
 const VALUE_BYTES: usize = 1_024;
-
-/// The results of one round.
-struct Round {
-    requests_per_second: f64,
-    p50_ms: f64,
-    p99_ms: f64,
-}
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let mut spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
@@ -76,11 +67,11 @@ async fn measure_row(
         let address = std::slice::from_ref(&baseline.address);
         let parse_only = run_load(options, address, NO_TOPIC, row).await?;
         let (round, cpu) = cluster_round(options, cluster, row, number).await?;
-        let bytes_per_second = round.requests_per_second * value_bytes(row);
-        rates.push(round.requests_per_second);
-        ratios.push(round.requests_per_second / parse_only.requests_per_second);
-        p50s.push(round.p50_ms);
-        p99s.push(round.p99_ms);
+        let bytes_per_second = round.requests_per_second() * value_bytes(row);
+        rates.push(round.requests_per_second());
+        ratios.push(round.requests_per_second() / parse_only.requests_per_second());
+        p50s.push(round.latency_ms(0.5));
+        p99s.push(round.latency_ms(0.99));
         costs.push(cpu / bytes_per_second * 1e9);
     }
     let rate = median(&rates);
@@ -119,7 +110,7 @@ async fn cluster_round(
     cluster: &Cluster,
     row: Row,
     number: usize,
-) -> Result<(Round, f64)> {
+) -> Result<(Measurement, f64)> {
     let Row {
         records,
         acks,
@@ -152,74 +143,51 @@ fn value_bytes(row: Row) -> f64 {
 }
 
 /// Runs all connections of a row, spread over `servers` and partitions.
-async fn run_load(options: &Options, servers: &[String], topic: &str, row: Row) -> Result<Round> {
+async fn run_load(
+    options: &Options,
+    servers: &[String],
+    topic: &str,
+    row: Row,
+) -> Result<Measurement> {
     let requests: Arc<[Vec<u8>]> = (0..PARTITIONS)
-        .map(|partition| {
-            let path = format!("/topics/{topic}/partitions/{partition}");
-            request(row, &path, partition)
-        })
+        .map(|partition| request(row, &format!("/topics/{topic}/partitions/{partition}")))
         .collect();
-    let start = Instant::now() + options.warm_up();
-    let end = start + options.row_duration();
-    let mut connections = JoinSet::new();
-    for (index, server) in (0..row.connections).zip(servers.iter().cycle()) {
-        connections.spawn(run_connection(
-            server.clone(),
-            requests.clone(),
-            index,
-            start,
-            end,
-        ));
+    let mut senders = Vec::new();
+    for (next, server) in (0..row.connections).zip(servers.iter().cycle()) {
+        senders.push(HttpSender {
+            connection: Connection::open(server).await?,
+            requests: Arc::clone(&requests),
+            next,
+        });
     }
-    let mut latencies = histogram()?;
-    while let Some(result) = connections.join_next().await {
-        latencies.add(result.context("a connection panicked")??)?;
-    }
-    let micros = |quantile| Duration::from_micros(latencies.value_at_quantile(quantile));
-    let requests = u32::try_from(latencies.len()).map_or(f64::MAX, f64::from);
-    Ok(Round {
-        requests_per_second: requests / options.row_duration().as_secs_f64(),
-        p50_ms: super::statistics::ms(micros(0.5)),
-        p99_ms: super::statistics::ms(micros(0.99)),
-    })
+    let load = Load {
+        warm_up: options.warm_up(),
+        duration: options.row_duration(),
+        requests_per_second: None,
+    };
+    load.run(senders, &Progress::default()).await
 }
 
-async fn run_connection(
-    server: String,
+/// Sends encoded requests in turn.
+struct HttpSender {
+    connection: Connection,
     requests: Arc<[Vec<u8>]>,
-    index: usize,
-    start: Instant,
-    end: Instant,
-) -> Result<Histogram<u64>> {
-    let mut connection = Connection::open(&server).await?;
-    let mut latencies = histogram()?;
-    for request in requests.iter().cycle().skip(index) {
-        let sent = Instant::now();
-        if sent >= end {
-            break;
-        }
-        connection.exchange(request).await?;
-        let done = Instant::now();
-        if sent >= start && done <= end {
-            let micros = u64::try_from((done - sent).as_micros()).unwrap_or(u64::MAX);
-            latencies.saturating_record(micros);
-        }
-    }
-    Ok(latencies)
+    next: usize,
 }
 
-/// Returns a histogram of microseconds up to one minute, with three significant digits.
-pub(super) fn histogram() -> Result<Histogram<u64>> {
-    Ok(Histogram::new_with_bounds(1, 60_000_000, 3)?)
+impl Sender for HttpSender {
+    type Error = anyhow::Error;
+
+    async fn send(&mut self) -> Result<()> {
+        self.next = (self.next + 1) % self.requests.len();
+        self.connection.exchange(&self.requests[self.next]).await
+    }
 }
 
 /// Encodes a produce request with `row.records` distinct JSON values of 1 KiB each, half of which
 /// is random.
-pub(super) fn request(row: Row, path: &str, first_number: usize) -> Vec<u8> {
-    let records: Vec<String> = (0..row.records)
-        .map(|number| record(number + first_number))
-        .collect();
-    let body = format!("{{\"records\":[{}]}}", records.join(","));
+pub(super) fn request(row: Row, path: &str) -> Vec<u8> {
+    let body = json_records(row.records, VALUE_BYTES);
     format!(
         "POST {path} HTTP/1.1\r\nhost: bench\r\ncontent-type: \
          application/vnd.kafka.json.v2+json\r\nkafka-acks: {}\r\ncontent-length: {}\r\n\r\n{body}",
@@ -227,14 +195,4 @@ pub(super) fn request(row: Row, path: &str, first_number: usize) -> Vec<u8> {
         body.len()
     )
     .into_bytes()
-}
-
-fn record(number: usize) -> String {
-    let mut noise = String::with_capacity(VALUE_BYTES / 2);
-    while noise.len() < VALUE_BYTES / 2 {
-        noise.push(char::from(rand::random_range(b'a'..=b'z')));
-    }
-    let head = format!("{{\"number\":1{number:07},\"noise\":\"{noise}\",\"text\":\"");
-    let fill = "x".repeat(VALUE_BYTES.saturating_sub(head.len() + 2));
-    format!("{{\"value\":{head}{fill}\"}}}}")
 }

@@ -9,6 +9,7 @@ use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+use trimaran_load::histogram;
 use trimaran_tests::client::{Admin, Rest};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, Storage};
 
@@ -16,7 +17,7 @@ use super::baseline::Baseline;
 use super::connection::Connection;
 use super::failover::{Fault, measure_gaps};
 use super::options::Options;
-use super::produce::{histogram, request};
+use super::produce::request;
 use super::report::Report;
 use super::resources::cpu_seconds;
 use super::row::Row;
@@ -248,7 +249,7 @@ async fn generate_load(servers: &[String], topic: &str, length: Duration) -> Res
     let start = Instant::now();
     let pauses = Arc::new(Mutex::new(Pauses::default()));
     let path = format!("/topics/{topic}");
-    let requests: Arc<[Vec<u8>]> = (0..8).map(|number| request(ROW, &path, number)).collect();
+    let requests: Arc<[Vec<u8>]> = (0..8).map(|_| request(ROW, &path)).collect();
     let mut clients = JoinSet::new();
     for (index, server) in (0..ROW.connections).zip(servers.iter().cycle()) {
         let (server, requests) = (server.clone(), Arc::clone(&requests));
@@ -262,7 +263,7 @@ async fn generate_load(servers: &[String], topic: &str, length: Duration) -> Res
         ));
     }
     let mut stats = LoadStats {
-        latencies: histogram()?,
+        latencies: histogram(),
         failed: 0,
         first_failure: None,
         longest_pause: Pause::default(),
@@ -299,7 +300,7 @@ async fn run_client(
     pauses: Arc<Mutex<Pauses>>,
 ) -> Result<(Histogram<u64>, Failures)> {
     let mut connection = None;
-    let (mut latencies, mut failures) = (histogram()?, Failures::default());
+    let (mut latencies, mut failures) = (histogram(), Failures::default());
     for request in requests.iter().cycle().skip(index) {
         let sent = Instant::now();
         if sent - start >= length {

@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use trimaran_api::rest::queues::{AppliedReceipts, ReceivedRecords};
+use trimaran_load::histogram;
 use trimaran_tests::cluster::Cluster;
 
 use super::Figure;
 use crate::kafka;
 use crate::options::Options;
-use crate::produce::histogram;
 use crate::statistics::{median, ms};
 
 const V2_JSON: &str = "application/vnd.kafka.json.v2+json";
@@ -108,7 +108,7 @@ pub(super) async fn latency(options: &Options, cluster: &Cluster) -> Result<Vec<
     for broker in &brokers {
         workers.push(Worker::connect(cluster, broker, "latency", QUEUED_TOPIC).await?);
     }
-    let (mut queued, mut plain) = (histogram()?, histogram()?);
+    let (mut queued, mut plain) = (histogram(), histogram());
     let pairs = brokers.len() * brokers.len();
     for offset in 0..pairs + options.queue_latency_samples() {
         let producer = &brokers[offset % brokers.len()];

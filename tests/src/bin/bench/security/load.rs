@@ -193,7 +193,7 @@ fn http_request(action: Action, partition: u32) -> Result<String> {
         acks: "all",
         connections: 1,
     };
-    let request = produce::request(row, &format!("/topics/{WRITTEN_TOPIC}"), 0);
+    let request = produce::request(row, &format!("/topics/{WRITTEN_TOPIC}"));
     Ok(String::from_utf8(request)?)
 }
 

@@ -1,0 +1,83 @@
+//! [`HttpSender`]: the requests of a load over HTTP.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use reqwest::Client;
+use reqwest::header::CONTENT_TYPE;
+use trimaran_api::headers::KAFKA_ACKS;
+use trimaran_api::rest::ProduceResponseV2;
+use trimaran_load::{Sender, json_records};
+use trimaran_types::TopicName;
+
+use super::{Acks, PartitionCycle, Workload};
+use crate::connection::{Connection, MUTATION_TIMEOUT, RequestError};
+use crate::failure::{Failure, Result};
+
+const JSON_V2: &str = "application/vnd.kafka.json.v2+json";
+/// How long a request is repeated while its records get retriable errors, as they do during an election.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The v2 error code of a record that may be sent again.
+const RETRIABLE_ERROR: u32 = 50003;
+
+/// Sends the same records again and again to one of the servers, which forwards them to the leaders.
+pub(super) struct HttpSender {
+    connection: Connection,
+    topic: TopicName,
+    partitions: PartitionCycle,
+    acks: Acks,
+    body: Bytes,
+}
+
+/// Returns the senders of `workload`, spread over the servers.
+pub(super) fn senders(
+    connection: &Connection,
+    topic: &TopicName,
+    workload: Workload,
+) -> Vec<HttpSender> {
+    let body = Bytes::from(json_records(workload.batch.into(), workload.record_bytes));
+    let sender = |number: u16| HttpSender {
+        connection: connection.starting_at(number.into()),
+        topic: topic.clone(),
+        partitions: workload.partitions_of(number),
+        acks: workload.acks,
+        body: body.clone(),
+    };
+    (0..workload.concurrency).map(sender).collect()
+}
+
+impl Sender for HttpSender {
+    type Error = Failure;
+
+    async fn send(&mut self) -> Result {
+        let partition = self.partitions.advance();
+        let request = |http: &Client, base: &str| {
+            http.post(format!(
+                "{base}/topics/{}/partitions/{partition}",
+                self.topic
+            ))
+            .header(CONTENT_TYPE, JSON_V2)
+            .header(KAFKA_ACKS, self.acks.name())
+            .timeout(MUTATION_TIMEOUT)
+            .body(self.body.clone())
+        };
+        let deadline = tokio::time::Instant::now() + RETRY_TIMEOUT;
+        loop {
+            let response = self.connection.send_with_retries(&request).await?;
+            let response: ProduceResponseV2 = response.json().map_err(RequestError::from)?;
+            let mut offsets = response.offsets.into_iter();
+            let Some(failed) = offsets.find(|offset| offset.error_code.is_some()) else {
+                return Ok(());
+            };
+            if failed.error_code != Some(RETRIABLE_ERROR) || tokio::time::Instant::now() >= deadline
+            {
+                let cause = failed.error.unwrap_or_default();
+                return Err(Failure::failed(format!(
+                    "a write over HTTP failed: {cause}"
+                )));
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+}
