@@ -13,8 +13,9 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
-use rustls::pki_types::DnsName;
+use rustls::pki_types::{CertificateDer, DnsName};
 
+use crate::foreign_issuer::{verify_issued, with_issuer_name};
 use crate::signing_key::read_signing_key;
 use crate::subject::format_name;
 use crate::validity::to_date_time;
@@ -48,6 +49,8 @@ pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     certificate_pem: String,
     is_root: bool,
+    /// The certificate of a CA that another tool may have created.
+    loaded: Option<CertificateDer<'static>>,
 }
 
 /// Omits the key.
@@ -71,6 +74,7 @@ impl Authority {
             certificate_pem: params.self_signed(&key).map_err(issue_error)?.pem(),
             issuer: Issuer::new(params, key),
             is_root: true,
+            loaded: None,
         })
     }
 
@@ -95,6 +99,7 @@ impl Authority {
             // The text is encoded anew, because it may also hold the key.
             certificate_pem: chain.iter().map(|der| encode_certificate(der)).collect(),
             is_root: certificate.subject() == certificate.issuer(),
+            loaded: Some(der.clone()),
         })
     }
 
@@ -154,6 +159,12 @@ impl Authority {
         let key = generate_key()?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(issue_error)?;
         let mut certificate_pem = certificate.pem();
+        if let Some(authority) = &self.loaded {
+            let name = info::parse(authority)?.subject().as_raw().to_vec();
+            let der = with_issuer_name(certificate.der(), &name, self.issuer.key())?;
+            verify_issued(&der, authority)?;
+            certificate_pem = encode_certificate(&der);
+        }
         if !self.is_root {
             certificate_pem.push_str(&self.certificate_pem);
         }
@@ -201,6 +212,6 @@ fn encode_certificate(der: &[u8]) -> String {
     pem.expect("the label is valid, and the certificate was decoded from PEM")
 }
 
-fn issue_error(cause: impl fmt::Display) -> CertificateError {
+pub(crate) fn issue_error(cause: impl fmt::Display) -> CertificateError {
     CertificateError::Issue(cause.to_string())
 }

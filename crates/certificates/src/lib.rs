@@ -11,6 +11,7 @@
 mod authority;
 mod client_verifier;
 mod error;
+mod foreign_issuer;
 mod info;
 mod jks;
 mod node_name;

@@ -14,6 +14,8 @@ use trimaran_certificates::{
 
 const CERTIFICATE: &str = include_str!("data/sec1.pem");
 const KEY: &str = include_str!("data/sec1.key");
+/// Its subject has two `DC` attributes, and it permits only hosts in example.org.
+const CONSTRAINED_AUTHORITY: &str = include_str!("data/authority-constrained.pem");
 const RSA_AUTHORITY: &str = include_str!("data/authority-pkcs1.pem");
 const P256_AUTHORITY: &str = include_str!("data/authority-sec1-p256.pem");
 const P384_AUTHORITY: &str = include_str!("data/authority-sec1-p384.pem");
@@ -89,8 +91,13 @@ fn loaded_authority_issues_the_requested_names() {
 }
 
 #[test]
-fn authority_with_a_pkcs1_or_sec1_key_issues_certificates_that_verify() {
-    for pem in [RSA_AUTHORITY, P256_AUTHORITY, P384_AUTHORITY] {
+fn authority_of_another_tool_issues_certificates_that_verify() {
+    for pem in [
+        RSA_AUTHORITY,
+        P256_AUTHORITY,
+        P384_AUTHORITY,
+        CONSTRAINED_AUTHORITY,
+    ] {
         let authority = Authority::load(pem, pem).unwrap();
         let hosts = ["broker.example.org".to_owned()];
         let issued = authority.issue_node(&[NodeName::broker(0)], &hosts, valid_for_days(1));
@@ -103,6 +110,16 @@ fn authority_with_a_pkcs1_or_sec1_key_issues_certificates_that_verify() {
             .verify_client_cert(&chain[0], &[], UnixTime::now())
             .unwrap();
     }
+}
+
+#[test]
+fn authority_rejects_a_host_outside_its_name_constraints() {
+    let authority = Authority::load(CONSTRAINED_AUTHORITY, CONSTRAINED_AUTHORITY).unwrap();
+    let hosts = ["broker.example.net".to_owned()];
+    let error = authority
+        .issue_node(&[NodeName::broker(0)], &hosts, valid_for_days(1))
+        .unwrap_err();
+    assert!(error.to_string().contains("permitted subtree"), "{error}");
 }
 
 #[test]
