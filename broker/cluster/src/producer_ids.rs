@@ -19,6 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub struct ProducerIdAllocator {
     /// Locked while a block is requested, so that all waiting callers share that block.
     remaining: tokio::sync::Mutex<Range<u64>>,
+    /// The next block, which lets producers start while the controllers are unavailable.
+    spare: parking_lot::Mutex<Option<Range<u64>>>,
 }
 
 impl Default for ProducerIdAllocator {
@@ -32,6 +34,7 @@ impl ProducerIdAllocator {
     pub fn with_block(block: Range<u64>) -> Self {
         Self {
             remaining: tokio::sync::Mutex::new(block),
+            spare: parking_lot::Mutex::default(),
         }
     }
 
@@ -50,13 +53,41 @@ impl ProducerIdAllocator {
             if let Some(id) = remaining.next() {
                 return Ok(ProducerId(id.cast_signed()));
             }
-            // If the response is lost, its block is never used. The id space is large enough for
-            // that.
-            let request = Request::post(paths::PRODUCER_IDS)
-                .header(headers::CLUSTER_ID, cluster_id.to_string())
-                .json(request);
-            let block: ProducerIdBlock = controllers.query(request, TIMEOUT).await?;
-            *remaining = block.first..block.end;
+            let spare = self.spare.lock().take();
+            *remaining = match spare {
+                Some(block) => block,
+                None => request_block(controllers, cluster_id, request).await?,
+            };
         }
     }
+
+    /// Requests a spare block, unless there is one.
+    ///
+    /// # Errors
+    /// Fails if the controllers cannot assign one.
+    pub async fn keep_spare(
+        &self,
+        controllers: &ControllerClient,
+        cluster_id: ClusterId,
+        request: &ProducerIdsRequest,
+    ) -> Result<(), CallError> {
+        if self.spare.lock().is_none() {
+            let block = request_block(controllers, cluster_id, request).await?;
+            *self.spare.lock() = Some(block);
+        }
+        Ok(())
+    }
+}
+
+async fn request_block(
+    controllers: &ControllerClient,
+    cluster_id: ClusterId,
+    request: &ProducerIdsRequest,
+) -> Result<Range<u64>, CallError> {
+    // If the response is lost, its block is never used. The id space is large enough for that.
+    let request = Request::post(paths::PRODUCER_IDS)
+        .header(headers::CLUSTER_ID, cluster_id.to_string())
+        .json(request);
+    let block: ProducerIdBlock = controllers.query(request, TIMEOUT).await?;
+    Ok(block.first..block.end)
 }

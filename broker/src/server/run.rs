@@ -284,6 +284,11 @@ fn start_operation_tasks(
         TransactionOps::clone(&ops.transactions).watch_hanging_transactions(),
     );
     tasks.run_forever(
+        "producer ids",
+        stop,
+        TransactionOps::clone(&ops.transactions).keep_spare_producer_ids(),
+    );
+    tasks.run_forever(
         "mirrors",
         stop,
         MirrorOps::clone(&ops.mirrors).run_mirror_tasks(),

@@ -11,7 +11,8 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeQuorumRequest,
-    IncrementalAlterConfigsRequest, ListOffsetsRequest, TopicName, UnregisterBrokerRequest,
+    IncrementalAlterConfigsRequest, InitProducerIdRequest, ListOffsetsRequest, TopicName,
+    UnregisterBrokerRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use trimaran_tests::client::{Admin, GroupConsumer, KafkaConnection, Rest, write_one};
@@ -62,6 +63,37 @@ fn new_consumers_start_without_a_quorum() {
             ensure!(count == Some(4), "through broker {broker}: {response}");
         }
         wait_for_offset(&mut connection, EARLIEST, Ok(0)).await
+    });
+}
+
+#[test]
+fn every_broker_issues_producer_ids_without_a_quorum() {
+    scenario(&ClusterSpec::new(1, 3), async |cluster| {
+        let init = async |cluster: &Cluster, broker| {
+            let address = cluster.node(NodeName::Broker(broker))?.kafka_address();
+            let request = InitProducerIdRequest::default().with_transactional_id(None);
+            let response = KafkaConnection::open(address)
+                .await?
+                .call(1, &request)
+                .await?;
+            ensure!(response.error_code == 0, "broker {broker}: {response:?}");
+            Ok(response.producer_id.0)
+        };
+        let first = init(cluster, 1).await?;
+        // Broker 1 has the first block of 1,000, and each broker then gets a spare one.
+        let next = (first + 4_000).to_string();
+        cluster
+            .wait_for_output("metadata get producer_ids", &[&next])
+            .await?;
+        cluster
+            .node_mut(NodeName::Controller(1))?
+            .terminate(TIMEOUT)
+            .await?;
+        let mut ids = std::collections::BTreeSet::from([first]);
+        for broker in 1..=3 {
+            ensure!(ids.insert(init(cluster, broker).await?));
+        }
+        Ok(())
     });
 }
 

@@ -309,24 +309,40 @@ impl TransactionOps {
     /// # Errors
     /// Fails if the controllers cannot currently allocate ids to this broker.
     async fn allocate_producer_id(&self) -> Result<ProducerId, CallError> {
+        let cluster_id = self.metadata.cluster_id();
+        let request = self.producer_ids_request();
+        self.producer_ids
+            .next(&self.controllers.client, cluster_id, &request)
+            .await
+    }
+
+    /// Keeps a spare block of producer ids once any broker has needed one. It never returns.
+    pub async fn keep_spare_producer_ids(self) {
+        const CHECK_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
+        let cluster_id = self.metadata.cluster_id();
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            if self.metadata.image().producer_ids.next_producer_id == 0 {
+                continue;
+            }
+            let request = self.producer_ids_request();
+            let kept = self
+                .producer_ids
+                .keep_spare(&self.controllers.client, cluster_id, &request);
+            if let Err(error) = kept.await {
+                tracing::debug!(%error, "cannot obtain a spare block of producer ids");
+            }
+        }
+    }
+
+    fn producer_ids_request(&self) -> ProducerIdsRequest {
         let broker_id = self.metadata.broker_id();
+        let image = self.metadata.image();
         let epoch = |broker: &BrokerRegistration| broker.broker_epoch;
-        let request = ProducerIdsRequest {
+        ProducerIdsRequest {
             broker_id,
-            broker_epoch: self
-                .metadata
-                .image()
-                .brokers
-                .get(broker_id)
-                .map_or(BrokerEpoch(0), epoch),
-        };
-        let ids = &self.producer_ids;
-        ids.next(
-            &self.controllers.client,
-            self.metadata.cluster_id(),
-            &request,
-        )
-        .await
+            broker_epoch: image.brokers.get(broker_id).map_or(BrokerEpoch(0), epoch),
+        }
     }
 }
 
