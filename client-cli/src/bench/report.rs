@@ -50,8 +50,10 @@ impl ProtocolResult {
         measured: &Measurement,
     ) -> Result<Self> {
         if measured.requests() == 0 {
-            return Err(Failure::failed("no request was due during the measurement")
-                .try_next("a higher --rate, a smaller --batch or a longer --duration"));
+            return Err(
+                Failure::failed("no request was sent during the measurement")
+                    .try_next("a higher --rate, a smaller --batch or a longer --duration"),
+            );
         }
         let batch = f64::from(workload.batch);
         let records_per_second = measured.requests_per_second() * batch;
@@ -64,9 +66,10 @@ impl ProtocolResult {
             records: measured.requests() * u64::from(workload.batch),
             records_per_second,
             bytes_per_second: records_per_second * workload.record_bytes as f64,
-            is_saturated: workload
-                .rate
-                .is_none_or(|rate| rate_bound < f64::from(rate) * RATE_SHARE_MIN),
+            is_saturated: measured.has_backlog
+                || workload
+                    .rate
+                    .is_none_or(|rate| rate_bound < f64::from(rate) * RATE_SHARE_MIN),
             latency_ms: Latencies {
                 p50: measured.latency_ms(0.5),
                 p90: measured.latency_ms(0.9),

@@ -1,7 +1,7 @@
 //! [`Load`]: sends requests for a time, and measures their latencies.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -10,6 +10,9 @@ use tokio::time::{Instant, sleep_until};
 
 /// The longest latency that a histogram can tell from a longer one.
 const LATENCY_MICROS_MAX: u64 = 3_600_000_000;
+
+/// How long after the end a load still sends the requests that were due before it.
+const CATCH_UP_MAX: Duration = Duration::from_secs(10);
 
 /// A client with one request in flight.
 pub trait Sender: Send + 'static {
@@ -42,12 +45,14 @@ impl Progress {
     }
 }
 
-/// The requests that were acknowledged after the warm-up.
+/// The requests that were due after the warm-up, and were acknowledged.
 #[derive(Debug)]
 pub struct Measurement {
     latencies: Histogram<u64>,
     /// The load's duration, plus the wait for its last responses.
     pub elapsed: Duration,
+    /// Whether some requests were due but never sent, so that the latencies understate the wait.
+    pub has_backlog: bool,
 }
 
 impl Measurement {
@@ -80,6 +85,7 @@ struct Schedule {
     end: Instant,
     requests_per_second: Option<f64>,
     next_request: AtomicU64,
+    has_backlog: AtomicBool,
 }
 
 impl Schedule {
@@ -89,18 +95,24 @@ impl Schedule {
     /// only a few measured requests, instead of all that an application would have sent.
     async fn next(&self) -> Option<Instant> {
         let now = Instant::now();
-        if now >= self.end {
-            return None;
-        }
         let Some(rate) = self.requests_per_second else {
-            return Some(now);
+            return (now < self.end).then_some(now);
         };
+        if now >= self.warm_up_end {
+            // The measurement does not inherit a backlog of the warm-up.
+            let first = ((self.warm_up_end - self.start).as_secs_f64() * rate).ceil();
+            self.next_request.fetch_max(first as u64, Ordering::Relaxed);
+        }
         let seconds = self.next_request.fetch_add(1, Ordering::Relaxed) as f64 / rate;
         let offset = Duration::try_from_secs_f64(seconds).ok()?;
         let due = self
             .start
             .checked_add(offset)
             .filter(|due| *due < self.end)?;
+        if now >= self.end + CATCH_UP_MAX.min(self.end - self.warm_up_end) {
+            self.has_backlog.store(true, Ordering::Relaxed);
+            return None;
+        }
         if due <= now {
             return Some(due);
         }
@@ -127,6 +139,7 @@ impl Load {
             end: start + self.warm_up + self.duration,
             requests_per_second: self.requests_per_second,
             next_request: AtomicU64::new(0),
+            has_backlog: AtomicBool::new(false),
         });
         let mut tasks = JoinSet::new();
         for sender in senders {
@@ -139,6 +152,7 @@ impl Load {
         Ok(Measurement {
             latencies,
             elapsed: schedule.warm_up_end.elapsed().max(self.duration),
+            has_backlog: schedule.has_backlog.load(Ordering::Relaxed),
         })
     }
 }
@@ -152,9 +166,8 @@ async fn run_sender<S: Sender>(
     while let Some(started) = schedule.next().await {
         sender.send().await?;
         progress.0.fetch_add(1, Ordering::Relaxed);
-        let now = Instant::now();
-        if now >= schedule.warm_up_end {
-            let micros = u64::try_from((now - started).as_micros());
+        if started >= schedule.warm_up_end {
+            let micros = u64::try_from(started.elapsed().as_micros());
             latencies.saturating_record(micros.unwrap_or(u64::MAX));
         }
     }
@@ -201,19 +214,26 @@ mod tests {
                 (measured.requests_per_second() - expected).abs() < 1.0,
                 "{rate:?}: {measured:?}"
             );
+            assert_eq!(measured.has_backlog, rate == Some(9_000.0));
             assert_eq!(
                 measured.latency_ms(0.5).round() == 10.0,
-                rate != Some(9_000.0)
+                !measured.has_backlog
             );
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn stall_delays_every_request_that_was_due() {
-        let script = |number| Some(if number == 300 { 2_000 } else { 1 });
-        let measured = run(Some(100.0), 1, script).await.unwrap();
-        assert!(measured.latency_ms(0.9) > 1_000.0);
-        assert!(measured.latency_ms(0.5) < 2.0);
+        let in_the_middle: fn(u32) -> Option<u64> =
+            |number| Some(if number == 300 { 2_000 } else { 1 });
+        let at_the_end: fn(u32) -> Option<u64> =
+            |number| Some(if number == 920 { 2_000 } else { 1 });
+        for script in [in_the_middle, at_the_end] {
+            let measured = run(Some(100.0), 1, script).await.unwrap();
+            assert_eq!((measured.requests(), measured.has_backlog), (1_000, false));
+            assert!(measured.latency_ms(0.9) > 1_000.0);
+            assert!(measured.latency_ms(0.5) < 2.0);
+        }
     }
 
     #[tokio::test(start_paused = true)]
