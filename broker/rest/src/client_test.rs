@@ -254,6 +254,7 @@ async fn only_health_checks_are_served_before_the_broker_is_ready() {
     let ready = broker.get("/readyz").await;
     assert_eq!(ready.status, 503);
     assert_eq!(ready.json()["ready"], false);
+    assert_eq!(broker.get("/readyz?probe=stop").await.status, 200);
     let response = broker.get("/topics").await;
     assert_eq!(response.error_code(), 50302);
     assert_eq!(response.json()["details"]["outcome"], "nothing-written");

@@ -21,7 +21,7 @@ use crate::bootstrap::BootstrapState;
 use crate::config::ControllerConfig;
 use crate::proposer::{Proposer, UncleanElections};
 use crate::raft::{DiskTimes, RaftNode, quorum_status};
-use crate::sessions::{BrokerSessions, disk_problem};
+use crate::sessions::{BrokerSessions, disk_problem, space_problem};
 
 /// The time that a peer's request waits for a starting node. Rejecting a vote request would cost
 /// the candidate a full election timeout.
@@ -144,9 +144,12 @@ impl Node {
         for voter in &mut status.voters {
             let noun = format!("controller {}'s metadata directory", voter.controller_id);
             let disk = judge.disks_of(voter.controller_id).first();
-            if let Some(problem) = disk.and_then(|disk| disk_problem(&noun, disk, now)) {
-                let is_serious = problem.severity > Severity::Note;
-                voter.disk_fault = is_serious.then(|| problem.cause.clone());
+            let of_space = disk.and_then(|disk| space_problem(&noun, &disk.status));
+            let of_calls = disk.and_then(|disk| disk_problem(&noun, disk, now));
+            for problem in of_space.into_iter().chain(of_calls) {
+                if problem.severity > Severity::Note {
+                    voter.disk_fault = Some(problem.cause.clone());
+                }
                 status.problems.push(problem);
             }
         }

@@ -58,7 +58,8 @@ async fn check_on_leader(app: &App, nodes: &StoppingNodes, request: Request) -> 
 /// Returns the reasons why this node should not stop now. They name no topic and no address.
 pub(crate) async fn stop_reasons(app: &App) -> Vec<String> {
     let Ok(node) = app.node() else {
-        return vec!["it is starting; see its log".to_owned()];
+        // A controller that has not started takes no part in the quorum.
+        return Vec::new();
     };
     let id = node.raft.identity().controller_id;
     let mut nodes = StoppingNodes::default();

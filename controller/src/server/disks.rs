@@ -41,6 +41,10 @@ pub(super) async fn measure_disk(node: Arc<Node>, storage: Storage) {
 }
 
 fn probe(monitor: &DiskMonitor, path: &Path) -> io::Result<()> {
+    let space = path
+        .parent()
+        .and_then(|directory| rustix::fs::statvfs(directory).ok());
+    monitor.set_free_bytes(space.map(|space| space.f_bavail.saturating_mul(space.f_frsize)));
     let mut options = File::options();
     options.read(true).write(true).create(true).truncate(false);
     let file = options.open(path)?;
@@ -65,7 +69,7 @@ pub(super) async fn judge_voter_disks(node: &Node) {
         let now = node.raft.clock().now();
         let mut successors = Vec::new();
         for (voter, status) in reports {
-            if status.fault.is_none() {
+            if status.fault.is_none() && !status.is_full() {
                 successors.push(voter);
             }
             let id = voter.controller_id;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use trimaran_api::controller::HeartbeatRequest;
-use trimaran_api::problems::Problem;
-use trimaran_disk_health::{DiskFault, DiskJudge, JudgedDisk};
+use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_disk_health::{DiskFault, DiskJudge, DiskStatus, JudgedDisk};
 use trimaran_types::{BrokerId, DirectoryId, MonotonicTime};
 
 /// The log directories of all brokers.
@@ -48,10 +48,11 @@ impl BrokerDisks {
             .collect()
     }
 
-    /// Returns the directories that degrade the cluster's health, whether or not they are bypassed.
+    /// Returns the directories that are full or degrade the cluster's health, whether or not they are bypassed.
     pub(crate) fn unreliable(&self) -> BTreeSet<DirectoryId> {
         let unreliable = self.judge.disks().filter(|(_, disk)| {
             disk.is_outlier
+                || disk.status.is_full()
                 || disk
                     .status
                     .fault
@@ -86,6 +87,26 @@ pub(crate) fn disk_problem(noun: &str, disk: &JudgedDisk, now: MonotonicTime) ->
     Some(problem)
 }
 
+/// Describes a controller's disk that is full or nearly so. Brokers report their own space.
+pub(crate) fn space_problem(noun: &str, status: &DiskStatus) -> Option<Problem> {
+    const LOW_BYTES: u64 = 256 << 20;
+    let free_bytes = status.free_bytes.filter(|free| *free < LOW_BYTES)?;
+    let (severity, state) = if status.is_full() {
+        (Severity::Degraded, "full")
+    } else {
+        (Severity::Note, "nearly full")
+    };
+    Some(Problem {
+        kind: kinds::DISK_SPACE.to_owned(),
+        severity,
+        summary: format!("{noun} {} is {state}", status.path),
+        cause: format!("its file system has {} MiB free", free_bytes >> 20),
+        remedy: "free space or enlarge the volume; a controller exits when a write fails"
+            .to_owned(),
+        partitions: 0,
+    })
+}
+
 /// Logs the disks of `node` that have become outliers, or have recovered.
 pub(crate) fn log_disk_verdicts(node: impl Display, changed: &[JudgedDisk]) {
     for disk in changed {
@@ -101,22 +122,26 @@ pub(crate) fn log_disk_verdicts(node: impl Display, changed: &[JudgedDisk]) {
 
 #[cfg(test)]
 mod tests {
-    use trimaran_disk_health::DiskStatus;
-
     use super::*;
 
     #[test]
-    fn disk_with_a_serious_fault_is_unreliable_even_without_better_peers() {
+    fn full_or_failing_disk_is_unreliable_even_without_better_peers() {
         let id = DirectoryId::from_uuid(uuid::Uuid::from_u128(700));
-        let status = DiskStatus {
+        let failing = DiskStatus {
             fault: Some(DiskFault::failing("I/O error".to_owned())),
             ..DiskStatus::default()
         };
-        let mut disks = BrokerDisks::default();
-        disks
-            .judge
-            .record(MonotonicTime(0), BrokerId(1), &[(id, status)]);
-        assert!(disks.bypassed().is_empty());
-        assert_eq!(disks.unreliable(), [id].into());
+        let full = DiskStatus {
+            free_bytes: Some(0),
+            ..DiskStatus::default()
+        };
+        for status in [failing, full] {
+            let mut disks = BrokerDisks::default();
+            disks
+                .judge
+                .record(MonotonicTime(0), BrokerId(1), &[(id, status)]);
+            assert!(disks.bypassed().is_empty());
+            assert_eq!(disks.unreliable(), [id].into());
+        }
     }
 }

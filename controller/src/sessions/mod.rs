@@ -14,7 +14,7 @@ mod monitor;
 mod shared;
 mod table;
 
-pub(crate) use disks::{disk_problem, log_disk_verdicts};
+pub(crate) use disks::{disk_problem, log_disk_verdicts, space_problem};
 pub(crate) use fencing::{DELAY_AFTER_URGENT, SessionGuard};
 pub(crate) use monitor::{restore_leaders, watch_sessions};
 pub(crate) use shared::BrokerSessions;

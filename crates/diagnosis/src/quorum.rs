@@ -26,6 +26,8 @@ pub struct QuorumHealth {
     pub alive: usize,
     /// The number of further failures that the quorum tolerates.
     pub tolerated_failures: usize,
+    /// Whether hung, failing or full disks leave too few voters to commit, although a majority responds.
+    pub lacks_working_disks: bool,
 }
 
 impl QuorumHealth {
@@ -39,11 +41,16 @@ impl QuorumHealth {
             majority,
             alive: 0,
             tolerated_failures: 0,
+            lacks_working_disks: false,
         };
         let alive = Vec::from_iter(status.voters.iter().filter(|voter| health.is_alive(voter)));
-        let reliable = alive.iter().filter(|voter| voter.disk_fault.is_none());
+        let reliable = alive
+            .iter()
+            .filter(|voter| voter.disk_fault.is_none())
+            .count();
         health.alive = alive.len();
-        health.tolerated_failures = reliable.count().saturating_sub(majority);
+        health.tolerated_failures = reliable.saturating_sub(majority);
+        health.lacks_working_disks = reliable < majority && majority <= health.alive;
         health
     }
 

@@ -116,7 +116,8 @@ impl Verdict {
             list.push(explain_node_problem("cluster", problem));
         }
         // If no broker follows the controllers, no metadata change takes effect.
-        let is_frozen = quorum.is_none() || brokers.in_service == brokers.stale_metadata.len();
+        let is_frozen = quorum.is_none_or(|quorum| quorum.lacks_working_disks)
+            || brokers.in_service == brokers.stale_metadata.len();
         let state = if is_frozen || is_critical || partitions.unusable() > 0 {
             HealthState::Critical
         } else if problems.is_empty() && partitions.under_replicated == 0 {
@@ -235,6 +236,10 @@ fn summary(
     }
     summary.push_str(&match quorum {
         None => "; NO QUORUM".to_owned(),
+        Some(quorum) if quorum.lacks_working_disks => format!(
+            "; {} of {} controllers, but NO QUORUM of working disks",
+            quorum.alive, quorum.voters
+        ),
         Some(quorum) => format!(
             "; {} of {} controllers, {} more may fail",
             quorum.alive, quorum.voters, quorum.tolerated_failures

@@ -38,6 +38,7 @@ pub struct DiskMonitor {
     path: PathBuf,
     origin: Instant,
     timings: Mutex<Timings>,
+    free_bytes: Mutex<Option<u64>>,
     may_block_writes: AtomicBool,
 }
 
@@ -63,6 +64,7 @@ impl DiskMonitor {
             path: path.to_owned(),
             origin: Instant::now(),
             timings: Mutex::default(),
+            free_bytes: Mutex::default(),
             may_block_writes: AtomicBool::new(false),
         })
     }
@@ -100,12 +102,19 @@ impl DiskMonitor {
         Ok(guard.bytes)
     }
 
+    /// Records the free space, which a probe has measured.
+    pub fn set_free_bytes(&self, free_bytes: Option<u64>) {
+        *self.free_bytes.lock() = free_bytes;
+    }
+
     /// Returns the directory's current state.
     pub fn status(&self) -> DiskStatus {
         let path = self.path.display().to_string();
+        let free_bytes = *self.free_bytes.lock();
         let timings = self.timings.lock();
         DiskStatus {
             path,
+            free_bytes,
             latency_ms: timings.latency_ms(self.now()),
             is_suspect: timings.is_suspect(),
             fault: timings.fault().cloned(),

@@ -104,12 +104,21 @@ pub struct DiskStatus {
     /// Whether the disk has been stalled for much of the last seconds, even if it works at this moment.
     #[serde(default)]
     pub is_suspect: bool,
+    /// The free space of its file system at the last probe, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub free_bytes: Option<u64>,
     /// The fault, from two seconds after its start until the disk has worked well for a while.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<DiskFault>,
 }
 
 impl DiskStatus {
+    /// Returns whether the next writes may fail for lack of space, although an idle node has had no error yet.
+    pub fn is_full(&self) -> bool {
+        const FREE_BYTES_MIN: u64 = 16 << 20;
+        self.free_bytes.is_some_and(|free| free < FREE_BYTES_MIN)
+    }
+
     /// Returns 0 if calls currently take less than 100 ms, 1 below 1 s, 2 below 10 s, and 3 if they take
     /// longer or fail. The steps are coarse, so that similar disks do not keep replacing each other.
     pub fn severity(&self) -> u32 {

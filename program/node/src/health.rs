@@ -60,16 +60,19 @@ impl Probes {
         controller.chain(broker).collect()
     }
 
-    /// Returns the reasons why the node should not stop now. The probe of either role covers both.
+    /// Returns the reasons why the node should not stop now. The probe of either role covers both, but passes
+    /// while its own role has not started.
     async fn stop_reasons(&self) -> Vec<String> {
         let controller = self.controller.as_ref();
-        match (
-            controller.filter(|probe| !probe.awaits_replacement()),
-            &self.broker,
-        ) {
-            (Some(controller), _) => controller.stop_reasons().await,
-            (None, Some(broker)) => broker.stop_reasons().await,
-            (None, None) => Vec::new(),
+        if let Some(controller) = controller.filter(|probe| !probe.awaits_replacement()) {
+            let reasons = controller.stop_reasons().await;
+            if !reasons.is_empty() {
+                return reasons;
+            }
+        }
+        match &self.broker {
+            Some(broker) => broker.stop_reasons().await,
+            None => Vec::new(),
         }
     }
 }

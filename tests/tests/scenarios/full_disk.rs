@@ -87,6 +87,52 @@ fn full_disk_moves_leadership_until_retention_frees_space() {
 }
 
 #[test]
+fn full_disks_of_idle_nodes_make_a_stop_unsafe() {
+    scenario(&ClusterSpec::new(1, 3), async |cluster| {
+        let mut disks = Vec::new();
+        cluster.stop_all().await?;
+        for name in [NodeName::Controller(1), NodeName::Broker(2)] {
+            let path = cluster.node(name)?.data_path().to_owned();
+            let saved = path.with_extension("saved");
+            std::fs::rename(&path, &saved)?;
+            let Some(disk) = SmallDisk::mount(&path, 200)? else {
+                return Ok(());
+            };
+            let copied = Command::new("cp")
+                .arg("-aT")
+                .args([&saved, &path])
+                .status()?;
+            ensure!(copied.success());
+            disks.push(disk);
+        }
+        cluster.restart_all().await?;
+        let (_, admin) = cluster.clients()?;
+        admin.create_topic(OLD, 1, 3, &[]).await?;
+        cluster
+            .wait_for_output("broker can-stop 3", &["broker 3 can stop"])
+            .await?;
+
+        let expect_exit_code = async |code| {
+            until(&format!("exit code {code}"), TIMEOUT, async || {
+                let output = cluster
+                    .run(&cluster.broker_addresses(), &["broker", "can-stop", "3"])
+                    .await?;
+                ensure!(output.status.code() == Some(code), "{output:?}");
+                Ok(Some(()))
+            })
+            .await
+        };
+        disks[1].fill(4 << 20)?;
+        expect_exit_code(1).await?;
+        disks[0].fill(4 << 20)?;
+        expect_exit_code(3).await?;
+        let parts = ["NO QUORUM of working disks", "controller-1 is full"];
+        cluster.wait_for_health(1, "CRITICAL", &parts).await?;
+        Ok(())
+    });
+}
+
+#[test]
 fn filling_disk_is_reported_and_avoided_and_relieved() {
     scenario(&ClusterSpec::new(1, 3), async |cluster| {
         let name = NodeName::Broker(BROKER);

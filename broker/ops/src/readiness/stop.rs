@@ -38,7 +38,8 @@ impl Readiness {
     /// Returns the reasons why this node should not stop now. They name no topic and no address.
     pub async fn stop_reasons(&self) -> Vec<String> {
         let Some(probe) = self.stop_probe.get() else {
-            return vec!["the broker is starting".to_owned()];
+            // No write depends on a broker that has not started, and a wrong setting may keep it from starting.
+            return Vec::new();
         };
         let mut nodes = StoppingNodes::default();
         nodes.brokers.insert(probe.broker);

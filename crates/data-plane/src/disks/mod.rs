@@ -71,7 +71,12 @@ impl LogDisks {
         let watches = self.disks.iter().map(|log_disk| {
             let disk = Arc::clone(&log_disk.disk);
             let health = Arc::clone(&log_disk.health);
-            let run_probe = move |path: &Path| probe(disk.as_ref(), &health, path);
+            let monitor = Arc::clone(&log_disk.monitor);
+            let run_probe = move |path: &Path| {
+                let space = path.parent().and_then(|directory| disk.space(directory));
+                monitor.set_free_bytes(space.map(|(_, free)| free));
+                probe(disk.as_ref(), &health, path)
+            };
             log_disk.monitor.watch(MonitorThread::Dedicated, run_probe)
         });
         join_all(watches).await;

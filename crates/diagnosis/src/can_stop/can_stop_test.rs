@@ -136,6 +136,18 @@ fn a_voter_counts_only_with_evidence_that_it_works() {
 }
 
 #[test]
+fn no_broker_can_stop_while_the_quorum_cannot_commit() {
+    let mut facts = healthy();
+    for voter in &mut facts.quorum.voters[1..] {
+        voter.disk_fault = Some("its syncs hang".to_owned());
+    }
+    assert_eq!(
+        check(&facts, "brokers=1").unwrap().state,
+        StopState::Unknown
+    );
+}
+
+#[test]
 fn a_broker_outside_the_isr_of_a_degraded_partition_can_stop() {
     let facts = cluster(&[1], &[]);
     assert_eq!(check(&facts, "brokers=2").unwrap().state, Safe);

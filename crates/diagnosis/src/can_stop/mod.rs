@@ -53,7 +53,7 @@ pub struct StopFacts {
     pub statuses: Vec<NodeFeatures>,
     /// The readiness of the brokers that responded.
     pub brokers: BTreeMap<BrokerId, NodeReadiness>,
-    /// The log directories that are very slow, far slower than their peers, or failing.
+    /// The log directories that are very slow, far slower than their peers, failing or full.
     pub sick_directories: BTreeSet<DirectoryId>,
     /// The pairs of brokers whose first cannot reach the second.
     pub broken_links: Vec<(BrokerId, BrokerId)>,
@@ -79,6 +79,12 @@ impl StopFacts {
 pub fn check_stop(facts: &StopFacts, mut nodes: StoppingNodes) -> Result<StopReport, ApiError> {
     require_members(facts, &nodes)?;
     let mut notes = add_combined_roles(facts, &mut nodes);
+    // Such a quorum still confirms its leader, but cannot move the leaderships of a stopping broker.
+    if !nodes.brokers.is_empty() && QuorumHealth::from_status(&facts.quorum).lacks_working_disks {
+        let cause =
+            "fewer than a majority of the controllers have a working disk; run `trimaran health`";
+        return Ok(StopReport::unknown(nodes, cause.to_owned()));
+    }
     let mut working = BTreeMap::new();
     for broker in facts.image.brokers.iter() {
         let id = broker.broker_id;
@@ -209,7 +215,7 @@ fn check_voter(facts: &StopFacts, voter: &VoterStatus) -> Result<(), &'static st
         return Err("is shutting down or not ready");
     }
     if voter.disk_fault.is_some() {
-        return Err("has a slow or failing disk");
+        return Err("has a slow, failing or full disk");
     }
     if !QuorumHealth::from_status(&facts.quorum).is_alive(voter)
         || voter.log_end < Some(facts.committed_end)
