@@ -37,7 +37,7 @@ impl Readiness {
 
     /// Returns the reasons why this node should not stop now. They name no topic and no address.
     pub async fn stop_reasons(&self) -> Vec<String> {
-        let Some(probe) = self.stop_probe.get() else {
+        let Some(probe) = self.stop_probe.get().filter(|_| self.accepts_requests()) else {
             // No write depends on a broker that has not started, and a wrong setting may keep it from starting.
             return Vec::new();
         };
