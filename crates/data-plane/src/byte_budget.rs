@@ -4,12 +4,14 @@
 //! free. One account can therefore fill three quarters of a budget, and no number of them all of it
 //! (P-SHARE).
 
+use std::cell::RefCell;
 use std::collections::HashMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering, fence};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use thread_local::ThreadLocal;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// How long a partial reservation waits before it may exceed the budget.
@@ -18,13 +20,18 @@ const OVERDRAFT_DELAY: Duration = Duration::from_secs(1);
 /// How many bytes an account may hold for each byte of the budget that is free.
 const HELD_PER_FREE_BYTE: usize = 3;
 
+/// The most accounts that a thread remembers.
+const KNOWN_ACCOUNTS_MAX: usize = 1_024;
+
 /// A byte limit from which callers reserve shares, or one principal's account in such a limit.
 #[derive(Debug)]
 pub struct ByteBudget {
     pool: Arc<Pool>,
     /// For an account, the bytes that it holds.
     account_bytes: Option<AtomicUsize>,
-    accounts: Mutex<HashMap<String, Arc<Self>>>,
+    accounts: Mutex<HashMap<String, Weak<Self>>>,
+    /// The accounts that each thread has used, so that a request does not lock `accounts`.
+    known_accounts: ThreadLocal<RefCell<HashMap<String, Arc<Self>>>>,
 }
 
 /// What a budget and its accounts have in common.
@@ -32,12 +39,41 @@ pub struct ByteBudget {
 struct Pool {
     used_bytes: AtomicUsize,
     bytes_max: usize,
-    /// Notified when bytes are released.
+    /// Notified when bytes are released. That takes a lock, so it is skipped without `waiters`.
     freed: Notify,
+    waiters: AtomicUsize,
     /// Allows one share at a time to exceed the budget.
     overdraft: Arc<Semaphore>,
     /// One large item at a time may be held in addition to the budget.
     large_slot: Arc<Semaphore>,
+}
+
+impl Pool {
+    /// Wakes the waiters after a release.
+    fn notify_freed(&self) {
+        // Pairs with the fence in `Waiter::new`: either this sees the waiter, or the waiter sees the free bytes.
+        fence(Ordering::SeqCst);
+        if self.waiters.load(Ordering::Relaxed) > 0 {
+            self.freed.notify_waiters();
+        }
+    }
+}
+
+/// Counts as one of a pool's waiters until it is dropped.
+struct Waiter<'a>(&'a Pool);
+
+impl<'a> Waiter<'a> {
+    fn new(pool: &'a Pool) -> Self {
+        pool.waiters.fetch_add(1, Ordering::Relaxed);
+        fence(Ordering::SeqCst);
+        Self(pool)
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.0.waiters.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// A resizable reservation from a budget, released on drop.
@@ -58,6 +94,7 @@ impl ByteBudget {
             used_bytes: AtomicUsize::new(0),
             bytes_max,
             freed: Notify::new(),
+            waiters: AtomicUsize::new(0),
             overdraft: Arc::new(Semaphore::new(1)),
             large_slot: Arc::new(Semaphore::new(1)),
         };
@@ -65,24 +102,39 @@ impl ByteBudget {
             pool: Arc::new(pool),
             account_bytes: None,
             accounts: Mutex::default(),
+            known_accounts: ThreadLocal::new(),
         })
     }
 
     /// Returns the account of `owner` in this budget.
     pub fn account(&self, owner: &str) -> Arc<Self> {
-        let mut accounts = self.accounts.lock();
-        if let Some(account) = accounts.get(owner) {
+        let mut known = self.known_accounts.get_or_default().borrow_mut();
+        if let Some(account) = known.get(owner) {
             return Arc::clone(account);
         }
+        if known.len() >= KNOWN_ACCOUNTS_MAX {
+            known.clear();
+        }
+        let account = self.find_or_open_account(owner);
+        known.insert(owner.to_owned(), Arc::clone(&account));
+        account
+    }
+
+    fn find_or_open_account(&self, owner: &str) -> Arc<Self> {
+        let mut accounts = self.accounts.lock();
+        if let Some(account) = accounts.get(owner).and_then(Weak::upgrade) {
+            return account;
+        }
         if accounts.len() == accounts.capacity() {
-            accounts.retain(|_, account| Arc::strong_count(account) > 1);
+            accounts.retain(|_, account| account.strong_count() > 0);
         }
         let account = Arc::new(Self {
             pool: Arc::clone(&self.pool),
             account_bytes: Some(AtomicUsize::new(0)),
             accounts: Mutex::default(),
+            known_accounts: ThreadLocal::new(),
         });
-        accounts.insert(owner.to_owned(), Arc::clone(&account));
+        accounts.insert(owner.to_owned(), Arc::downgrade(&account));
         account
     }
 
@@ -183,7 +235,11 @@ impl ByteShare {
         if more > self.budget.capacity() {
             return self.grow_large(more).await;
         }
+        if self.grow(more) {
+            return;
+        }
         let budget = Arc::clone(&self.budget);
+        let _waiter = Waiter::new(&budget.pool);
         loop {
             let freed = budget.pool.freed.notified();
             tokio::pin!(freed);
@@ -259,7 +315,7 @@ impl ByteShare {
             account.fetch_sub(released, Ordering::Relaxed);
         }
         if released > 0 {
-            self.budget.pool.freed.notify_waiters();
+            self.budget.pool.notify_freed();
         }
     }
 }
@@ -365,6 +421,22 @@ mod tests {
         let mut large = budget.account("c").share();
         assert!((0..64).all(|_| large.grow_part(100)));
         assert_eq!(budget.account("a").free_bytes(), 1_200);
+    }
+
+    #[test]
+    fn account_is_the_same_on_every_thread_and_unused_ones_are_forgotten() {
+        let budget = ByteBudget::new(400);
+        let mut share = budget.account("a").share();
+        assert!(share.grow(300));
+        for number in 0..20 * KNOWN_ACCOUNTS_MAX {
+            budget.account(&number.to_string());
+        }
+        assert!(budget.accounts.lock().len() < 8 * KNOWN_ACCOUNTS_MAX);
+        assert_eq!(budget.account("a").free_bytes(), 0);
+        std::thread::scope(|scope| {
+            scope.spawn(|| assert_eq!(budget.account("a").free_bytes(), 0));
+            scope.spawn(|| assert_eq!(budget.account("b").free_bytes(), 75));
+        });
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 8)]

@@ -1,7 +1,7 @@
 //! [`Breakdown`]: divides the traffic by partition and by client.
 //!
-//! A request updates only the current window. A finished window gives the rates, and is added to
-//! the totals of topics and principals.
+//! A request updates only the [`Tally`] of its thread. The tallies are collected into the current window
+//! before it is read. A finished window gives the rates, and is added to the totals of topics and principals.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -65,19 +65,53 @@ impl std::fmt::Display for ClientName {
     }
 }
 
+/// Traffic by partition and by client.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Tally {
+    partitions: BTreeMap<TopicIdPartition, TrafficTotals>,
+    clients: BTreeMap<(Principal, ClientName), TrafficTotals>,
+}
+
+impl Tally {
+    pub(super) fn add(
+        &mut self,
+        context: &RequestContext,
+        partition: TopicIdPartition,
+        traffic: TrafficTotals,
+    ) {
+        *self.partitions.entry(partition).or_default() += traffic;
+        let client = (context.principal.clone(), ClientName::of(context));
+        self.add_client(client, traffic);
+    }
+
+    fn add_client(&mut self, mut client: (Principal, ClientName), traffic: TrafficTotals) {
+        if self.clients.len() >= CLIENTS_MAX && !self.clients.contains_key(&client) {
+            client.1 = ClientName::Other;
+        }
+        *self.clients.entry(client).or_default() += traffic;
+    }
+
+    fn merge(&mut self, other: Self) {
+        for (partition, traffic) in other.partitions {
+            *self.partitions.entry(partition).or_default() += traffic;
+        }
+        for (client, traffic) in other.clients {
+            self.add_client(client, traffic);
+        }
+    }
+}
+
 #[derive(Debug, Clone)]
 struct Window {
     started: Instant,
-    partitions: BTreeMap<TopicIdPartition, TrafficTotals>,
-    clients: BTreeMap<(Principal, ClientName), TrafficTotals>,
+    tally: Tally,
 }
 
 impl Default for Window {
     fn default() -> Self {
         Self {
             started: Instant::now(),
-            partitions: BTreeMap::new(),
-            clients: BTreeMap::new(),
+            tally: Tally::default(),
         }
     }
 }
@@ -94,19 +128,19 @@ struct Series {
 #[derive(Debug)]
 pub(crate) struct Rates {
     seconds: f64,
-    window: Window,
+    tally: Tally,
 }
 
 impl Rates {
     pub(crate) fn partitions(&self) -> impl Iterator<Item = (TopicIdPartition, TopEntry)> {
-        self.window
+        self.tally
             .partitions
             .iter()
             .map(|(id, totals)| (*id, self.entry(totals)))
     }
 
     pub(crate) fn clients(&self) -> impl Iterator<Item = TopEntry> {
-        self.window
+        self.tally
             .clients
             .iter()
             .map(|((principal, name), totals)| TopEntry {
@@ -138,23 +172,9 @@ pub(super) struct Breakdown {
 }
 
 impl Breakdown {
-    pub(super) fn add(
-        &mut self,
-        context: &RequestContext,
-        partition: TopicIdPartition,
-        traffic: TrafficTotals,
-    ) {
-        let Window {
-            partitions,
-            clients,
-            ..
-        } = &mut self.current;
-        *partitions.entry(partition).or_default() += traffic;
-        let mut client = (context.principal.clone(), ClientName::of(context));
-        if clients.len() >= CLIENTS_MAX && !clients.contains_key(&client) {
-            client.1 = ClientName::Other;
-        }
-        *clients.entry(client).or_default() += traffic;
+    /// Adds a thread's traffic to the current window.
+    pub(super) fn collect(&mut self, tally: Tally) {
+        self.current.tally.merge(tally);
     }
 
     /// Starts the next window if the current one is over.
@@ -166,11 +186,11 @@ impl Breakdown {
 
     fn finish_window(&mut self) {
         self.previous = std::mem::take(&mut self.current);
-        let Window {
-            started,
+        let Window { started, tally } = &self.previous;
+        let Tally {
             partitions,
             clients,
-        } = &self.previous;
+        } = tally;
         accumulate(
             &mut self.topics,
             *started,
@@ -186,16 +206,16 @@ impl Breakdown {
     }
 
     pub(super) fn rates(&self, now: Instant) -> Rates {
-        let mut window = self.previous.clone();
-        for (id, traffic) in &self.current.partitions {
-            *window.partitions.entry(*id).or_default() += *traffic;
+        let mut tally = self.previous.tally.clone();
+        for (id, traffic) in &self.current.tally.partitions {
+            *tally.partitions.entry(*id).or_default() += *traffic;
         }
-        for (client, traffic) in &self.current.clients {
-            *window.clients.entry(client.clone()).or_default() += *traffic;
+        for (client, traffic) in &self.current.tally.clients {
+            *tally.clients.entry(client.clone()).or_default() += *traffic;
         }
         Rates {
-            seconds: (now - window.started).as_secs_f64().max(1.0),
-            window,
+            seconds: (now - self.previous.started).as_secs_f64().max(1.0),
+            tally,
         }
     }
 
@@ -289,7 +309,8 @@ mod tests {
         let (mut breakdown, mut context) = (Breakdown::default(), RequestContext::internal(WINDOW));
         for number in 1..=300 {
             context.principal = Principal::user(&format!("a\"{number}"));
-            breakdown.add(
+            let mut tally = Tally::default();
+            tally.add(
                 &context,
                 partition(1, 0),
                 TrafficTotals {
@@ -297,6 +318,7 @@ mod tests {
                     ..TrafficTotals::default()
                 },
             );
+            breakdown.collect(tally);
             if number == 100 {
                 breakdown.finish_window();
             }

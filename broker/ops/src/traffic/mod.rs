@@ -6,15 +6,17 @@ mod throughput;
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
+use thread_local::ThreadLocal;
 use tokio::time::Instant;
 use trimaran_api::rest::summary::ThroughputSample;
 use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::TopicIdPartition;
 
+use self::breakdown::{Breakdown, Tally};
 use self::throughput::{ThroughputHistory, TrafficTotals, until_next_sample};
 use crate::RequestContext;
 
@@ -30,7 +32,9 @@ pub struct Traffic {
     fetched_bytes: Counter,
     fetched_zero_copy_bytes: Counter,
     throughput: Mutex<ThroughputHistory>,
-    breakdown: Mutex<breakdown::Breakdown>,
+    /// The traffic that `breakdown` has not collected yet. Requests of different threads share no lock.
+    tallies: ThreadLocal<Mutex<Tally>>,
+    breakdown: Mutex<Breakdown>,
     /// The recent slow and rejected requests.
     pub notable: notable::NotableRequests,
 }
@@ -46,7 +50,7 @@ impl Traffic {
     ) {
         self.produced_records.inc_by(records as u64);
         self.produced_bytes.inc_by(bytes as u64);
-        self.breakdown.lock().add(
+        self.tallies.get_or_default().lock().add(
             context,
             partition,
             TrafficTotals {
@@ -70,7 +74,7 @@ impl Traffic {
         }
         self.fetched_records.inc_by(records as u64);
         self.fetched_bytes.inc_by(bytes as u64);
-        self.breakdown.lock().add(
+        self.tallies.get_or_default().lock().add(
             context,
             partition,
             TrafficTotals {
@@ -86,6 +90,16 @@ impl Traffic {
         self.fetched_zero_copy_bytes.inc_by(bytes as u64);
     }
 
+    /// Returns the breakdown, after adding the tallies of all threads to it.
+    fn breakdown(&self) -> MutexGuard<'_, Breakdown> {
+        let mut breakdown = self.breakdown.lock();
+        for tally in &self.tallies {
+            let tally = std::mem::take(&mut *tally.lock());
+            breakdown.collect(tally);
+        }
+        breakdown
+    }
+
     /// Samples the produced and fetched counters into the throughput history. It never returns.
     pub async fn sample_throughput(self: Arc<Self>) {
         loop {
@@ -97,7 +111,7 @@ impl Traffic {
             };
             let now = wall_clock::now();
             self.throughput.lock().record(now, totals);
-            self.breakdown.lock().advance(Instant::now());
+            self.breakdown().advance(Instant::now());
             tokio::time::sleep(until_next_sample(now)).await;
         }
     }
@@ -109,13 +123,12 @@ impl Traffic {
 
     /// Returns the recent traffic by partition and by client.
     pub(crate) fn rates(&self) -> Rates {
-        self.breakdown.lock().rates(Instant::now())
+        self.breakdown().rates(Instant::now())
     }
 
     /// Adds the totals of the busiest topics and principals to the metrics page.
     pub(crate) fn register_breakdown(&self, registry: &mut Registry, image: &MetadataImage) {
-        // Requests must not wait while the series are built.
-        let copy = self.breakdown.lock().clone();
+        let copy = self.breakdown().clone();
         copy.register(registry, image);
     }
 
@@ -150,5 +163,37 @@ impl Traffic {
         ] {
             registry.register(name, help, counter.clone());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use trimaran_test_replicas::{image, partition};
+
+    use super::*;
+
+    #[test]
+    fn traffic_of_every_thread_is_counted_once_while_the_breakdown_is_read() {
+        let traffic = Traffic::default();
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| {
+                    let context = RequestContext::internal(Duration::from_secs(1));
+                    for _ in 0..1_000 {
+                        traffic.produced(&context, partition(1, 0), 1, 10);
+                    }
+                });
+                scope.spawn(|| drop(traffic.rates()));
+            }
+        });
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        traffic.register_breakdown(&mut registry, &image("t", &[Some(1)]));
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        assert!(
+            text.contains("topic_produced_bytes_total{topic=\"t\"} 40000\n"),
+            "{text}"
+        );
     }
 }
