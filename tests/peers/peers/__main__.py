@@ -12,10 +12,10 @@ from collections.abc import Callable
 from launcher import exit_on_sigterm, scratch_directory
 
 from . import native_http, rows
-from .clusters import Cluster, Conditions, Kafka, Nats, Trimaran
+from .clusters import Cluster, Conditions, Kafka, Nats, Trimaran, TrimaranOnFourThreads
 from .loads import VALUE
 
-SYSTEMS: dict[str, type[Cluster]] = {"trimaran": Trimaran, "kafka": Kafka, "nats": Nats}
+SYSTEMS: dict[str, type[Cluster]] = {"trimaran": Trimaran, "four-threads": TrimaranOnFourThreads, "kafka": Kafka, "nats": Nats}
 Measurement = Callable[[rows.Run], rows.Rows]
 FAULTS: list[Measurement] = [rows.silence, rows.sickness, rows.crash]
 SETUPS: dict[str, tuple[Conditions, list[Measurement]]] = {

@@ -175,6 +175,13 @@ class Trimaran(KafkaProtocolCluster):
         return int(self.get("/v1/quorum")["leader_id"])
 
 
+class TrimaranOnFourThreads(Trimaran):
+    """On two cores the default is one network thread, which selects a simpler runtime than larger machines use."""
+
+    def settings(self, node: int) -> dict[str, object]:
+        return super().settings(node) | {"num.network.threads": 4}
+
+
 class Kafka(KafkaProtocolCluster):
     def compiler_seconds(self) -> float:
         """Returns the CPU time of the JVMs' compiler threads."""
