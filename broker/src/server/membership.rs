@@ -18,7 +18,7 @@ use trimaran_broker_cluster::session::{
 use trimaran_broker_ops::diagnosis::support::SupportConfig;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
 use trimaran_broker_rest::inter_node::NodeLinks;
-use trimaran_commit_log::{Disk, LogDir, TAILS_BYTES_DEFAULT};
+use trimaran_commit_log::{Disk, LogDir};
 use trimaran_config::ConfigError;
 use trimaran_metadata::MetadataImage;
 use trimaran_transport::NodeRole;
@@ -136,7 +136,7 @@ pub(super) async fn join(
     })
 }
 
-/// Locks the log directories, and fits their caches to the available memory.
+/// Locks the log directories, and limits their caches.
 async fn lock_dirs(
     config: &BrokerConfig,
     disk: &Arc<dyn Disk>,
@@ -146,7 +146,7 @@ async fn lock_dirs(
     let mut locked =
         directory::lock_directories(disk, dirs, cluster_id, config.broker_id, journal).await?;
     for dir in &mut locked.dirs {
-        dir.limit_caches(config.resources.budget(TAILS_BYTES_DEFAULT, 0));
+        dir.limit_caches(config.logs.cache_bytes, config.logs.cached_files);
     }
     Ok(locked)
 }

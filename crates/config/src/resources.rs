@@ -6,6 +6,9 @@ use rustix::process::{Resource, getrlimit};
 
 /// With this much memory, every budget has its full default.
 const FULL_MEMORY_BYTES: u64 = 4 << 30;
+/// On a large machine, the defaults apply once for each such amount of memory, up to `MULTIPLE_MAX` times.
+const MULTIPLE_BYTES: u64 = 16 << 30;
+const MULTIPLE_MAX: usize = 8;
 /// The memory of a waiting connection, rounded up: 25 KiB for a fetch, and 46 KiB for an HTTP stream.
 const CONNECTION_BYTES: u64 = 64 * 1024;
 
@@ -56,12 +59,25 @@ impl Resources {
         usize::try_from(by_memory.max(1_024).min(by_descriptors)).unwrap_or(usize::MAX)
     }
 
-    /// Returns the default of a memory budget: `full` with 4 GiB of memory or more, and proportionally
-    /// less below that, but at least `least`.
+    /// Returns the default size of a cache of open files. It grows from `least` as the memory budgets do,
+    /// but not beyond a sixteenth of the descriptors.
+    pub fn cached_files(&self, least: usize) -> usize {
+        let by_descriptors = self.open_files.unwrap_or(u64::MAX) / 16;
+        let by_descriptors = usize::try_from(by_descriptors).unwrap_or(usize::MAX);
+        (least * self.multiple()).min(by_descriptors).max(least)
+    }
+
+    /// Returns the default of a memory budget: `full` with 4 GiB of memory, proportionally less below
+    /// that, but at least `least`, and a multiple of `full` from 32 GiB.
     pub fn budget(&self, full: usize, least: usize) -> usize {
         let memory = self.memory_bytes.unwrap_or(u64::MAX).min(FULL_MEMORY_BYTES);
         let scaled = full as u128 * u128::from(memory) / u128::from(FULL_MEMORY_BYTES);
-        usize::try_from(scaled).unwrap_or(full).max(least)
+        usize::try_from(scaled).unwrap_or(full).max(least) * self.multiple()
+    }
+
+    fn multiple(&self) -> usize {
+        let multiple = self.memory_bytes.unwrap_or(0) / MULTIPLE_BYTES;
+        usize::try_from(multiple).map_or(MULTIPLE_MAX, |multiple| multiple.clamp(1, MULTIPLE_MAX))
     }
 }
 
@@ -178,10 +194,12 @@ mod tests {
     }
 
     #[test]
-    fn budget_is_proportional_to_the_memory_below_4_gib() {
+    fn budget_shrinks_below_4_gib_and_grows_from_32_gib() {
         for (memory_mib, expected_mib) in [
             (None, 256),
-            (Some(65_536), 256),
+            (Some(1_048_576), 2_048),
+            (Some(65_536), 1_024),
+            (Some(32_767), 256),
             (Some(4_096), 256),
             (Some(512), 32),
             (Some(64), 16),

@@ -17,6 +17,8 @@ pub struct ReplicationConfig {
     pub lag_bytes_max: u64,
     /// `replica.fetch.wait.max.ms`: how long a follower's fetch waits for data; default 500.
     pub fetch_wait_max: Duration,
+    /// `replica.fetch.shards`: among how many shards the partitions that follow one leader are divided.
+    pub fetch_shards: usize,
     /// `queued.append.max.bytes`: the memory limit for unacknowledged appends; default 64 MiB.
     pub append_bytes_max: usize,
     /// `producer.state.max.bytes`: the memory limit for producer ids and idempotency keys; default 128 MiB.

@@ -326,12 +326,37 @@ fn only_the_default_budgets_follow_the_memory_limit() {
             config.requests.fetch_session_bytes_max,
             config.replication.append_bytes_max,
             config.log_cleaner.dedupe_bytes_max,
+            config.logs.cache_bytes,
         ];
         budgets.map(|bytes| bytes / MIB)
     };
-    assert_eq!(budgets_mib(4_096, ""), [256, 256, 64, 64, 128]);
-    assert_eq!(budgets_mib(512, ""), [32, 32, 8, 16, 16]);
-    assert_eq!(budgets_mib(256, ""), [16, 32, 4, 16, 8]);
-    let explicit = "queued.max.request.bytes = '100MiB'";
-    assert_eq!(budgets_mib(256, explicit), [100, 32, 4, 16, 8]);
+    assert_eq!(budgets_mib(32_768, ""), [512, 512, 128, 128, 256, 512]);
+    assert_eq!(budgets_mib(4_096, ""), [256, 256, 64, 64, 128, 256]);
+    assert_eq!(budgets_mib(512, ""), [32, 32, 8, 16, 16, 32]);
+    assert_eq!(budgets_mib(256, ""), [16, 32, 4, 16, 8, 16]);
+    let explicit = "queued.max.request.bytes = '100MiB'\nlog.cache.bytes = '2MiB'";
+    assert_eq!(budgets_mib(256, explicit), [100, 32, 4, 16, 8, 2]);
+}
+
+#[test]
+fn shards_and_cached_files_grow_with_the_machine() {
+    for (processors, memory_gib, open_files, setting, expected) in [
+        (2, 4, 1_024, "", (1, 512)),
+        (8, 16, 1 << 20, "", (4, 512)),
+        (64, 64, 1 << 20, "", (8, 2_048)),
+        (256, 512, 16_384, "", (16, 1_024)),
+        (2, 4, 1_024, "num.network.threads = 3", (3, 512)),
+        (2, 4, 1_024, "replica.fetch.shards = 6", (6, 512)),
+        (2, 4, 1_024, "log.cache.files = 64", (1, 64)),
+    ] {
+        let settings = Settings::parse(&format!("{MINIMAL_CONFIG}{setting}"), &[]).unwrap();
+        let resources = Resources {
+            processors,
+            memory_bytes: Some(memory_gib << 30),
+            open_files: Some(open_files),
+        };
+        let config = BrokerConfig::parse(settings, resources, UnusedSettings::Reject).unwrap();
+        let found = (config.replication.fetch_shards, config.logs.cached_files);
+        assert_eq!(found, expected, "{processors} processors, {setting}");
+    }
 }

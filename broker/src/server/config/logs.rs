@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use trimaran_commit_log::{
     JOURNAL_BYTES_DEFAULT, JOURNAL_BYTES_MAX, JOURNAL_BYTES_MIN, JournalLimits, LogConfig,
+    OPEN_FILES_DEFAULT, TAILS_BYTES_DEFAULT,
 };
 use trimaran_config::{ConfigError, Resources, Settings};
 use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig};
@@ -27,6 +28,10 @@ pub struct LogsConfig {
     /// `log.journal.bytes`: the size of the journal that takes a directory's small flushes. The
     /// default is 64 MiB, and 0 disables it.
     pub journal: Option<JournalLimits>,
+    /// `log.cache.bytes`: the memory for the latest batches of all logs; default 256 MiB.
+    pub cache_bytes: usize,
+    /// `log.cache.files`: how many files of inactive segments stay open; default 512.
+    pub cached_files: usize,
     /// `log.retention.check.interval.ms`: the interval between checks for expired segments; default
     /// 300,000.
     pub retention_check_interval: Duration,
@@ -58,11 +63,26 @@ impl LogsConfig {
         }
     }
 
-    pub(super) fn from_settings(settings: &Settings) -> Result<Self, ConfigError> {
+    pub(super) fn from_settings(
+        settings: &Settings,
+        resources: Resources,
+    ) -> Result<Self, ConfigError> {
         Ok(Self {
             dirs: dirs(settings)?,
             recovery_threads: settings.bounded("num.recovery.threads.per.data.dir", 8, 1, 256)?,
             journal: journal(settings)?,
+            cache_bytes: settings.limit(
+                "log.cache.bytes",
+                resources.budget(TAILS_BYTES_DEFAULT, MIB),
+                MIB,
+                64 * 1024 * MIB,
+            )?,
+            cached_files: settings.limit(
+                "log.cache.files",
+                resources.cached_files(OPEN_FILES_DEFAULT),
+                16,
+                1_000_000,
+            )?,
             min_free_percent: settings.bounded("log.dir.min.free.percent", 10, 0, 50)?,
             retention_check_interval: duration_setting(
                 settings,
@@ -199,7 +219,8 @@ mod tests {
     fn read(text: &str) -> Result<LogsConfig, String> {
         let text = format!("log.dirs = [\"/d\"]\n{text}");
         let settings = Settings::parse(&text, &[]).map_err(|error| error.to_string())?;
-        LogsConfig::from_settings(&settings).map_err(|error| error.to_string())
+        LogsConfig::from_settings(&settings, Resources::default())
+            .map_err(|error| error.to_string())
     }
 
     #[test]

@@ -178,24 +178,20 @@ impl BrokerConfig {
         let request_timeout =
             duration_setting(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
         let cluster_id: Option<String> = settings.optional("cluster.id")?;
+        let network_threads = network_threads(&settings, resources)?;
         let mut config = Self {
             broker_id: BrokerId(settings.required("node.id", "set it to this broker's unique id")?),
             cluster_id: cluster_id.as_deref().map(ClusterId::from_setting),
             rack: settings.optional("broker.rack")?,
-            logs: LogsConfig::from_settings(&settings)?,
+            logs: LogsConfig::from_settings(&settings, resources)?,
             controllers: addresses::controllers(&settings)?,
             authorization: AuthorizationConfig::from_settings(&settings, &listeners, &mut unused)?,
             listeners,
             session: session_config(&settings)?,
-            replication: replication_config(&settings, resources)?,
+            replication: replication_config(&settings, resources, network_threads)?,
             requests: requests_config(&settings, request_timeout, resources)?,
             rest_compat: settings.or("rest.compat", RestCompat::default())?,
-            network_threads: settings.bounded(
-                "num.network.threads",
-                network_threads_default(resources),
-                1,
-                NETWORK_THREADS_MAX,
-            )?,
+            network_threads,
             topics: TopicDefaults {
                 partitions: Some(settings.bounded("num.partitions", 1, 1, 10_000)?)
                     .filter(|_| settings.peek("num.partitions").is_some()),
@@ -261,10 +257,18 @@ impl UnusedSettings {
 
 const NETWORK_THREADS_MAX: usize = 1_024;
 
-/// Returns half of the processors. The other half is left for syncs, kernel networking and other
+/// The default is half of the processors. The other half is left for syncs, kernel networking and other
 /// processes.
-fn network_threads_default(resources: Resources) -> usize {
-    (resources.processors / 2).clamp(1, NETWORK_THREADS_MAX)
+fn network_threads(settings: &Settings, resources: Resources) -> Result<usize, ConfigError> {
+    let default = (resources.processors / 2).clamp(1, NETWORK_THREADS_MAX);
+    settings.bounded("num.network.threads", default, 1, NETWORK_THREADS_MAX)
+}
+
+/// The default is one shard for each thread up to four, and one for every four threads up to 16. A broker
+/// follows several leaders, and each shard takes two connections to each of them.
+fn fetch_shards(settings: &Settings, network_threads: usize) -> Result<usize, ConfigError> {
+    let default = (network_threads / 4).clamp(network_threads.min(4), 16);
+    settings.bounded("replica.fetch.shards", default, 1, 64)
 }
 
 const MIB: usize = 1024 * 1024;
@@ -358,6 +362,7 @@ fn log_level(settings: &Settings) -> Result<String, ConfigError> {
 fn replication_config(
     settings: &Settings,
     resources: Resources,
+    network_threads: usize,
 ) -> Result<ReplicationConfig, ConfigError> {
     Ok(ReplicationConfig {
         detects_stragglers: settings.or("replica.straggler.detection.enable", true)?,
@@ -369,6 +374,7 @@ fn replication_config(
             64 * 1024 * MIB as u64,
         )?,
         fetch_wait_max: duration_setting(settings, "replica.fetch.wait.max.ms", 500, 1, 60_000)?,
+        fetch_shards: fetch_shards(settings, network_threads)?,
         append_bytes_max: settings.limit(
             "queued.append.max.bytes",
             resources.budget(64 * MIB, 16 * MIB),

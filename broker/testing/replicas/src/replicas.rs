@@ -74,6 +74,7 @@ impl TestReplicas {
             lease: watch::channel(None).1,
             replication: ReplicationConfig {
                 detects_stragglers: false,
+                fetch_shards: 1,
                 lag_time_max: TIMEOUT,
                 lag_bytes_max: 16 << 20,
                 fetch_wait_max: Duration::from_millis(500),

@@ -32,8 +32,6 @@ use lanes::Lanes;
 use leader_loop::LeaderLoop;
 use throttle::Throttle;
 
-/// The most shards per leader. There is one for each network thread.
-const SHARDS_MAX: usize = 4;
 /// A leader counts as silent when the end of a long poll is overdue by this long.
 const SILENCE_MIN: Duration = Duration::from_millis(700);
 
@@ -77,8 +75,7 @@ impl Fetchers {
         state.unfollow(id);
         state.leaders.insert(id, (leader, epoch));
         let (lanes, _) = state.loops.entry(leader).or_insert_with(|| {
-            let threads = tokio::runtime::Handle::current().metrics().num_workers();
-            let lanes = Lanes::new(threads.min(SHARDS_MAX));
+            let lanes = Lanes::new(self.context.replication.fetch_shards);
             let loops = lanes.iter().map(|lane| {
                 let (throttle, fetch_failed) =
                     (Arc::clone(&self.throttle), Arc::clone(&self.fetch_failed));

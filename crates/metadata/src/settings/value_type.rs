@@ -37,6 +37,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "group.max.session.timeout.ms", "group.max.size", "group.min.session.timeout.ms",
         "initial.broker.registration.timeout.ms", "log.cleaner.io.buffer.size", "log.cleaner.threads",
         "log.retention.hours", "log.retention.minutes", "log.roll.hours", "log.roll.jitter.hours",
+        "log.cache.files", "replica.fetch.shards",
         "log.dir.min.free.percent", "max.connections", "node.id", "num.network.threads", "num.recovery.threads.per.data.dir",
         "offset.metadata.max.bytes", "offsets.retention.minutes", "offsets.topic.num.partitions",
         "offsets.topic.segment.bytes", "replica.fetch.wait.max.ms", "request.timeout.ms", "transaction.max.timeout.ms",
@@ -46,7 +47,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "sasl.oauthbearer.clock.skew.seconds", "sasl.server.max.receive.size",
     ]),
     (ValueType::Long, &[
-        "log.cleaner.dedupe.buffer.size", "log.initial.task.delay.ms", "log.journal.bytes",
+        "log.cache.bytes", "log.cleaner.dedupe.buffer.size", "log.initial.task.delay.ms", "log.journal.bytes",
         "log.retention.check.interval.ms", "log.scrub.interval.ms", "log.scrub.io.max.bytes.per.second",
         "producer.state.max.bytes", "queued.append.max.bytes", "queued.max.request.bytes", "queued.max.response.bytes",
         "offsets.retention.check.interval.ms", "replica.lag.bytes.max", "replica.lag.time.max.ms",

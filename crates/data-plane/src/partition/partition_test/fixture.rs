@@ -96,6 +96,7 @@ fn fixture_with_limits(
     let flusher = Arc::new(Flusher::start(Arc::clone(&context.health), 2).unwrap());
     let config = ReplicationConfig {
         detects_stragglers: false,
+        fetch_shards: 1,
         lag_time_max: Duration::from_secs(10),
         lag_bytes_max: LAG_BYTES_MAX,
         fetch_wait_max: LONG,

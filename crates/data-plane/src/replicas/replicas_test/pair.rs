@@ -213,6 +213,7 @@ impl Pair {
             lease: self.lease.subscribe(),
             replication: ReplicationConfig {
                 detects_stragglers: false,
+                fetch_shards: 1,
                 lag_time_max: self.lag_time_max,
                 lag_bytes_max: LAG_BYTES_MAX,
                 fetch_wait_max: Duration::from_millis(500),

@@ -46,6 +46,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         controlled.shutdown.timeout.ms default.replication.factor
         initial.broker.registration.timeout.ms log.cleaner.backoff.ms log.cleaner.dedupe.buffer.size
         log.cleaner.enable log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second
+        log.cache.bytes log.cache.files replica.fetch.shards
         log.cleaner.threads log.initial.task.delay.ms log.journal.bytes
         log.retention.check.interval.ms log.scrub.interval.ms log.scrub.io.max.bytes.per.second
         num.partitions num.recovery.threads.per.data.dir producer.id.expiration.ms
