@@ -1,6 +1,7 @@
 //! The most up-to-date replica loses its log while all brokers are down. It must not return as an empty
 //! leader, even if the log had no recovery point yet, or the broker restarts repeatedly.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -136,12 +137,20 @@ fn operator_can_give_up_the_only_replica_after_replacing_its_disk() {
     });
 }
 
+/// A broker creates the directory shortly after the topic appears in the metadata.
+async fn wait_for_replica_dir(cluster: &Cluster, broker: NodeName) -> Result<PathBuf> {
+    until("the replica's directory", TIMEOUT, async || {
+        cluster.replica_dir(broker, TOPIC, 0).map(Some)
+    })
+    .await
+}
+
 #[test]
 fn operator_can_continue_with_the_intact_beginning_of_the_only_replica() {
     scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
         let ((rest, admin), broker) = (cluster.clients()?, NodeName::Broker(1));
         admin.create_topic(TOPIC, 1, 1, &[]).await?;
-        let dir = cluster.replica_dir(broker, TOPIC, 0)?;
+        let dir = wait_for_replica_dir(cluster, broker).await?;
         let segment = dir.join(FIRST_SEGMENT);
         let mut backup = Vec::new();
         for _ in 0..2 {
@@ -173,7 +182,7 @@ fn replica_without_its_oldest_segment_is_copied_again() {
         let ((rest, admin), broker) = (cluster.clients()?, NodeName::Broker(1));
         let settings = [("min.insync.replicas", "1"), ("segment.ms", "1")];
         admin.create_topic(TOPIC, 1, 2, &settings).await?;
-        let dir = cluster.replica_dir(broker, TOPIC, 0)?;
+        let dir = wait_for_replica_dir(cluster, broker).await?;
         let is_later_segment = |name: &str| name.ends_with(".log") && name != FIRST_SEGMENT;
         until("a second segment", TIMEOUT, async || {
             write_one(&rest, TOPIC, 0).await?;
