@@ -26,7 +26,7 @@ const PART: &str = "growth";
 const BROKERS: u32 = 30;
 const PARTITIONS_PER_TOPIC: u32 = 100;
 const BROKER: NodeName = NodeName::Broker(1);
-const LONG_SESSION_MS: u32 = 3_600_000;
+const LONG_SESSION_MS: u32 = 600_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const FETCH_VERSION: i16 = 11;
 
