@@ -40,6 +40,7 @@ impl PlannedPartition {
 struct BrokerReplicas {
     replicas: BTreeSet<usize>,
     preferred: BTreeSet<usize>,
+    bytes: u64,
 }
 
 /// The planned assignment of all partitions, and the brokers that can receive replicas.
@@ -92,8 +93,11 @@ impl ReplicaLayout {
         for partition_ref in view.partitions() {
             let replicas: Vec<BrokerId> = partition_ref.state.target_replicas().collect();
             let index = layout.partitions.len();
+            let bytes = measured.reported_bytes(partition_ref.id());
             for replica in &replicas {
-                layout.broker_replicas_mut(*replica).replicas.insert(index);
+                let hosted = layout.broker_replicas_mut(*replica);
+                hosted.replicas.insert(index);
+                hosted.bytes += bytes;
             }
             if let Some(first) = replicas.first() {
                 layout.broker_replicas_mut(*first).preferred.insert(index);
@@ -104,7 +108,7 @@ impl ReplicaLayout {
                 partition: partition_ref.partition,
                 original_replicas: partition_ref.state.replicas.clone(),
                 replicas,
-                bytes: measured.reported_bytes(partition_ref.id()),
+                bytes,
                 needed_bytes: measured.needed_bytes(partition_ref),
                 is_pinned: is_pinned(partition_ref),
             });
@@ -190,9 +194,7 @@ impl ReplicaLayout {
     }
 
     pub(super) fn bytes_on(&self, broker: BrokerId) -> u64 {
-        self.hosted_by(broker)
-            .map(|index| self.partitions[index].bytes)
-            .sum()
+        self.hosted.get(&broker).map_or(0, |hosted| hosted.bytes)
     }
 
     /// Returns the indexes of the partitions that a broker hosts.
@@ -211,22 +213,16 @@ impl ReplicaLayout {
             .flat_map(|hosted| hosted.preferred.iter().copied())
     }
 
-    /// Returns the indexes of the broker's partitions that the plan may change. At the move limit, it visits
-    /// only those that have changed already.
-    pub(super) fn changeable_on(&self, broker: BrokerId) -> impl Iterator<Item = usize> {
-        let hosted = self.hosted.get(&broker).map(|hosted| &hosted.replicas);
-        let candidates = if self.is_at_move_limit() {
-            Some(&self.moved)
-        } else {
-            hosted
+    /// Returns the indexes of the broker's partitions, but at the move limit only of those that have changed already.
+    pub(super) fn movable_from(&self, broker: BrokerId) -> impl Iterator<Item = usize> {
+        let is_at_limit = self.is_at_move_limit();
+        let candidates = match is_at_limit {
+            true => Some(&self.moved),
+            false => self.hosted.get(&broker).map(|hosted| &hosted.replicas),
         };
-        candidates
-            .into_iter()
-            .flatten()
-            .copied()
-            .filter(move |index| {
-                self.partitions[*index].replicas.contains(&broker) && self.may_change(*index)
-            })
+        let is_hosted =
+            move |index: &usize| !is_at_limit || self.partitions[*index].replicas.contains(&broker);
+        candidates.into_iter().flatten().copied().filter(is_hosted)
     }
 
     /// Returns the partitions that the plan changes.
@@ -249,7 +245,7 @@ impl ReplicaLayout {
     /// not exceed the move limit.
     pub(super) fn may_change(&self, index: usize) -> bool {
         !self.partitions[index].is_pinned
-            && (self.moved.contains(&index) || !self.is_at_move_limit())
+            && (!self.is_at_move_limit() || self.moved.contains(&index))
     }
 
     /// Returns whether a replica may move: `to` must not host the partition, and rack diversity
@@ -298,6 +294,9 @@ impl ReplicaLayout {
         self.moved.insert(index);
         self.broker_replicas_mut(from).replicas.remove(&index);
         self.broker_replicas_mut(to).replicas.insert(index);
+        let bytes = self.partitions[index].bytes;
+        self.broker_replicas_mut(from).bytes -= bytes;
+        self.broker_replicas_mut(to).bytes += bytes;
         if position == 0 {
             self.broker_replicas_mut(from).preferred.remove(&index);
             self.broker_replicas_mut(to).preferred.insert(index);

@@ -10,6 +10,8 @@
 
 mod healing;
 mod layout;
+mod leaders;
+mod replica_counts;
 mod round;
 mod steps;
 

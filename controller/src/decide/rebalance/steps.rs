@@ -1,11 +1,10 @@
-//! The steps of the planner: drain a broker, cover all racks, and balance replica counts, disk
-//! usage and preferred leaders.
+//! The steps of the planner: drain a broker, cover all racks, and balance disk usage and traffic.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use trimaran_metadata::placement::Margin;
-use trimaran_types::{BrokerId, TopicId, TopicIdPartition};
+use trimaran_types::{BrokerId, TopicIdPartition};
 
 use super::layout::{ReplicaLayout, STUCK_MAX};
 
@@ -117,59 +116,6 @@ impl ReplicaLayout {
             }
         }
     }
-
-    /// Moves replicas from more loaded to less loaded brokers while their replica counts differ by
-    /// at least two.
-    pub(super) fn balance_replicas(&mut self) {
-        let mut by_topic: BTreeMap<(BrokerId, TopicId), usize> = BTreeMap::new();
-        for broker in self.brokers().collect::<Vec<_>>() {
-            for index in self.hosted_by(broker) {
-                let topic = self.partition(index).topic_id;
-                *by_topic.entry((broker, topic)).or_default() += 1;
-            }
-        }
-        while let Some((index, from, to)) = self.next_move(&by_topic) {
-            self.move_replica(index, from, to);
-            let topic = self.partition(index).topic_id;
-            if let Some(count) = by_topic.get_mut(&(from, topic)) {
-                *count -= 1;
-            }
-            *by_topic.entry((to, topic)).or_default() += 1;
-        }
-    }
-
-    /// Returns a move across the widest gap that can be narrowed, choosing the most unevenly spread
-    /// topic.
-    fn next_move(
-        &self,
-        by_topic: &BTreeMap<(BrokerId, TopicId), usize>,
-    ) -> Option<(usize, BrokerId, BrokerId)> {
-        let mut brokers: Vec<BrokerId> = self.brokers().collect();
-        brokers.sort_by_key(|broker| (self.replicas_on(*broker), *broker));
-        for from in brokers.iter().rev() {
-            for to in &brokers {
-                if self.replicas_on(*from) < self.replicas_on(*to) + 2 {
-                    break;
-                }
-                let topic_replica_count = |broker: BrokerId, index: usize| {
-                    let topic = self.partition(index).topic_id;
-                    by_topic.get(&(broker, topic)).copied().unwrap_or(0)
-                };
-                let candidates = self
-                    .changeable_on(*from)
-                    .filter(|index| self.can_move_replica(*index, *from, *to));
-                let most_skewed = candidates.min_by_key(|index| {
-                    let gap = topic_replica_count(*from, *index)
-                        .saturating_sub(topic_replica_count(*to, *index));
-                    (Reverse(gap), *index)
-                });
-                if let Some(index) = most_skewed {
-                    return Some((index, *from, *to));
-                }
-            }
-        }
-        None
-    }
 }
 
 /// The smallest difference in bytes between brokers that is worth the cost of replication.
@@ -218,7 +164,7 @@ impl ReplicaLayout {
     fn best_swap(&self, from: BrokerId, to: BrokerId, gap: u64, gap_min: u64) -> Option<Swap> {
         let bytes = |index: usize| self.partition(index).bytes;
         let mut counterparts: Vec<(u64, Option<usize>)> = self
-            .changeable_on(to)
+            .movable_from(to)
             .filter(|index| self.can_move_replica(*index, to, from))
             .map(|index| (bytes(index), Some(index)))
             .collect();
@@ -227,7 +173,7 @@ impl ReplicaLayout {
         }
         counterparts.sort_unstable();
         let mut best: Option<((u64, u64), Swap)> = None;
-        let candidates = self.changeable_on(from).filter(|index| bytes(*index) > 0);
+        let candidates = self.movable_from(from).filter(|index| bytes(*index) > 0);
         for large in candidates.filter(|index| self.can_move_replica(*index, from, to)) {
             // Ideally half the gap moves, so try the two counterparts closest to the size that
             // achieves this.
@@ -260,66 +206,6 @@ impl ReplicaLayout {
         }
         best.map(|(_, swap)| swap)
     }
-}
-
-impl ReplicaLayout {
-    /// Reorders replicas wherever that balances the preferred leaders.
-    pub(super) fn balance_leaders(&mut self) {
-        while let Some(chain) = self.next_chain() {
-            for (index, leader) in chain {
-                self.set_preferred_leader(index, leader);
-            }
-        }
-    }
-
-    /// Returns partitions and their new preferred leaders that together move one leadership to a
-    /// broker with at least two fewer. If the two brokers share no partition, the chain passes
-    /// through other brokers.
-    fn next_chain(&self) -> Option<Vec<(usize, BrokerId)>> {
-        let mut brokers: Vec<BrokerId> = self.brokers().collect();
-        brokers.sort_by_key(|broker| (self.preferred_on(*broker), *broker));
-        let fewest = self.preferred_on(*brokers.first()?);
-        brokers
-            .into_iter()
-            .rev()
-            .take_while(|from| self.preferred_on(*from) >= fewest + 2)
-            .find_map(|from| self.chain_from(from))
-    }
-
-    fn chain_from(&self, from: BrokerId) -> Option<Vec<(usize, BrokerId)>> {
-        let mut predecessors: BTreeMap<BrokerId, (usize, BrokerId)> = BTreeMap::new();
-        let mut queue = VecDeque::from([from]);
-        while let Some(broker) = queue.pop_front() {
-            let is_led = |index: &usize| self.partition(*index).replicas[0] == broker;
-            for index in self.changeable_on(broker).filter(is_led) {
-                for replica in &self.partition(index).replicas {
-                    let is_unvisited = *replica != from && !predecessors.contains_key(replica);
-                    if !is_unvisited || !self.is_usable(*replica) {
-                        continue;
-                    }
-                    predecessors.insert(*replica, (index, broker));
-                    if self.preferred_on(*replica) + 2 <= self.preferred_on(from) {
-                        return Some(trace_chain(*replica, &predecessors));
-                    }
-                    queue.push_back(*replica);
-                }
-            }
-        }
-        None
-    }
-}
-
-fn trace_chain(
-    end: BrokerId,
-    predecessors: &BTreeMap<BrokerId, (usize, BrokerId)>,
-) -> Vec<(usize, BrokerId)> {
-    let mut chain = Vec::new();
-    let mut leader = end;
-    while let Some((index, previous)) = predecessors.get(&leader) {
-        chain.push((*index, leader));
-        leader = *previous;
-    }
-    chain
 }
 
 /// The smallest difference in bytes per second that is worth a change of leaders.

@@ -4,9 +4,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use axum::routing::get;
+use axum::{Json, Router};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
+use trimaran_api::controller::LoadReport;
+use trimaran_api::paths;
 use trimaran_tests::cluster::Cluster;
 
 const HEARTBEAT: Duration = Duration::from_millis(250);
@@ -100,11 +104,11 @@ impl FakeBroker {
         Ok(())
     }
 
-    /// Accepts the controller's probes, without sending heartbeats.
-    pub(crate) async fn accept_probes(self) -> Result<()> {
-        loop {
-            self.listener.accept().await?;
-        }
+    /// Answers the controller's queries for its load, without sending heartbeats.
+    pub(crate) async fn report_empty_disks(self) -> Result<()> {
+        let report = async || Json(LoadReport::default());
+        let routes = Router::new().route(paths::LOAD_REPORT, get(report));
+        Ok(axum::serve(self.listener, routes).await?)
     }
 
     pub(crate) async fn run(self) -> Result<()> {

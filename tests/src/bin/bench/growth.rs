@@ -92,7 +92,7 @@ async fn controller_costs(partitions: u32) -> Result<Costs> {
         brokers.spawn(
             FakeBroker::join(controller.clone(), id, 2)
                 .await?
-                .accept_probes(),
+                .report_empty_disks(),
         );
     }
     let create = async |name: String| {
@@ -108,7 +108,8 @@ async fn controller_costs(partitions: u32) -> Result<Costs> {
         let response = controller
             .post("/v1/rebalance", &json!({ "without": BROKERS, "sizes": [] }))
             .await?;
-        ensure!(response["plan"]["data"][0].is_object(), "the plan is empty");
+        let is_full = response["has_more"] == true && response["stuck"] == json!([]);
+        ensure!(is_full, "the plan does not drain the broker");
         Ok(())
     };
     let mut costs = vec![("a drain's plan", cpu_ms(&cluster, node, 3, plan).await?)];
