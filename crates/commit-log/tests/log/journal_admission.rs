@@ -217,3 +217,47 @@ fn small_flushes_continue_while_a_deleted_log_is_synced() {
         deleting.join().unwrap().unwrap();
     });
 }
+
+#[test]
+fn flush_on_a_slow_disk_syncs_its_segment_instead_of_waiting_for_the_journal() {
+    let disk = FaultyDisk::default();
+    let faults = Arc::clone(&disk.0);
+    let root = tempfile::tempdir().unwrap();
+    let (dir, mut logs) = busy_directory(disk, root.path());
+    let flusher = Flusher::start(Arc::clone(&dir.context().health), 4).unwrap();
+    let (observed, kinds) = mpsc::channel();
+    flusher.set_observer(move |event| drop(observed.send(event.kind)));
+    let (entered, at_gate) = mpsc::channel();
+    let (release, released) = mpsc::channel();
+    *faults.gate.lock().unwrap() = Some(Gate {
+        entered,
+        release: Arc::new(Mutex::new(released)),
+    });
+    let (finished, results) = mpsc::channel();
+    let start_sync = |log: &mut Log| {
+        append(log, 10);
+        let finished = finished.clone();
+        let on_done = move |result: Result<_, _>| drop(finished.send(result.is_ok()));
+        flusher.submit(log.begin_flush().unwrap(), Box::new(on_done));
+        at_gate.recv_timeout(TIMEOUT).unwrap();
+    };
+    let finish_sync = || {
+        assert!(
+            results.try_recv().is_err(),
+            "a flush has ended before its sync"
+        );
+        release.send(()).unwrap();
+        assert!(results.recv_timeout(TIMEOUT).unwrap());
+        kinds.recv_timeout(TIMEOUT).unwrap()
+    };
+    start_sync(&mut logs[0]);
+    std::thread::sleep(Duration::from_millis(2));
+    assert_eq!(finish_sync(), "journal");
+
+    start_sync(&mut logs[1]);
+    start_sync(&mut logs[2]);
+    let mut overlapping = [finish_sync(), finish_sync()];
+    overlapping.sort_unstable();
+    assert_eq!(overlapping, ["journal", "segment"]);
+    *faults.gate.lock().unwrap() = None;
+}
