@@ -2,7 +2,7 @@
 //!
 //! The kernel zeroes fresh memory page by page on first use, which costs more than copying file
 //! data into it. Allocators return large blocks to the kernel immediately, so without a pool every
-//! read would pay that cost.
+//! read would pay that cost. A buffer keeps its old contents, so that it need not be zeroed again either.
 
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ impl ReadBuffers {
         }
     }
 
-    /// Returns an empty buffer with capacity for `bytes_max`.
+    /// Returns a buffer with capacity for `bytes_max`. The caller must replace its contents.
     pub(crate) fn take(self: &Arc<Self>, bytes_max: usize) -> ReadBuffer {
         let pooled = match bytes_max {
             ..BYTES_MIN => None,
@@ -118,11 +118,12 @@ impl ReadBuffer {
         if bytes_max >= BYTES_MIN && length < bytes_max / 2 {
             return Bytes::copy_from_slice(&self.bytes[..length]);
         }
-        self.bytes.truncate(length);
-        match bytes_max {
+        let mut bytes = match bytes_max {
             ..BYTES_MIN => Bytes::from(std::mem::take(&mut self.bytes)),
             _ => Bytes::from_owner(self),
-        }
+        };
+        bytes.truncate(length);
+        bytes
     }
 }
 
@@ -135,7 +136,6 @@ impl AsRef<[u8]> for ReadBuffer {
 impl Drop for ReadBuffer {
     fn drop(&mut self) {
         if self.bytes.capacity() >= BYTES_MIN {
-            self.bytes.clear();
             self.pool
                 .idle
                 .lock()
@@ -152,7 +152,6 @@ mod tests {
 
     fn read(buffers: &Arc<ReadBuffers>, bytes: usize) -> Bytes {
         let mut buffer = buffers.take(bytes);
-        assert!(buffer.bytes_mut().is_empty());
         buffer.bytes_mut().resize(bytes, 7);
         buffer.into_prefix(bytes)
     }
@@ -208,15 +207,14 @@ mod tests {
     }
 
     #[test]
-    fn concurrent_readers_get_empty_buffers_within_the_limit() {
+    fn concurrent_readers_get_large_enough_buffers_within_the_limit() {
         let buffers = &Arc::new(ReadBuffers::new(4 * BYTES_MIN));
         std::thread::scope(|scope| {
             for _ in 0..8 {
                 scope.spawn(move || {
                     for round in 0..2_000 {
-                        let mut buffer = buffers.take(BYTES_MIN * (1 + round % 3));
-                        assert!(buffer.bytes_mut().is_empty());
-                        buffer.bytes_mut().push(1);
+                        let bytes = BYTES_MIN * (1 + round % 3);
+                        assert!(buffers.take(bytes).bytes_mut().capacity() >= bytes);
                         if round % 16 == 0 {
                             buffers.free_idle();
                         }

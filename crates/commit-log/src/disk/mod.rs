@@ -136,6 +136,21 @@ pub trait DiskFile: Debug + Send + Sync {
     /// Returns the I/O error. Some bytes may already have been appended to `into`.
     fn read_at(&self, position: u64, bytes_max: usize, into: &mut Vec<u8>) -> io::Result<usize>;
 
+    /// Reads like [`Self::read_at`], but replaces the contents of `buffer`. A file may overwrite the old contents
+    /// instead of zeroing new memory.
+    ///
+    /// # Errors
+    /// Returns the I/O error. The contents of `buffer` are then unspecified.
+    fn read_over(
+        &self,
+        position: u64,
+        bytes_max: usize,
+        buffer: &mut Vec<u8>,
+    ) -> io::Result<usize> {
+        buffer.clear();
+        self.read_at(position, bytes_max, buffer)
+    }
+
     /// Writes all of `bytes` at `position`.
     ///
     /// # Errors

@@ -103,6 +103,27 @@ mod tests {
     }
 
     #[test]
+    fn read_over_a_used_buffer_leaves_none_of_its_old_contents() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealDisk
+            .open(&dir.path().join("file"), OpenMode::Empty)
+            .unwrap();
+        let content: Vec<u8> = (0..=250).cycle().take(200_000).collect();
+        file.write_all_at(0, &content).unwrap();
+        for old_bytes in [0, 10, 100_000, 300_000] {
+            for (from, to) in [(3, 150_000), (199_990, 300_000), (200_000, 200_008)] {
+                let read = || {
+                    let mut buffer = vec![255; old_bytes];
+                    let bytes = file.read_over(from as u64, to - from, &mut buffer).unwrap();
+                    bytes == buffer.len() && buffer == content[from..to.min(content.len())]
+                };
+                assert_eq!(without_blocking(read), Some(true), "{old_bytes} {from}");
+                assert!(read(), "{old_bytes} {from}");
+            }
+        }
+    }
+
+    #[test]
     fn blocking_is_allowed_again_after_a_panic() {
         let result = std::panic::catch_unwind(|| without_blocking(|| panic!("on purpose")));
         assert!(result.is_err());

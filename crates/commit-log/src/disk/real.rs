@@ -190,6 +190,28 @@ impl DiskFile for RealFile {
         Ok(returned_bytes)
     }
 
+    fn read_over(
+        &self,
+        position: u64,
+        bytes_max: usize,
+        buffer: &mut Vec<u8>,
+    ) -> io::Result<usize> {
+        let mut overwritten = 0;
+        buffer.truncate(bytes_max);
+        if !buffer.is_empty() && is_cache_only()? {
+            // After an error, the read below gets the same one and handles it.
+            overwritten =
+                trimaran_platform::read_cached(self.0.as_fd(), position, buffer).unwrap_or(0);
+        }
+        buffer.truncate(overwritten);
+        let rest = self.read_at(
+            position + overwritten as u64,
+            bytes_max - overwritten,
+            buffer,
+        )?;
+        Ok(overwritten + rest)
+    }
+
     fn write_all_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
         self.0.write_all_at(bytes, position)
     }

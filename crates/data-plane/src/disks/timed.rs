@@ -82,14 +82,28 @@ impl DiskDir for Timed<Box<dyn DiskDir>> {
     }
 }
 
-impl DiskFile for Timed<Arc<dyn DiskFile>> {
-    fn read_at(&self, position: u64, bytes_max: usize, into: &mut Vec<u8>) -> io::Result<usize> {
-        let mut read = || self.inner.read_at(position, bytes_max, into);
+impl Timed<Arc<dyn DiskFile>> {
+    fn time_read(&self, read: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
         // A read from the page cache says nothing about the device.
         if is_cache_only()? {
             return read();
         }
         self.monitor.time_transfer(DiskCall::Read, read)
+    }
+}
+
+impl DiskFile for Timed<Arc<dyn DiskFile>> {
+    fn read_at(&self, position: u64, bytes_max: usize, into: &mut Vec<u8>) -> io::Result<usize> {
+        self.time_read(|| self.inner.read_at(position, bytes_max, into))
+    }
+
+    fn read_over(
+        &self,
+        position: u64,
+        bytes_max: usize,
+        buffer: &mut Vec<u8>,
+    ) -> io::Result<usize> {
+        self.time_read(|| self.inner.read_over(position, bytes_max, buffer))
     }
 
     fn write_all_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {

@@ -42,7 +42,7 @@ pub(super) fn read(
     let mut buffer = shared.context.buffers.take(with_next);
     shared
         .file(&segment, SegmentFile::Log, OpenMode::Existing)
-        .and_then(|file| file.read_at(first.position, with_next, buffer.bytes_mut()))
+        .and_then(|file| file.read_over(first.position, with_next, buffer.bytes_mut()))
         .map_err(|source| shared.io_error(segment.base, source))?;
 
     let verifier = ReadVerifier {
