@@ -12,8 +12,21 @@ pub(super) const MAILBOX_JOBS_MAX: usize = 1_024;
 /// Timeout of a call to a coordinator, including the time that it needs to load.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Work on a partition's state. The returned reply is invoked once the job's records are committed.
-pub(super) type Job<S> = Box<dyn FnOnce(&mut S) -> Reply + Send>;
+/// Work on a partition's state.
+pub(super) struct Job<S> {
+    /// The returned reply is invoked once the job's records are committed.
+    pub(super) run: Box<dyn FnOnce(&mut S) -> Reply + Send>,
+    pub(super) obstacle: Option<Obstacle<S>>,
+}
+
+impl<S> Job<S> {
+    pub(super) fn is_blocked(&self, state: &S) -> bool {
+        self.obstacle.as_ref().is_some_and(|exists| exists(state))
+    }
+}
+
+/// Returns whether a state would reject a request for a reason that another request is about to remove.
+pub type Obstacle<S> = Box<dyn Fn(&S) -> bool + Send>;
 
 /// Completes a call with the outcome of the commit.
 pub(super) type Reply = Box<dyn FnOnce(Result<(), CoordinationError>) + Send>;
@@ -25,6 +38,12 @@ pub trait Request<S>: Send + 'static {
 
     /// Whether the coordinator skips the request if its caller has given up before it runs.
     const IS_CANCELLABLE: bool = false;
+
+    /// Returns an obstacle for whose removal the coordinator briefly holds the request. The request then shares
+    /// a round, and so a sync, with the request that has removed it.
+    fn obstacle(&self) -> Option<Obstacle<S>> {
+        None
+    }
 
     /// Applies the request to the state. It runs on the coordinator's task, and must not block.
     ///
@@ -62,7 +81,8 @@ impl<S: 'static> Handle<S> {
     /// Returns the request's error, or fails if the leadership is lost before the commit.
     pub async fn send<R: Request<S>>(&self, request: R) -> Result<R::Response, CoordinationError> {
         let (reply, receiver) = oneshot::channel();
-        let job: Job<S> = Box::new(move |state| {
+        let obstacle = request.obstacle();
+        let run = Box::new(move |state: &mut S| -> Reply {
             if R::IS_CANCELLABLE && reply.is_closed() {
                 return Box::new(|_| ());
             }
@@ -73,7 +93,7 @@ impl<S: 'static> Handle<S> {
             })
         });
         let response = async {
-            let sent = self.jobs.send(job).await;
+            let sent = self.jobs.send(Job { run, obstacle }).await;
             sent.map_err(|_| CoordinationError::NotCoordinator)?;
             receiver
                 .await
@@ -112,7 +132,7 @@ mod tests {
         assert_eq!(handle.send(Increment::<true>).now_or_never(), None);
         let mut runs = 0;
         for expected in [1, 1] {
-            jobs.try_recv().unwrap()(&mut runs)(Ok(()));
+            (jobs.try_recv().unwrap().run)(&mut runs)(Ok(()));
             assert_eq!(runs, expected);
         }
     }

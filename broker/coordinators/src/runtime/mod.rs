@@ -10,6 +10,7 @@
 mod coordinators;
 mod error;
 mod handle;
+mod held_jobs;
 mod internal_topic;
 mod owner;
 mod partition_log;
@@ -18,7 +19,7 @@ mod state;
 
 pub use coordinators::{CoordinatorLocation, Coordinators};
 pub use error::CoordinationError;
-pub use handle::{Handle, Request};
+pub use handle::{Handle, Obstacle, Request};
 pub(crate) use internal_topic::partition_of_key;
 pub use internal_topic::{
     InternalTopicConfig, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, batch_bytes_max, internal_topic_kind,

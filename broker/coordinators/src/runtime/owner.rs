@@ -17,6 +17,7 @@ use trimaran_types::Backoff;
 
 use super::error::CoordinationError;
 use super::handle::{Handle, Job, MAILBOX_JOBS_MAX, Reply};
+use super::held_jobs::HeldJobs;
 use super::internal_topic::batch_bytes_max;
 use super::partition_log::{PartitionLog, PendingWrite, SLOW_LOAD_THRESHOLD};
 use super::state::{CoordinatedState, ShardContext};
@@ -116,14 +117,16 @@ impl<S: CoordinatedState> Owner<S> {
     /// Runs rounds until one fails, and returns the failure.
     async fn serve(&mut self, shard: &mut S) -> Failure {
         let mut jobs = Vec::new();
+        let mut held = HeldJobs::new();
         loop {
-            let committed = self.round(shard, &mut jobs).await;
+            let committed = self.round(shard, &mut jobs, &mut held).await;
             if let Err(failure) = committed {
                 return failure;
             }
             let deadline = shard
                 .next_deadline()
                 .map(|instant| self.clock.instant(instant));
+            let deadline = deadline.into_iter().chain(held.next_deadline()).min();
             let timer = async move {
                 match deadline {
                     Some(instant) => tokio::time::sleep_until(instant).await,
@@ -144,7 +147,12 @@ impl<S: CoordinatedState> Owner<S> {
     }
 
     /// Runs the queued jobs and expired timers, and replies once their records are committed.
-    async fn round(&mut self, shard: &mut S, jobs: &mut Vec<Job<S>>) -> Result<(), Failure> {
+    async fn round(
+        &mut self,
+        shard: &mut S,
+        jobs: &mut Vec<Job<S>>,
+        held: &mut HeldJobs<S>,
+    ) -> Result<(), Failure> {
         shard.set_time(self.clock.now(), Clock::wall());
         let image = Arc::clone(&self.images.borrow_and_update());
         let bytes_max = batch_bytes_max(&image, S::topic(&self.shared).name);
@@ -157,8 +165,8 @@ impl<S: CoordinatedState> Owner<S> {
         }
         let mut writes = shard.take_pending_writes();
         let mut replies: Vec<Reply> = Vec::with_capacity(jobs.len());
-        for job in jobs.drain(..) {
-            let reply = job(shard);
+        let mut run = |job: Job<S>, shard: &mut S| {
+            let reply = (job.run)(shard);
             let job_writes = shard.take_pending_writes();
             let bytes = job_writes.iter().map(PendingWrite::batch_bytes).max();
             if let Some(bytes) = bytes.filter(|bytes| *bytes > bytes_max) {
@@ -169,6 +177,15 @@ impl<S: CoordinatedState> Owner<S> {
             }
             writes.extend(job_writes);
             replies.push(reply);
+            Ok(())
+        };
+        for job in jobs.drain(..) {
+            if let Some(job) = held.hold_if_blocked(job, shard) {
+                run(job, shard)?;
+            }
+        }
+        for job in held.release(shard) {
+            run(job, shard)?;
         }
         shard.tick();
         writes.extend(shard.take_pending_writes());
@@ -248,12 +265,13 @@ mod tests {
     use trimaran_types::{KafkaError, LeaderEpoch, MonotonicTime, Timestamp};
 
     use super::*;
-    use crate::runtime::{InternalTopicConfig, LogRecord, Request};
+    use crate::runtime::{InternalTopicConfig, LogRecord, Obstacle, Request};
 
     /// A state that counts the records of its log.
     #[derive(Default)]
     struct RecordCounter {
         records: usize,
+        appends: usize,
         pending_writes: Vec<PendingWrite>,
     }
 
@@ -294,7 +312,13 @@ mod tests {
             false
         }
 
-        fn on_round_finished(&mut self, _: &Result<(), CoordinationError>, _: Option<Duration>) {}
+        fn on_round_finished(
+            &mut self,
+            _: &Result<(), CoordinationError>,
+            append: Option<Duration>,
+        ) {
+            self.appends += usize::from(append.is_some());
+        }
     }
 
     /// Writes a record whose value has this many bytes.
@@ -323,6 +347,21 @@ mod tests {
 
         fn apply(self, state: &mut RecordCounter) -> Result<usize, CoordinationError> {
             Ok(state.records)
+        }
+    }
+
+    /// Waits for a first record. Returns the numbers of records and of finished rounds with records.
+    struct AfterFirstRecord;
+
+    impl Request<RecordCounter> for AfterFirstRecord {
+        type Response = (usize, usize);
+
+        fn obstacle(&self) -> Option<Obstacle<RecordCounter>> {
+            Some(Box::new(|state| state.records == 0))
+        }
+
+        fn apply(self, state: &mut RecordCounter) -> Result<(usize, usize), CoordinationError> {
+            Ok((state.records, state.appends))
         }
     }
 
@@ -390,6 +429,21 @@ mod tests {
         // The other request fails with a retriable error, and its retry succeeds.
         assert_eq!(small.unwrap_err().kafka_error(), KafkaError::NotCoordinator);
         assert_eq!(handle.send(WriteRecord(1)).await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn blocked_request_runs_after_a_while_or_in_the_round_that_unblocks_it() {
+        let partitions = TestReplicas::new().await;
+        let handle = start_owner(&partitions);
+        let started_at = Instant::now();
+        assert_eq!(handle.send(AfterFirstRecord).await, Ok((0, 0)));
+        assert!(started_at.elapsed() >= super::super::held_jobs::HOLD_TIME_MAX);
+        let (blocked, written) = tokio::join!(
+            biased;
+            handle.send(AfterFirstRecord),
+            handle.send(WriteRecord(1))
+        );
+        assert_eq!((blocked, written), (Ok((1, 0)), Ok(())));
     }
 
     #[tokio::test]

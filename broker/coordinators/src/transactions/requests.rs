@@ -12,7 +12,7 @@ use trimaran_types::{ProducerId, Timestamp, TopicName, TopicPartition};
 
 use super::connection_order::ConnectionId;
 use super::shard::TransactionShard;
-use crate::runtime::{CoordinationError, Request};
+use crate::runtime::{CoordinationError, Obstacle, Request};
 
 /// Assigns a transactional id to a new producer, and fences the previous one.
 #[derive(Debug)]
@@ -58,6 +58,18 @@ pub struct AddPartitions {
 
 impl Request<TransactionShard> for AddPartitions {
     type Response = ();
+
+    /// The previous transaction's markers are usually still being written.
+    fn obstacle(&self) -> Option<Obstacle<TransactionShard>> {
+        let id = self.id.clone();
+        Some(Box::new(move |shard| {
+            let state = shard.transactions.get(&id).map(|known| known.state);
+            matches!(
+                state,
+                Some(TransactionState::PrepareCommit | TransactionState::PrepareAbort)
+            )
+        }))
+    }
 
     fn apply(self, shard: &mut TransactionShard) -> Result<(), CoordinationError> {
         let protocol = match self.added_by {
