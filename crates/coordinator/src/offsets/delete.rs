@@ -1,6 +1,7 @@
 //! Deletion of offsets and groups, on request or when a topic is deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
 
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -120,6 +121,27 @@ pub(crate) fn delete_topic_offsets(
     }
 }
 
+/// Returns the offsets under a parked name or the name of a deleted topic, and skips each other topic in one step.
+fn offsets_of_deleted_topics<'a>(
+    offsets: &'a BTreeMap<TopicPartition, CommittedOffset>,
+    image: &'a MetadataImage,
+) -> impl Iterator<Item = (&'a TopicPartition, &'a CommittedOffset)> {
+    let last_of = |partition: &TopicPartition| TopicPartition {
+        topic: partition.topic.clone(),
+        partition: PartitionIndex(u32::MAX),
+    };
+    let next_topic = move |previous: &&TopicPartition| {
+        let mut later = offsets.range((Excluded(last_of(previous)), Unbounded));
+        later.next().map(|(partition, _)| partition)
+    };
+    std::iter::successors(offsets.keys().next(), next_topic)
+        .filter(|first| {
+            first.topic.parked_id().is_some()
+                || image.deleted_topics.named(&first.topic).next().is_some()
+        })
+        .flat_map(move |first| offsets.range(first.clone()..=last_of(first)))
+}
+
 /// Keeps the offsets of a deleted topic under its parked name, where a new topic's commits cannot
 /// overwrite them. Returns them when the topic is restored, and deletes them when it is purged.
 /// `removed` identifies the offsets without a topic id.
@@ -130,7 +152,7 @@ pub(crate) fn park_or_restore_offsets(
 ) {
     let (mut old_keys, mut moved) = (Vec::new(), BTreeMap::new());
     for (id, group) in changes.groups() {
-        for (partition, offset) in &group.offsets {
+        for (partition, offset) in offsets_of_deleted_topics(&group.offsets, image) {
             let by_name = || Some(removed.iter().find(|(_, name)| *name == partition.topic)?.0);
             let parked = partition
                 .topic
