@@ -31,7 +31,8 @@
  * @typedef {{name: string, topic_id: string, is_internal: boolean, partitions: number, replication_factor: number,
  *   cleanup_policy: string, leaderless: number, under_replicated: number, records: Int | null,
  *   end_offsets: Int | null, bytes: Int | null, is_tiered: boolean}} TopicSummary
- * @typedef {{measured_at: number, topics: TopicSummary[], unreachable_brokers: number[]}} TopicsSummary
+ * @typedef {{measured_at: number, topics: TopicSummary[], omitted_topics: number,
+ *   unreachable_brokers: number[]}} TopicsSummary
  * @typedef {{partition: number, leader: number | null, replicas: number[], isr: number[], adding_replicas: number[],
  *   removing_replicas: number[], start_offset: Int | null, end_offset: Int | null, bytes: Int | null}} Partition
  * @typedef {{measured_at: number, name: string, topic_id: string, is_internal: boolean, min_insync_replicas: number,

@@ -106,7 +106,7 @@ export function MetadataLogPage() {
   const [isPaused, setPaused] = useState(false);
   const log = useLogTail(isPaused);
   /** @type {import("../core/types.js").Resource<import("../core/types.js").TopicsSummary>} */
-  const topics = usePoll("/v1/summary/topics", 60_000);
+  const topics = usePoll("/v1/summary/topics?metadata_only", 60_000);
   const content = (/** @type {LogTail} */ { rows }) => {
     const created = rows.filter((row) => row.type === "Topic").map((row) => row.data);
     const names = new Map([...(topics.data?.topics ?? []), ...created].map((topic) => [topic.topic_id, topic.name]));

@@ -1,5 +1,7 @@
 /** The list of topics. */
 
+import { useState } from "preact/hooks";
+import { path } from "../core/api.js";
 import { bytes, integer, rate, sum } from "../core/format.js";
 import { History, ratePerSecond } from "../core/history.js";
 import { html } from "../core/html.js";
@@ -7,12 +9,15 @@ import { usePoll } from "../core/poll.js";
 import { href, query } from "../core/router.js";
 import { QueryToggle, SearchBox, searched } from "../ui/controls.js";
 import { DialogButton } from "../ui/dialog.js";
-import { Badge, Card, Empty, loaded, Page, Stats, UnreachableBrokers } from "../ui/layout.js";
+import { Badge, Card, Empty, loaded, Notice, Page, Stats, UnreachableBrokers } from "../ui/layout.js";
 import { figures, table } from "../ui/table.js";
 import { DeletedTopics } from "./deleted-topics.js";
 import { CreateTopicDialog } from "./topic-dialogs.js";
 
 /** @typedef {import("../core/types.js").TopicSummary & {rate: number | null}} Row */
+
+/** The brokers report every listed partition every two seconds, so a larger cluster is listed in part. */
+const PARTITIONS_MAX = 20_000;
 
 /** The topics' end offsets, from which their rates follow. */
 const history = new History(4);
@@ -74,14 +79,25 @@ function totals(topics) {
   ];
 }
 
-export function TopicsPage() {
+/** Polls the topics. Once the list has been incomplete, the broker applies the search. */
+function useSummary() {
+  const [isLarge, setLarge] = useState(false);
+  const search = isLarge ? (query().get("q") ?? "") : "";
   /** @type {import("../core/types.js").Resource<import("../core/types.js").TopicsSummary>} */
-  const summary = usePoll("/v1/summary/topics");
+  const summary = usePoll(path`/v1/summary/topics?max_partitions=${PARTITIONS_MAX}&search=${search}`);
+  if (!isLarge && summary.data?.omitted_topics) setLarge(true);
+  return summary;
+}
+
+export function TopicsPage() {
+  const summary = useSummary();
+  const omitted = summary.data?.omitted_topics ?? 0;
   const topics = summary.data ? listedTopics(summary.data) : [];
   const create = html`<${DialogButton} label="Create topic" kind="primary" icon="plus" dialog=${html`<${CreateTopicDialog} />`} />`;
   const empty = html`<${Empty} icon="topics" title="No topics yet" text="A topic stores records in order. Those that you may describe appear here." />`;
   return html`<${Page} title="Topics" actions=${create}>
     <${UnreachableBrokers} brokers=${summary.data?.unreachable_brokers ?? []} />
+    ${omitted > 0 && html`<${Notice}>The list and its totals leave out ${integer(omitted)} more topics. Search to find them.<//>`}
     ${topics.length > 0 && html`<${Stats} items=${totals(topics)} />`}
     <${Card}>
       <div class="toolbar"><${SearchBox} label="Search topics" /><${QueryToggle} label="Show internal topics" parameter="internal" /></div>

@@ -45,7 +45,7 @@ pub mod security;
 pub mod settings;
 pub mod status;
 mod subjects;
-mod summary;
+pub mod summary;
 pub mod topics;
 mod traffic;
 pub mod transactions;

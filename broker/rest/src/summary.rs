@@ -7,6 +7,7 @@ use trimaran_api::rest::summary::{
     BrokerSummaryList, GroupSummaryList, PartitionSummaryList, TopicSummaryList,
 };
 use trimaran_api::rest::top::Top;
+use trimaran_broker_ops::summary::TopicQuery;
 
 use super::openapi::DocumentedRoutes;
 use super::params::{PathParams, topic_name};
@@ -25,10 +26,15 @@ pub(super) fn routes() -> DocumentedRoutes {
         .route(paths::TOP, get(top))
 }
 
-async fn topics(caller: Caller) -> JsonResult<TopicSummaryList> {
-    Ok(Json(
-        caller.ops.summary.summarize_topics(&caller.context).await?,
-    ))
+async fn topics(caller: Caller, query: QueryArgs) -> JsonResult<TopicSummaryList> {
+    let partitions_max = query.number("max_partitions")?;
+    let query = TopicQuery {
+        search: query.all("search").join(" "),
+        partitions_max: partitions_max.map(|max| usize::try_from(max).unwrap_or(usize::MAX)),
+        is_metadata_only: query.flag("metadata_only")?,
+    };
+    let summary = caller.ops.summary.summarize_topics(&caller.context, query);
+    Ok(Json(summary.await?))
 }
 
 async fn partitions(caller: Caller, path: PathParams) -> JsonResult<PartitionSummaryList> {

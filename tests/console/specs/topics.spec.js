@@ -161,3 +161,17 @@ test("the browser rejects converting strings into markup @short", async ({ page,
   };
   await expect(page.evaluate(inject)).rejects.toThrow("TrustedHTML");
 });
+
+test("a cluster too large to list is searched by the broker", async ({ page }) => {
+  for (const name of ["large-a", "large-b", "large-c"]) await cluster.createTopic(name, 1);
+  // The real limit would need 20,000 partitions.
+  await page.route("**/v1/summary/topics?*", (route) =>
+    route.continue({ url: route.request().url().replace("max_partitions=20000", "max_partitions=1") }),
+  );
+  await page.goto(`${cluster.url}/console/topics?q=large`);
+  await expect(page.getByText("leave out 2 more topics")).toBeVisible();
+  await expect(link(page, "large-a")).toBeVisible();
+  await page.getByLabel("Search topics").fill("large-c");
+  await expect(link(page, "large-c")).toBeVisible();
+  await expect(page.getByText("leave out")).toHaveCount(0);
+});

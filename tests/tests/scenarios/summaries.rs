@@ -152,6 +152,7 @@ async fn check_topics(rest: &Rest, admin: &Admin, broker: &str, kafka_bytes: usi
     let offsets = json!(offsets);
     ensure!(offsets == json!([[0, 10], [5, 20], [0, 30]]), "{offsets}");
 
+    check_topic_queries(rest, broker).await?;
     let summary = get(rest, broker, paths::SUMMARY_TOPICS).await?;
     ensure!(summary["unreachable_brokers"] == json!([]), "{summary}");
     let expected = json!({
@@ -166,6 +167,28 @@ async fn check_topics(rest: &Rest, admin: &Admin, broker: &str, kafka_bytes: usi
     check_topic(&summary, SINGLE, &expected)?;
     let expected = json!({ "is_internal": true, "cleanup_policy": "compact" });
     check_topic(&summary, "__consumer_offsets", &expected)
+}
+
+async fn check_topic_queries(rest: &Rest, broker: &str) -> Result<()> {
+    for (query, expected, omitted) in [
+        ("search=DER+or", json!([[ORDERS, 55]]), 0),
+        ("search=orders+x", json!([]), 0),
+        ("search=orders&metadata_only", json!([[ORDERS, null]]), 0),
+        ("search=single&max_partitions=0", json!([]), 1),
+        ("search=ng&max_partitions=1", json!([[SINGLE, 7]]), 0),
+        ("search=ka&max_partitions=9", json!([[KAFKA, 1]]), 0),
+    ] {
+        let summary = get(rest, broker, &format!("{}?{query}", paths::SUMMARY_TOPICS)).await?;
+        let topics = summary["topics"].as_array().context("no topics")?.iter();
+        let listed: Value = topics
+            .map(|topic| json!([topic["name"], topic["records"]]))
+            .collect();
+        ensure!(
+            listed == expected && summary["omitted_topics"] == omitted,
+            "{query}: {summary}"
+        );
+    }
+    Ok(())
 }
 
 async fn check_groups(rest: &Rest, broker: &str, archive_lag: Value) -> Result<()> {

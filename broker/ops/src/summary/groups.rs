@@ -121,8 +121,10 @@ impl SummaryOps {
     /// # Errors
     /// Fails if the broker is stopping.
     pub async fn report_groups(&self) -> OpResult<GroupReport> {
-        let ((snapshots, is_complete), leader_logs) =
-            tokio::join!(self.snapshot_local_groups(), self.report_leader_logs(None));
+        let ((snapshots, is_complete), leader_logs) = tokio::join!(
+            self.snapshot_local_groups(),
+            self.report_leader_logs(super::TopicSelection::default())
+        );
         let ops = self.clone();
         let convert = move || {
             let snapshots = snapshots.into_iter();

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::{BrokerId, Offset, PartitionIndex, TopicId, TopicIdPartition};
 
-use super::{SummaryOps, run_blocking};
+use super::{SummaryOps, TopicSelection, run_blocking};
 use crate::OpResult;
 
 /// The log of a partition's leader.
@@ -50,23 +50,34 @@ impl LeaderLogs {
 }
 
 impl SummaryOps {
-    /// Reports the logs that this broker leads, of one topic or of all. It omits a partition whose
+    /// Reports the logs that this broker leads, of the selected topics. It omits a partition whose
     /// new leader does not know the high watermark yet.
     ///
     /// It checks no permission, because only brokers call it, and they filter the result.
     ///
     /// # Errors
     /// Fails if the broker is stopping.
-    pub async fn report_leader_logs(&self, topic_id: Option<TopicId>) -> OpResult<Vec<LeaderLog>> {
+    pub async fn report_leader_logs(&self, selection: TopicSelection) -> OpResult<Vec<LeaderLog>> {
         let ops = self.clone();
         run_blocking(move || {
             let image = ops.metadata.image();
-            match topic_id {
-                Some(topic_id) => ops.leader_logs_of(image.topics.get(topic_id)),
-                None => ops.leader_logs_of(image.topics.iter()),
-            }
+            ops.leader_logs_of(
+                image
+                    .topics
+                    .iter()
+                    .filter(|topic| selection.contains(&topic.name)),
+            )
         })
         .await
+    }
+
+    /// Reports the logs of one topic, as [`Self::report_leader_logs`] does.
+    ///
+    /// # Errors
+    /// Fails if the broker is stopping.
+    pub async fn report_topic_logs(&self, topic_id: TopicId) -> OpResult<Vec<LeaderLog>> {
+        let ops = self.clone();
+        run_blocking(move || ops.leader_logs_of(ops.metadata.image().topics.get(topic_id))).await
     }
 
     fn leader_logs_of<'a>(

@@ -8,8 +8,11 @@ mod brokers;
 mod groups;
 mod leader_logs;
 mod reports;
+mod selection;
 mod top;
 mod topics;
+
+pub use selection::{TopicQuery, TopicSelection};
 
 use std::sync::Arc;
 

@@ -1,6 +1,7 @@
 //! Summarises all topics, and the partitions of one topic.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use trimaran_api::paths;
 use trimaran_api::rest::summary::{
@@ -10,10 +11,10 @@ use trimaran_data_plane::blocking::run_with_permit;
 use trimaran_metadata::settings::RemoteMode;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_security::acl::Operation;
-use trimaran_types::{BrokerId, TopicName};
+use trimaran_types::{BrokerId, TopicId, TopicName};
 
 use super::leader_logs::LeaderLogs;
-use super::{SummaryOps, acquire};
+use super::{SummaryOps, TopicQuery, TopicSelection, acquire, run_blocking};
 use crate::security::is_topic_visible;
 use crate::topics::is_internal_topic;
 use crate::{OpResult, RequestContext};
@@ -22,25 +23,49 @@ use crate::{OpResult, RequestContext};
 const CLEANUP_POLICY_DEFAULT: &str = "delete";
 
 impl SummaryOps {
-    /// Summarises the topics that the caller may describe.
+    /// Summarises those of the queried topics that the caller may describe.
     ///
     /// # Errors
     /// Fails if the broker is stopping.
-    pub async fn summarize_topics(&self, context: &RequestContext) -> OpResult<TopicSummaryList> {
+    pub async fn summarize_topics(
+        &self,
+        context: &RequestContext,
+        query: TopicQuery,
+    ) -> OpResult<TopicSummaryList> {
         let permit = acquire(&self.summaries).await?;
-        let (image, local) = (self.metadata.image(), self.report_leader_logs(None));
-        let reports = self.collect_reports(&image, |_| true, paths::LEADER_LOGS, local);
-        let reports = reports.await;
-        let (ops, context) = (self.clone(), context.clone());
+        let image = self.metadata.image();
+        let needs_logs = !query.is_metadata_only;
+        let (ops, context, listed_image) = (self.clone(), context.clone(), Arc::clone(&image));
+        let select = move || {
+            let access = ops.authorizer.access(&context);
+            let topics = listed_image.topics.iter();
+            let (listed, omitted) =
+                query.select(topics.filter(|topic| is_topic_visible(&access, &topic.name)));
+            let ids: Vec<TopicId> = listed.iter().map(|topic| topic.topic_id).collect();
+            (ids, omitted, TopicSelection::covering(&listed, &query))
+        };
+        let (listed, omitted_topics, selection) = run_blocking(select).await?;
+        let needs_logs = needs_logs && !listed.is_empty();
+        let parameters = serde_urlencoded::to_string(&selection).expect("every field is text");
+        let path = format!("{}?{parameters}", paths::LEADER_LOGS);
+        let local = async {
+            match needs_logs {
+                true => self.report_leader_logs(selection).await,
+                false => Ok(Vec::new()),
+            }
+        };
+        let reports = self
+            .collect_reports(&image, |_| needs_logs, &path, local)
+            .await;
         let summarize = move || {
             let logs = LeaderLogs::merge(&image, reports.by_broker);
-            let access = ops.authorizer.access(&context);
-            let topics = image.topics.iter();
-            let visible = topics.filter(|topic| is_topic_visible(&access, &topic.name));
-            let topics = visible.map(|it| topic_summary(&image, it, &logs)).collect();
+            let topics = listed.into_iter().filter_map(|id| image.topics.get(id));
             TopicSummaryList {
                 measured_at: reports.measured_at,
-                topics,
+                topics: topics
+                    .map(|topic| topic_summary(&image, topic, &logs))
+                    .collect(),
+                omitted_topics,
                 unreachable_brokers: reports.unreachable.into_iter().collect(),
             }
         };
@@ -64,7 +89,7 @@ impl SummaryOps {
         let leaders = leaders_of(resolved.topic());
         let is_leader = |broker: BrokerId| leaders.contains(&broker);
         let path = paths::fill(paths::TOPIC_LEADER_LOGS, &[&topic_id]);
-        let local = self.report_leader_logs(Some(topic_id));
+        let local = self.report_topic_logs(topic_id);
         let reports = self.collect_reports(resolved.image(), is_leader, &path, local);
         let reports = reports.await;
         let summarize = move || {

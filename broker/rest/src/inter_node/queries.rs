@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use trimaran_api::controller::{ClusterStatus, LoadReport, PartitionSize};
@@ -12,6 +12,7 @@ use trimaran_api::replica::{FencedBrokers, ReplicaSize};
 use trimaran_api::rest::clients::ClientList;
 use trimaran_api::rest::nodes::{LogDirList, LogLevelChanges, LogLevels, MoveReplicaRequest};
 use trimaran_broker_ops::cluster::change_local_log_levels;
+use trimaran_broker_ops::summary::TopicSelection;
 use trimaran_broker_ops::{App, ForwardedContext};
 use trimaran_logging::levels;
 use trimaran_transport::Peer;
@@ -88,8 +89,11 @@ async fn coordinated_queues(StartedOps(ops): StartedOps) -> NodeResult {
 }
 
 /// Reports the logs that this broker leads.
-async fn leader_logs(StartedOps(ops): StartedOps) -> NodeResult {
-    msgpack_response(&ops.summary.report_leader_logs(None).await?)
+async fn leader_logs(
+    StartedOps(ops): StartedOps,
+    Query(selection): Query<TopicSelection>,
+) -> NodeResult {
+    msgpack_response(&ops.summary.report_leader_logs(selection).await?)
 }
 
 /// Reports the logs of one topic that this broker leads.
@@ -97,7 +101,7 @@ async fn topic_leader_logs(
     StartedOps(ops): StartedOps,
     Path(topic_id): Path<TopicId>,
 ) -> NodeResult {
-    msgpack_response(&ops.summary.report_leader_logs(Some(topic_id)).await?)
+    msgpack_response(&ops.summary.report_topic_logs(topic_id).await?)
 }
 
 /// Reports the groups that this broker coordinates, and the logs that it leads.

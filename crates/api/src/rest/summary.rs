@@ -14,6 +14,9 @@ pub struct TopicSummaryList {
     pub measured_at: Timestamp,
     /// The topics, sorted by name.
     pub topics: Vec<TopicSummary>,
+    /// The number of further matching topics, which `max_partitions` has left out.
+    #[serde(default)]
+    pub omitted_topics: usize,
     /// The brokers in service that did not respond.
     pub unreachable_brokers: Vec<BrokerId>,
 }

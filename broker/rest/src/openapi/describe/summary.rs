@@ -27,6 +27,21 @@ pub(super) fn operations() -> Vec<Operation> {
             paths::SUMMARY_TOPICS,
             "The topics, with their sizes and record counts",
         )
+        .query(
+            "search",
+            json!({ "type": "string" }),
+            "Words that a name must contain, in any letter case.",
+        )
+        .query(
+            "max_partitions",
+            json!({ "type": "integer", "minimum": 0 }),
+            "Ends the list with the topic at which it reaches this many partitions.",
+        )
+        .query(
+            "metadata_only",
+            json!({ "type": "boolean", "default": false }),
+            "Queries no other broker, and returns null for the sizes and record counts.",
+        )
         .response::<TopicSummaryList>(200),
         get(
             paths::SUMMARY_TOPIC,
