@@ -5,6 +5,7 @@
 //! several may await acknowledgement at once, so that they are written, flushed and replicated
 //! together. Each one's position in the log is fixed before the next one starts.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use trimaran_broker_ops::records::produce::BatchPipeline;
 use trimaran_broker_ops::security::ListenerSecurity;
 use trimaran_broker_ops::{App, AppendOrder, AppendsQueued};
 use trimaran_kafka_wire::{ApiKey, DecodeError};
+use trimaran_runtime::SelfWakes;
 use trimaran_security::Principal;
 use trimaran_transport::{ClientStream, Limits, Listener, serve_streams};
 
@@ -119,16 +121,20 @@ async fn handle_requests(
     let budget = context.app.memory.for_bodies(&context.principal);
     let mut share = budget.share();
     let mut in_flight = FuturesOrdered::new();
+    let mut self_wakes = SelfWakes::default();
     let mut previous_produce: Option<AppendsQueued> = None;
     loop {
         let can_read = in_flight.len() < IN_FLIGHT_PRODUCES_MAX && !stop.is_cancelled();
+        let is_idle = in_flight.is_empty();
+        let completed =
+            poll_fn(|task| self_wakes.poll(task, |context| in_flight.poll_next_unpin(context)));
         let next = tokio::select! {
             biased;
-            Some(result) = in_flight.next() => match send_response(stream, address, result).await {
+            Some(result) = completed => match send_response(stream, address, result).await {
                 true => continue,
                 false => return,
             },
-            () = stop.cancelled(), if in_flight.is_empty() => return,
+            () = stop.cancelled(), if is_idle => return,
             next = async {
                 context.usage.wait_while_throttled().await;
                 inbox.next(&mut *stream, &mut share).await

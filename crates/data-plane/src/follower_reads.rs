@@ -6,13 +6,13 @@
 //!
 //! Bounds: one entry for each other broker.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use trimaran_types::BrokerId;
+
+use crate::broker_times::BrokerTimes;
 
 /// How long after the end of its long poll a consumer is expected to fetch again.
 const CONSUMER_GRACE: Duration = Duration::from_secs(5);
@@ -23,24 +23,38 @@ const CONSUMER_GRACE: Duration = Duration::from_secs(5);
 const FOLLOWER_GRACE: Duration = Duration::from_secs(1);
 
 /// For each broker, the time until which a condition holds.
-#[derive(Debug, Default)]
-struct Deadlines(Mutex<BTreeMap<BrokerId, Instant>>);
+#[derive(Debug)]
+struct Deadlines {
+    origin: Instant,
+    microseconds: BrokerTimes,
+}
+
+impl Default for Deadlines {
+    fn default() -> Self {
+        Self {
+            origin: Instant::now(),
+            microseconds: BrokerTimes::default(),
+        }
+    }
+}
 
 impl Deadlines {
     /// Makes the condition hold for at least `length`, and returns whether it held already.
     fn extend(&self, broker: BrokerId, length: Duration) -> bool {
-        let now = Instant::now();
-        let mut deadlines = self.0.lock();
-        let deadline = deadlines.entry(broker).or_insert(now);
-        let was_active = *deadline > now;
-        *deadline = (*deadline).max(now + length);
-        was_active
+        let now = self.origin.elapsed();
+        let previous = self
+            .microseconds
+            .advance(broker, microseconds(now + length));
+        previous > microseconds(now)
     }
 
     fn is_active(&self, broker: BrokerId) -> bool {
-        let deadline = self.0.lock().get(&broker).copied();
-        deadline.is_some_and(|deadline| deadline > Instant::now())
+        self.microseconds.get(broker) > microseconds(self.origin.elapsed())
     }
+}
+
+fn microseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
 /// The recent fetches of consumers from this broker's followers, and of followers from its leaders.

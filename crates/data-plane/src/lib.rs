@@ -12,6 +12,7 @@
 
 pub mod assignments;
 pub mod blocking;
+mod broker_times;
 pub mod byte_budget;
 pub mod codec_work;
 pub mod config;

@@ -12,6 +12,7 @@ use trimaran_replication::leader::Straggler;
 use trimaran_replication::{Bypass, FollowerPace};
 use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, MonotonicTime, TopicIdPartition};
 
+use crate::broker_times::BrokerTimes;
 use crate::partition::Clock;
 
 /// The log directories and the brokers that this broker's leaders keep out of their ISRs.
@@ -47,7 +48,7 @@ pub struct StragglerReport {
 #[derive(Debug, Default)]
 pub struct Stragglers {
     reports: Mutex<BTreeMap<(TopicIdPartition, BrokerId), StragglerReport>>,
-    contacts: Mutex<BTreeMap<BrokerId, MonotonicTime>>,
+    contacts: BrokerTimes,
     paces: Mutex<BTreeMap<BrokerId, FollowerPace>>,
     /// Whether a follower was late recently. Otherwise a timely append needs no lock.
     has_suspects: AtomicBool,
@@ -92,15 +93,11 @@ impl Stragglers {
     }
 
     pub(crate) fn record_contact(&self, follower: BrokerId, now: MonotonicTime) {
-        self.contacts.lock().insert(follower, now);
+        self.contacts.advance(follower, now.0);
     }
 
     pub(crate) fn last_contact(&self, follower: BrokerId) -> MonotonicTime {
-        self.contacts
-            .lock()
-            .get(&follower)
-            .copied()
-            .unwrap_or_default()
+        MonotonicTime(self.contacts.get(follower))
     }
 
     /// Stores a finding, and returns whether it is new.

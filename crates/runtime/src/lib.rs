@@ -10,6 +10,7 @@
 //! Monotonic time and randomness need no interface, because the simulator replaces their system calls.
 
 mod condvar;
+mod self_wakes;
 mod simulator;
 mod threads;
 mod waits;
@@ -17,6 +18,7 @@ mod waits;
 use std::time::SystemTime;
 
 pub use condvar::Condvar;
+pub use self_wakes::SelfWakes;
 pub use simulator::{Simulator, install, is_simulated};
 pub use threads::{Thread, catch_panic, parallelism, spawn_blocking, spawn_isolated, spawn_thread};
 pub use waits::{receive, receive_next, sleep, sleep_holding};

@@ -98,6 +98,16 @@ class Cluster(abc.ABC):
     def cpu_seconds(self) -> float:
         return self._total(14, 15) / os.sysconf("SC_CLK_TCK")
 
+    def wake_ups(self) -> int:
+        """Returns how often the nodes' running threads have gone to sleep, and so had to be woken."""
+        total = 0
+        for node in self.nodes.values():
+            for thread in Path(f"/proc/{node.pid}/task").iterdir():
+                # A thread may have exited since it was listed.
+                with contextlib.suppress(OSError):
+                    total += int((thread / "status").read_text().partition("\nvoluntary_ctxt_switches:")[2].split()[0])
+        return total
+
     def resident_mib(self) -> float:
         return self._total(24) * os.sysconf("SC_PAGE_SIZE") / 2**20
 

@@ -48,9 +48,10 @@ class Run:
 def latency(run: Run) -> Rows:
     # The relay needs too much CPU time for the higher rates.
     for rate in (200,) if run.cluster.conditions.round_trip_us else RATES:
-        before = run.cluster.cpu_seconds()
+        cpu_seconds, wake_ups = run.cluster.cpu_seconds(), run.cluster.wake_ups()
         load = run.load().at_rate(rate, run.seconds)
-        yield f"{rate}/s", load.latencies() | {"CPU µs": (run.cluster.cpu_seconds() - before) / len(load.times) * 1e6}
+        costs = {"CPU µs": (run.cluster.cpu_seconds() - cpu_seconds) * 1e6, "wake-ups": run.cluster.wake_ups() - wake_ups}
+        yield f"{rate}/s", load.latencies() | {name: total / len(load.times) for name, total in costs.items()}
 
 
 def steps(run: Run) -> Rows:

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
@@ -26,6 +26,8 @@ use crate::metadata::BrokerMetadata;
 /// The most budgets that are tracked. Clients choose their ids, so beyond this number new ones share a
 /// budget.
 const BUDGETS_MAX: usize = 100_000;
+/// The number of locks over which the budgets are spread.
+const SHARDS: usize = 32;
 /// The longest wait for the quotas on request time and new connections, as in Kafka.
 const SHORT_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The longest wait for the quotas on bytes. A waiting connection is not read, so this also bounds how
@@ -38,7 +40,7 @@ pub struct Throttles {
     started_at: Instant,
     /// A budget is identified by a hash of its names, with a key that clients do not know.
     hasher: RandomState,
-    budgets: Mutex<Budgets>,
+    budgets: [Mutex<Budgets>; SHARDS],
     exceeded: Family<[(&'static str, &'static str); 1], Counter>,
     waits: Family<[(&'static str, &'static str); 1], Counter<f64, AtomicU64>>,
 }
@@ -61,7 +63,7 @@ impl Default for Throttles {
         Self {
             started_at: Instant::now(),
             hasher: RandomState::new(),
-            budgets: Mutex::default(),
+            budgets: Default::default(),
             exceeded: Family::default(),
             waits: Family::default(),
         }
@@ -69,17 +71,21 @@ impl Default for Throttles {
 }
 
 impl Throttles {
+    fn lock_shard(&self, key: u64) -> MutexGuard<'_, Budgets> {
+        self.budgets[(key % SHARDS as u64) as usize].lock()
+    }
+
     fn allowance(self: &Arc<Self>, kind: QuotaKind, limit: f64, names: impl Hash) -> Allowance {
         // A changed quota starts a new budget, so that raising it ends the wait for the old one.
         let mut key = self.hasher.hash_one((kind, limit.to_bits(), names));
         let now = self.started_at.elapsed();
-        let mut budgets = self.budgets.lock();
+        let mut budgets = self.lock_shard(key);
         if now.saturating_sub(budgets.swept_at) >= Rate::WINDOW {
             budgets.swept_at = now;
             (budgets.usage)
                 .retain(|_, usage| !usage.rate.is_idle(now) || usage.blocked_until > now);
         }
-        if budgets.usage.len() >= BUDGETS_MAX && !budgets.usage.contains_key(&key) {
+        if budgets.usage.len() >= BUDGETS_MAX / SHARDS && !budgets.usage.contains_key(&key) {
             key = self.hasher.hash_one(kind);
         }
         Allowance {
@@ -148,7 +154,7 @@ impl Allowance {
 
     /// Returns how long the client must still wait for having exceeded the quota.
     pub fn wait(&self) -> Duration {
-        let budgets = self.throttles.budgets.lock();
+        let budgets = self.throttles.lock_shard(self.key);
         let until = budgets
             .usage
             .get(&self.key)
@@ -187,7 +193,7 @@ impl Allowance {
 
     fn spend(&self, amount: f64, wait_max: Duration) -> Duration {
         let now = self.throttles.started_at.elapsed();
-        let mut budgets = self.throttles.budgets.lock();
+        let mut budgets = self.throttles.lock_shard(self.key);
         let usage = budgets.usage.entry(self.key).or_default();
         usage.rate.record(now, amount);
         let wait = usage.rate.delay(now, self.limit).min(wait_max);

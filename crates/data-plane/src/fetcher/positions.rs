@@ -8,6 +8,7 @@
 //! Requests are incremental: of thousands of partitions, only the few that changed are visited.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_replication::follower::FetchPosition;
+use trimaran_runtime::SelfWakes;
 use trimaran_types::replica::{
     FetchPartition, FetchPartitionResult, IncrementalFetchRequest, StreamedResponse,
 };
@@ -102,6 +104,7 @@ pub(super) struct Positions {
     pauses: BTreeSet<(Instant, TopicIdPartition)>,
     next_throttle_check: Instant,
     replies: FuturesUnordered<BoxFuture<'static, (Delivery, Option<NextFetch>)>>,
+    self_wakes: SelfWakes,
     last_generation: u64,
     is_pipelined: bool,
     /// The first partition of the previous request. It rotates so that no partition starves when
@@ -120,6 +123,7 @@ impl Positions {
             pauses: BTreeSet::new(),
             next_throttle_check: Instant::now(),
             replies: FuturesUnordered::new(),
+            self_wakes: SelfWakes::default(),
             last_generation: 0,
             is_pipelined: false,
             first_partition: None,
@@ -338,7 +342,10 @@ impl Positions {
 
     /// Waits for an owner's reply, and applies it. Never completes if none is outstanding. Cancel safe.
     pub(super) async fn next_reply(&mut self) {
-        match self.replies.next().await {
+        let (replies, self_wakes) = (&mut self.replies, &mut self.self_wakes);
+        let next =
+            poll_fn(|task| self_wakes.poll(task, |context| replies.poll_next_unpin(context)));
+        match next.await {
             Some((delivery, next)) => self.on_reply(&delivery, next),
             None => std::future::pending().await,
         }

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
@@ -63,7 +63,7 @@ type Endpoint = (String, Option<BrokerEpoch>);
 #[derive(Debug, Clone)]
 pub(super) struct AppendStreams {
     peers: PeerClient,
-    links: Arc<Mutex<HashMap<BrokerId, (Endpoint, Link)>>>,
+    links: Arc<RwLock<HashMap<BrokerId, (Endpoint, Link)>>>,
 }
 
 impl AppendStreams {
@@ -134,13 +134,17 @@ impl AppendStreams {
 
     /// Returns the stream to a leader, opening a new one if there is none or it has closed.
     fn link_to(&self, callee: &Callee) -> Link {
-        let mut links = self.links.lock();
-        if let Some(((address, epoch), link)) = links.get(&callee.broker_id)
-            && *address == callee.address
-            && *epoch == callee.broker_epoch
-            && !link.appends.is_closed()
-        {
-            return link.clone();
+        let find = |links: &HashMap<BrokerId, (Endpoint, Link)>| {
+            let ((address, epoch), link) = links.get(&callee.broker_id)?;
+            let is_current = *address == callee.address && *epoch == callee.broker_epoch;
+            (is_current && !link.appends.is_closed()).then(|| link.clone())
+        };
+        if let Some(link) = find(&self.links.read()) {
+            return link;
+        }
+        let mut links = self.links.write();
+        if let Some(link) = find(&links) {
+            return link;
         }
         // Remove closed streams, so that entries for dead leaders do not accumulate.
         links.retain(|_, (_, link)| !link.appends.is_closed());

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::StatusCode;
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use trimaran_api::paths;
@@ -42,7 +42,7 @@ type Command = (
 #[derive(Debug, Clone)]
 pub(super) struct ReadStreams {
     peers: PeerClient,
-    links: Arc<Mutex<BTreeMap<BrokerId, Arc<Link>>>>,
+    links: Arc<RwLock<BTreeMap<BrokerId, Arc<Link>>>>,
 }
 
 /// The stream to one process of a leader.
@@ -104,13 +104,20 @@ impl ReadStreams {
     }
 
     fn link_to(&self, callee: &Callee) -> Arc<Link> {
-        let mut links = self.links.lock();
-        if let Some(link) = links.get(&callee.broker_id)
-            && link.address == callee.address
-            && link.broker_epoch == callee.broker_epoch
-            && (!link.commands.is_closed() || link.status.is_unsupported.load(Ordering::Acquire))
-        {
-            return Arc::clone(link);
+        let find = |links: &BTreeMap<BrokerId, Arc<Link>>| {
+            let link = links.get(&callee.broker_id)?;
+            let is_usable = link.address == callee.address
+                && link.broker_epoch == callee.broker_epoch
+                && (!link.commands.is_closed()
+                    || link.status.is_unsupported.load(Ordering::Acquire));
+            is_usable.then(|| Arc::clone(link))
+        };
+        if let Some(link) = find(&self.links.read()) {
+            return link;
+        }
+        let mut links = self.links.write();
+        if let Some(link) = find(&links) {
+            return link;
         }
         let (commands, receiver) = mpsc::unbounded_channel();
         let link = Arc::new(Link {

@@ -4,6 +4,7 @@
 //! The number of streams, the in-flight appends per stream and the unsent response bytes are all
 //! limited. The bytes of the appends count against the budgets for queued appends.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use trimaran_data_plane::replicas::Replicas;
 use trimaran_records::{
     BatchError, EndMarker, RecordBatch, ValidationError, split, validate_forwarded_batch,
 };
+use trimaran_runtime::SelfWakes;
 use trimaran_types::KafkaError;
 use trimaran_types::limits::BATCH_BYTES_MAX;
 
@@ -160,13 +162,16 @@ pub(super) async fn serve_stream(stream: impl AsyncRead + AsyncWrite, local: &Re
     let (mut reader, mut writer) = tokio::io::split(stream);
     let (mut input, mut output) = (BytesMut::new(), BytesMut::new());
     let mut appends = FuturesUnordered::new();
+    let mut self_wakes = SelfWakes::default();
     loop {
         let can_read = appends.len() < IN_FLIGHT_MAX && output.len() < OUTPUT_BYTES_MAX;
         if can_read {
             reserve_input(&mut input, INPUT_BYTES);
         }
+        let first =
+            poll_fn(|task| self_wakes.poll(task, |context| appends.poll_next_unpin(context)));
         tokio::select! {
-            Some(completed) = appends.next(), if !appends.is_empty() => {
+            Some(completed) = first => {
                 // Send all responses that are ready in the same write.
                 let mut next = Some(completed);
                 while let Some(completed) = next {

@@ -31,12 +31,14 @@ const SKEW_RECORDS_MAX: i64 = 64;
 const DECAY_THRESHOLD_RECORDS: i64 = 10_000;
 /// Per-partition counts are not tracked for topics with more partitions than this.
 const COUNTED_PARTITIONS_MAX: usize = 256;
-/// The maximum number of topics tracked.
-const TOPICS_MAX: usize = 1_000;
+/// The number of locks over which the topics are spread. Each has its own windows.
+const SHARDS: usize = 16;
+/// The maximum number of topics that a shard tracks.
+const TOPICS_MAX: usize = 256;
 
 /// A sticky partitioner that all requests on a broker share.
 #[derive(Debug, Default)]
-pub struct Sticky(Mutex<Shared>);
+pub struct Sticky([Mutex<Shared>; SHARDS]);
 
 #[derive(Debug, Default)]
 struct Shared {
@@ -86,7 +88,8 @@ impl Sticky {
         bytes: usize,
         local: &LocalLogs<'_>,
     ) -> PartitionIndex {
-        let mut shared = self.0.lock();
+        let shard = topic.topic_id.as_uuid().as_u128() % SHARDS as u128;
+        let mut shared = self.0[shard as usize].lock();
         let window = Window::advance(shared.window, bytes, Instant::now(), rand::random);
         shared.window = Some(window);
         shared.partition(topic, window, local)

@@ -4,6 +4,7 @@
 //! the registered observers on each scrape. The labels are routes and statuses, both of which are
 //! bounded.
 
+mod latency_histogram;
 mod load;
 mod requests;
 mod space;

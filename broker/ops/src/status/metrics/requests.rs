@@ -7,24 +7,20 @@ use std::time::Duration;
 
 use http::StatusCode;
 use parking_lot::RwLock;
-use prometheus_client::metrics::{counter::Counter, family::Family, histogram::Histogram};
+use prometheus_client::metrics::{counter::Counter, family::Family};
 use prometheus_client::registry::Registry;
 use trimaran_data_plane::partition::{AppendObserver, AppendTimes};
 
-use super::sync_times::LATENCY_BUCKETS;
+use super::latency_histogram::LatencyHistogram;
 use crate::traffic::Traffic;
 use crate::traffic::notable::SLOW;
 
-type Histograms = Family<[(&'static str, String); 1], Histogram, fn() -> Histogram>;
-
-fn histograms() -> Histograms {
-    Family::new_with_constructor(|| Histogram::new(LATENCY_BUCKETS))
-}
+type Histograms = Family<[(&'static str, String); 1], LatencyHistogram>;
 
 /// The series of an API or a route.
 #[derive(Debug)]
 struct Series {
-    durations: Histogram,
+    durations: LatencyHistogram,
     by_status: Vec<(u16, Counter)>,
 }
 
@@ -43,7 +39,7 @@ impl Protocol {
             label,
             by_name: RwLock::default(),
             counts: Family::default(),
-            durations: histograms(),
+            durations: Family::default(),
         }
     }
 
@@ -53,7 +49,7 @@ impl Protocol {
             && let Some((_, count)) = series.by_status.iter().find(|it| it.0 == status)
         {
             count.inc();
-            series.durations.observe(duration.as_secs_f64());
+            series.durations.observe(duration);
             return;
         }
         let label = [(self.label, name.to_owned())];
@@ -90,7 +86,7 @@ impl Default for RequestMetrics {
             http: Protocol::new("route"),
             kafka: Protocol::new("api"),
             errors: Family::default(),
-            stages: histograms(),
+            stages: Family::default(),
         }
     }
 }
@@ -163,7 +159,7 @@ impl RequestMetrics {
 
 #[derive(Debug)]
 struct AppendMetrics {
-    stages: [Histogram; 3],
+    stages: [LatencyHistogram; 3],
     traffic: Arc<Traffic>,
 }
 
@@ -171,7 +167,7 @@ impl AppendObserver for AppendMetrics {
     fn observe(&self, partition: &str, times: AppendTimes) {
         let times = [times.queueing, times.local_sync, times.replication];
         for (stage, time) in self.stages.iter().zip(times) {
-            stage.observe(time.as_secs_f64());
+            stage.observe(time);
         }
         if times.iter().sum::<Duration>() >= SLOW {
             let [queueing, sync, replication] = times.map(|it| it.as_millis());

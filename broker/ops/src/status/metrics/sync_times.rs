@@ -2,15 +2,10 @@
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use trimaran_commit_log::SyncEvent;
 
-/// Histogram bucket bounds in seconds, from a sync into the device's cache up to one that makes
-/// clients time out.
-pub(super) const LATENCY_BUCKETS: [f64; 14] = [
-    0.000_5, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0,
-];
+use super::latency_histogram::LatencyHistogram;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct SyncLabels {
@@ -19,16 +14,8 @@ struct SyncLabels {
 }
 
 /// Sync durations by directory and kind of sync. Clones are cheap and share the same histograms.
-#[derive(Debug, Clone)]
-pub struct SyncTimes(Family<SyncLabels, Histogram, fn() -> Histogram>);
-
-impl Default for SyncTimes {
-    fn default() -> Self {
-        Self(Family::new_with_constructor(|| {
-            Histogram::new(LATENCY_BUCKETS)
-        }))
-    }
-}
+#[derive(Debug, Clone, Default)]
+pub struct SyncTimes(Family<SyncLabels, LatencyHistogram>);
 
 impl SyncTimes {
     /// Creates the histograms of `dir`, so that they are exported before its first sync.
@@ -43,7 +30,7 @@ impl SyncTimes {
     pub fn observe(&self, dir: &str, synced: SyncEvent) {
         let (dir, what) = (dir.to_owned(), synced.kind);
         let times = self.0.get_or_create(&SyncLabels { dir, what });
-        times.observe(synced.duration.as_secs_f64());
+        times.observe(synced.duration);
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {
