@@ -7,11 +7,9 @@
 //!
 //! Requests that can use the journal accumulate for its next group in the same way. Entries that do
 //! not fit in the journal fall back to syncing their segment files. The files that must be synced
-//! before journal space can be reused are synced one at a time in the background. While few requests
-//! wait, one may sync its segment rather than wait for the journal's running sync (`overlap`).
+//! before journal space can be reused are synced one at a time in the background.
 
 mod monitor;
-mod overlap;
 mod queue;
 mod request;
 
@@ -236,9 +234,8 @@ impl Inner {
         // return the directory to service. Without a result, the job would look like a hung disk.
         let result = catch_panic(|| self.sync(job.target))
             .unwrap_or_else(|_| Err(self.health.fail_after_panic()));
-        let duration = self.monitor.record(&timer);
+        self.monitor.record(&timer);
         let mut queue = self.queue.lock();
-        queue.record_duration(job.sample, duration);
         let (outcomes, wakeups) = queue.finish(&key, requests, result);
         drop(queue);
         self.wake(wakeups);

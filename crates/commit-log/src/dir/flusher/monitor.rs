@@ -67,8 +67,8 @@ impl SyncMonitor {
         }
     }
 
-    /// Reports a finished sync, logs a warning if it was slow, and returns its duration.
-    pub(super) fn record(&self, timer: &SyncTimer) -> Duration {
+    /// Reports a finished sync, and logs a warning if it was slow.
+    pub(super) fn record(&self, timer: &SyncTimer) {
         let (what, waited, took) = (
             timer.kind,
             timer.waiting_requests,
@@ -91,6 +91,5 @@ impl SyncMonitor {
                 waiting_partitions: waited,
             });
         }
-        took
     }
 }

@@ -4,9 +4,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-use super::overlap::Overlap;
 use super::{OnFlushed, Outcome, SyncTarget};
 use crate::dir::journal::{Journal, PendingEntry};
 use crate::disk::DirFailed;
@@ -38,22 +36,11 @@ pub(super) struct Job {
     pub(super) key: JobKey,
     pub(super) target: SyncTarget,
     pub(super) requests: Vec<u64>,
-    pub(super) sample: Option<Sample>,
-}
-
-/// What the duration of a job says about the disk.
-#[derive(Clone, Copy)]
-pub(super) enum Sample {
-    /// It is a sync of the journal that starts while no other is running.
-    Lone,
-    /// It is a sync of a segment that replaces the wait for the journal.
-    Overlapping,
 }
 
 struct QueuedJob {
     target: SyncTarget,
     requests: Vec<u64>,
-    sample: Option<Sample>,
 }
 
 /// How a request was added to the queue.
@@ -73,15 +60,6 @@ struct PendingRequest {
     on_done: OnFlushed,
 }
 
-/// Returns the sync that makes an entry's bytes durable without the journal.
-fn segment_of(entry: PendingEntry, journal: Option<Arc<Journal>>) -> SyncTarget {
-    SyncTarget::File {
-        file: entry.file,
-        log_dir: entry.log_dir,
-        journal,
-    }
-}
-
 fn is_reclaim(key: &JobKey) -> bool {
     matches!(key, JobKey::JournalReclaim(_))
 }
@@ -95,7 +73,6 @@ pub(super) struct Queue {
     requests: HashMap<u64, PendingRequest>,
     last_request: u64,
     stopping: bool,
-    overlap: Overlap,
 }
 
 impl Queue {
@@ -125,8 +102,7 @@ impl Queue {
         let id = self.last_request;
         let (mut jobs_left, mut wakeups) = (0, 0);
         for target in targets {
-            let (target, sample) = self.bypass_busy_journal(target);
-            let enqueued = self.enqueue(target, id, sample);
+            let enqueued = self.enqueue(target, id);
             jobs_left += usize::from(enqueued != EnqueueResult::Duplicate);
             wakeups += usize::from(enqueued == EnqueueResult::New);
         }
@@ -138,33 +114,8 @@ impl Queue {
         Ok(wakeups)
     }
 
-    /// Replaces a journal entry with a sync of its segment, if that is likely to end sooner.
-    fn bypass_busy_journal(&self, target: SyncTarget) -> (SyncTarget, Option<Sample>) {
-        let key = target.key();
-        let would_wait_alone = self.running.contains(&key) && !self.jobs.contains_key(&key);
-        match target {
-            SyncTarget::Journal(journal, mut entries)
-                if would_wait_alone
-                    && entries.len() == 1
-                    && self.overlap.admits(self.requests.len()) =>
-            {
-                let target = segment_of(entries.remove(0), Some(journal));
-                (target, Some(Sample::Overlapping))
-            }
-            other => (other, None),
-        }
-    }
-
-    pub(super) fn record_duration(&mut self, sample: Option<Sample>, duration: Duration) {
-        match sample {
-            Some(Sample::Lone) => self.overlap.record_lone(duration),
-            Some(Sample::Overlapping) => self.overlap.record_overlapping(duration),
-            None => {}
-        }
-    }
-
     /// Adds a request to the target's queued job, creating the job if necessary.
-    fn enqueue(&mut self, target: SyncTarget, id: u64, sample: Option<Sample>) -> EnqueueResult {
+    fn enqueue(&mut self, target: SyncTarget, id: u64) -> EnqueueResult {
         let target = match target {
             SyncTarget::Journal(journal, mut entries) => {
                 for entry in &mut entries {
@@ -193,12 +144,8 @@ impl Queue {
                     EnqueueResult::New
                 };
                 self.order.push_back(key.clone());
-                let job = QueuedJob {
-                    target,
-                    requests: vec![id],
-                    sample,
-                };
-                self.jobs.insert(key, job);
+                let requests = vec![id];
+                self.jobs.insert(key, QueuedJob { target, requests });
                 enqueued
             }
         }
@@ -213,12 +160,8 @@ impl Queue {
             return 0;
         }
         self.order.push_back(key.clone());
-        let job = QueuedJob {
-            target,
-            requests: Vec::new(),
-            sample: None,
-        };
-        self.jobs.insert(key, job);
+        let requests = Vec::new();
+        self.jobs.insert(key, QueuedJob { target, requests });
         1
     }
 
@@ -227,20 +170,12 @@ impl Queue {
         let is_free = |key: &JobKey| filter(key) && !self.running.contains(key);
         let at = self.order.iter().position(is_free)?;
         let key = self.order.remove(at)?;
-        let QueuedJob {
-            target,
-            requests,
-            mut sample,
-        } = self.jobs.remove(&key)?;
-        if matches!(key, JobKey::Journal(_)) && self.running.is_empty() {
-            sample = Some(Sample::Lone);
-        }
+        let QueuedJob { target, requests } = self.jobs.remove(&key)?;
         self.running.insert(key.clone());
         Some(Job {
             key,
             target,
             requests,
-            sample,
         })
     }
 
@@ -273,9 +208,12 @@ impl Queue {
         ids.retain(|id| !rejected.contains(id));
         for entry in output.rejected {
             // Sync the entry's file instead; the request stays pending.
-            let id = entry.request_id;
-            let target = segment_of(entry, output.journal.clone());
-            wakeups += usize::from(self.enqueue(target, id, None) == EnqueueResult::New);
+            let target = SyncTarget::File {
+                file: entry.file,
+                log_dir: entry.log_dir,
+                journal: output.journal.clone(),
+            };
+            wakeups += usize::from(self.enqueue(target, entry.request_id) == EnqueueResult::New);
         }
         if let Some(journal) = output.journal.filter(|journal| journal.needs_reclaim()) {
             wakeups += self.enqueue_reclaim(journal);
