@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use rustix::buffer::spare_capacity;
 use rustix::fs::FlockOperation;
 use rustix::io::Errno;
@@ -26,7 +27,12 @@ const CHUNK_BYTES: usize = 64 * 1024;
 pub struct RealDisk;
 
 #[derive(Debug)]
-struct RealFile(File);
+struct RealFile {
+    file: File,
+    /// The error of an earlier sync. Linux reports a lost write to only one sync of an open file, so each
+    /// sync holds this lock, and none succeeds after one has failed.
+    sync_error: Mutex<Option<i32>>,
+}
 
 #[derive(Debug)]
 struct RealDir(File);
@@ -47,19 +53,19 @@ impl Disk for RealDisk {
                 options.create(true).truncate(true);
             }
         }
-        Ok(Arc::new(RealFile(options.open(path)?)))
+        Ok(RealFile::shared(options.open(path)?))
     }
 
     /// May use the reserved descriptors, because the file is not part of a log.
     fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(RealFile(File::open(path)?)))
+        Ok(RealFile::shared(File::open(path)?))
     }
 
     /// May use the reserved descriptors, because the file is not part of a log.
     fn create_private(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let mut options = OpenOptions::new();
         options.write(true).create_new(true).mode(0o600);
-        Ok(Arc::new(RealFile(options.open(path)?)))
+        Ok(RealFile::shared(options.open(path)?))
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
@@ -137,6 +143,19 @@ impl DiskDir for RealDir {
 }
 
 impl RealFile {
+    fn shared(file: File) -> Arc<dyn DiskFile> {
+        let sync_error = Mutex::new(None);
+        Arc::new(Self { file, sync_error })
+    }
+
+    fn sync_with(&self, sync: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
+        let mut sync_error = self.sync_error.lock();
+        if let Some(code) = *sync_error {
+            return Err(io::Error::from_raw_os_error(code));
+        }
+        sync(&self.file).inspect_err(|error| *sync_error = error.raw_os_error())
+    }
+
     /// Reads one chunk from the page cache. Fails with `AGAIN` if the start of the chunk is not
     /// cached.
     fn read_cached(
@@ -149,7 +168,7 @@ impl RealFile {
         // `preadv2` needs initialised memory. A chunk is small enough to stay in the CPU cache
         // between being zeroed and being filled.
         into.resize(start + bytes_max.min(CHUNK_BYTES), 0);
-        let read = trimaran_platform::read_cached(self.0.as_fd(), position, &mut into[start..]);
+        let read = trimaran_platform::read_cached(self.file.as_fd(), position, &mut into[start..]);
         into.truncate(start + read.unwrap_or(0));
         read
     }
@@ -167,7 +186,7 @@ impl DiskFile for RealFile {
                 true => self.read_cached(read_position, bytes_max - bytes_read, into),
                 // This reads into uninitialised spare capacity and may read slightly past
                 // `bytes_max`. The excess is truncated below.
-                false => rustix::io::pread(&self.0, spare_capacity(into), read_position),
+                false => rustix::io::pread(&self.file, spare_capacity(into), read_position),
             };
             match read {
                 Ok(0) => break,
@@ -175,7 +194,7 @@ impl DiskFile for RealFile {
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) if cache_only => check_blocking_allowed()?,
                 Err(Errno::OPNOTSUPP)
-                    if cache_only && trimaran_platform::is_in_memory(self.0.as_fd()) =>
+                    if cache_only && trimaran_platform::is_in_memory(self.file.as_fd()) =>
                 {
                     cache_only = false
                 }
@@ -201,7 +220,7 @@ impl DiskFile for RealFile {
         if !buffer.is_empty() && is_cache_only()? {
             // After an error, the read below gets the same one and handles it.
             overwritten =
-                trimaran_platform::read_cached(self.0.as_fd(), position, buffer).unwrap_or(0);
+                trimaran_platform::read_cached(self.file.as_fd(), position, buffer).unwrap_or(0);
         }
         buffer.truncate(overwritten);
         let rest = self.read_at(
@@ -213,23 +232,23 @@ impl DiskFile for RealFile {
     }
 
     fn write_all_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(bytes, position)
+        self.file.write_all_at(bytes, position)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.sync_with(File::sync_data)
     }
 
     fn truncate(&self, bytes: u64) -> io::Result<()> {
-        self.0.set_len(bytes)
+        self.file.set_len(bytes)
     }
 
     fn bytes(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn modified_at(&self) -> io::Result<Option<Timestamp>> {
-        let since_epoch = self.0.metadata()?.modified()?.duration_since(UNIX_EPOCH);
+        let since_epoch = self.file.metadata()?.modified()?.duration_since(UNIX_EPOCH);
         let ms = since_epoch
             .ok()
             .and_then(|since_epoch| i64::try_from(since_epoch.as_millis()).ok());
@@ -239,23 +258,52 @@ impl DiskFile for RealFile {
     fn set_modified_at(&self, at: Timestamp) -> io::Result<()> {
         let since_epoch = u64::try_from(at.0).ok().map(Duration::from_millis);
         match since_epoch.and_then(|since_epoch| UNIX_EPOCH.checked_add(since_epoch)) {
-            Some(time) => self.0.set_modified(time),
+            Some(time) => self.file.set_modified(time),
             None => Ok(()),
         }
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
-        Some(self.0.as_fd())
+        Some(self.file.as_fd())
     }
 
     fn drop_page_cache(&self) {
-        trimaran_platform::evict(self.0.as_fd(), 0, None);
+        trimaran_platform::evict(self.file.as_fd(), 0, None);
     }
 
     fn evict(&self, bytes: Range<u64>) {
         // A length of zero would evict everything up to the end of the file.
         if let Some(length) = NonZeroU64::new(bytes.end.saturating_sub(bytes.start)) {
-            trimaran_platform::evict(self.0.as_fd(), bytes.start, Some(length));
+            trimaran_platform::evict(self.file.as_fd(), bytes.start, Some(length));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn no_sync_succeeds_during_or_after_one_that_fails() {
+        let file = RealFile {
+            file: tempfile::tempfile().unwrap(),
+            sync_error: Mutex::new(None),
+        };
+        file.sync_data().unwrap();
+        let (started, has_started) = mpsc::channel();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                file.sync_with(|_| {
+                    started.send(()).unwrap();
+                    Err(Errno::IO.into())
+                })
+            });
+            has_started.recv().unwrap();
+            let error = file.sync_data().unwrap_err();
+            assert_eq!(Errno::from_io_error(&error), Some(Errno::IO));
+        });
+        file.sync_data().unwrap_err();
     }
 }
