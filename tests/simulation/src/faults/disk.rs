@@ -10,6 +10,7 @@ use super::{FaultKind, Injector, Mode, Outcome, Role};
 use crate::checks::{replicas, wait_for};
 use crate::cluster::Disk;
 use crate::runtime::random;
+use crate::workloads::awaits_undelete;
 
 /// The time in which a corrupt segment must be replaced: three times the longest scrub interval.
 const REPAIR_LIMIT: Duration = Duration::from_secs(180);
@@ -111,7 +112,9 @@ impl Injector {
         let disk = node.log_disk().expect("the node is a broker");
         let image = self.cluster.metadata.image();
         let mut closed = Vec::new();
-        for partition in image.partitions().filter(|it| it.state.isr.len() >= 3) {
+        // One topic is deleted and restored every few seconds. That renames its files, and ends each scrub of it.
+        let lasting = image.partitions().filter(|it| !awaits_undelete(it.topic));
+        for partition in lasting.filter(|it| it.state.isr.len() >= 3) {
             let name = format!("{}-{}", partition.topic.name, partition.partition.0);
             if partition.state.isr.iter().any(|id| id.0 == node.id) {
                 closed.extend(replicas::segments(disk, &name).into_iter().rev().skip(1));
