@@ -381,6 +381,7 @@ const RULES: &[Rule] = &[
             "security",
             "kafka-admin",
             "api",
+            "runtime",
             "transport",
         ],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
