@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use clap::Args;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use trimaran_api::controller::BrokersResponse;
 use trimaran_api::paths;
 use trimaran_kafka_client::{Client, ClientConfig, ClientError, Properties, Target, check};
@@ -22,6 +23,7 @@ use crate::topic;
 const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 /// How long a leader may wait for replication. It is below the client's default timeout.
 const REPLICATION_TIMEOUT_MS: i32 = 25_000;
+const CONCURRENT_LOGINS: usize = 8;
 
 /// How the command connects with the Kafka protocol.
 #[derive(Debug, Args)]
@@ -89,7 +91,7 @@ impl KafkaCluster {
         ClientConfig::new(&self.properties, None).map_err(|error| Failure::usage(error.to_string()))
     }
 
-    /// Returns the senders of `workload`, which connect when they are first used.
+    /// Returns the senders of `workload`, connected to their leaders so that no measured request has to log in.
     pub(super) async fn senders(
         &self,
         name: &TopicName,
@@ -119,7 +121,15 @@ impl KafkaCluster {
                 request: request.clone(),
             })
         };
-        (0..workload.concurrency).map(sender).collect()
+        let senders: Vec<KafkaSender> = (0..workload.concurrency)
+            .map(sender)
+            .collect::<Result<_>>()?;
+        let partitions = workload.partitions.div_ceil(workload.concurrency);
+        let connecting = senders.into_iter().map(|sender| sender.connect(partitions));
+        stream::iter(connecting)
+            .buffered(CONCURRENT_LOGINS)
+            .try_collect()
+            .await
     }
 }
 
@@ -144,6 +154,24 @@ pub(super) struct KafkaSender {
     client: Client,
     partitions: PartitionCycle,
     request: ProduceRequest,
+}
+
+impl KafkaSender {
+    /// Sends a request without records to the leaders of the next `partitions` partitions.
+    async fn connect(mut self, partitions: u16) -> Result<Self> {
+        let empty = ProduceRequest {
+            topic_data: Vec::new(),
+            ..self.request.clone()
+        };
+        for _ in 0..partitions {
+            let topic = self.request.topic_data[0].name.clone();
+            let leader = Target::Leader(topic, self.partitions.advance().into());
+            let response = self.client.call(&leader, &empty, check_appends).await;
+            response
+                .map_err(|error| Failure::failed(format!("cannot connect to a leader: {error}")))?;
+        }
+        Ok(self)
+    }
 }
 
 impl Sender for KafkaSender {

@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 use trimaran_api::controller::ConfigEntry;
 use trimaran_load::{Load, Measurement, Progress};
-use trimaran_types::TopicName;
+use trimaran_types::{KafkaError, TopicName};
 
 use self::kafka::{KafkaCluster, KafkaOptions};
 use self::report::{BenchReport, ProtocolResult};
@@ -29,6 +29,7 @@ use crate::topic::{self, CreateArguments};
 const REQUEST_BYTES_MAX: usize = 64 << 20;
 /// The longest warm-up and the longest measurement.
 const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
+const QUOTA_PAUSE: Duration = Duration::from_secs(1);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The protocol of a load.
@@ -165,29 +166,36 @@ impl BenchArguments {
             None
         };
         let mut signals = Signals::install()?;
-        let mut results = Vec::new();
+        let mut report = BenchReport {
+            workload: self.workload,
+            results: Vec::new(),
+        };
+        let mut outcome = Ok(());
         for protocol in &self.protocols {
             let kafka = kafka.as_ref().filter(|_| *protocol == Protocol::Kafka);
-            results.push(
-                self.run_on_new_topic(connection, *protocol, kafka, &mut signals)
-                    .await?,
-            );
+            let results = &mut report.results;
+            outcome = self
+                .run_on_new_topic(connection, *protocol, kafka, &mut signals, results)
+                .await;
+            if outcome.is_err() {
+                break;
+            }
         }
-        let report = BenchReport {
-            workload: self.workload,
-            results,
-        };
-        printer.result(&report, BenchReport::text)
+        if !report.results.is_empty() {
+            printer.result(&report, BenchReport::text)?;
+        }
+        outcome
     }
 
-    /// Creates a topic, measures one protocol, and purges the topic even after an error or a signal.
+    /// Creates a topic, adds one protocol's result, and purges the topic even after an error or a signal.
     async fn run_on_new_topic(
         &self,
         connection: &Connection,
         protocol: Protocol,
         kafka: Option<&KafkaCluster>,
         signals: &mut Signals,
-    ) -> Result<ProtocolResult> {
+        results: &mut Vec<ProtocolResult>,
+    ) -> Result {
         let name = format!("trimaran-bench-{:012x}", rand::random::<u64>() >> 16);
         let topic = TopicName::new(&name).expect("the name is legal");
         let creation = CreateArguments {
@@ -196,7 +204,7 @@ impl BenchArguments {
             replication_factor: self.replication_factor,
             configs: self.configs.clone(),
         };
-        let created = creation.create(connection).await?;
+        let created = within_quota(signals, || creation.create(connection)).await?;
         let bar = progress_bar();
         let progress = Progress::default();
         let measured = tokio::select! {
@@ -205,18 +213,22 @@ impl BenchArguments {
             () = signals.next() => Err(Failure::interrupted("interrupted")),
         };
         bar.finish_and_clear();
-        if let Err(failure) = topic::delete(connection, &topic, true).await {
-            notice(&format!(
-                "warning: the topic '{topic}' may still exist: {}; try: trimaran topic delete {topic} --purge",
-                failure.message()
-            ));
+        let removed = remove_topic(connection, &topic, signals).await;
+        let replicas = created.replication_factor;
+        match measured
+            .and_then(|measured| ProtocolResult::new(protocol, self.workload, replicas, &measured))
+        {
+            Ok(result) => {
+                results.push(result);
+                removed
+            }
+            Err(failure) => {
+                if let Err(remaining) = removed {
+                    notice(&remaining.text());
+                }
+                Err(failure)
+            }
         }
-        ProtocolResult::new(
-            protocol,
-            self.workload,
-            created.replication_factor,
-            &measured?,
-        )
     }
 
     async fn measure(
@@ -273,6 +285,38 @@ impl BenchArguments {
                 protocol.name(),
                 grouped(rate as usize)
             ));
+        }
+    }
+}
+
+async fn remove_topic(connection: &Connection, topic: &TopicName, signals: &mut Signals) -> Result {
+    match within_quota(signals, || topic::delete(connection, topic, true)).await {
+        Err(failure) if !failure.has_kafka_error(KafkaError::UnknownTopicOrPartition) => {
+            let message = format!("the topic '{topic}' may still exist: {}", failure.message());
+            let remedy = format!("once that is resolved, trimaran topic delete {topic} --purge");
+            Err(Failure::failed(message).try_next(remedy))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Repeats a change while a quota rejects it, until a signal arrives. The load itself may have used up the quota.
+async fn within_quota<T, F: Future<Output = Result<T>>>(
+    signals: &mut Signals,
+    change: impl Fn() -> F,
+) -> Result<T> {
+    let mut has_waited = false;
+    loop {
+        let failure = match Box::pin(change()).await {
+            Err(failure) if failure.has_kafka_error(KafkaError::ThrottlingQuotaExceeded) => failure,
+            result => return result,
+        };
+        if !std::mem::replace(&mut has_waited, true) {
+            notice(&format!("waiting: {}", failure.message()));
+        }
+        tokio::select! {
+            () = tokio::time::sleep(QUOTA_PAUSE) => {}
+            () = signals.next() => return Err(Failure::interrupted("interrupted")),
         }
     }
 }

@@ -133,7 +133,7 @@ impl BenchReport {
             if result.is_saturated && workload.rate.is_some() {
                 report.paragraph(format!(
                     "The {} load did not reach --rate, so its latencies include the wait for earlier requests. Raise \
-                     --batch or --concurrency, or lower --rate.",
+                     --batch or --concurrency, lower --rate, or check whether a quota applies.",
                     result.protocol.name()
                 ));
             }

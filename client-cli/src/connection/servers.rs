@@ -15,8 +15,8 @@ use super::{BuildRequest, RequestError, ServerAddress};
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest `Retry-After` that is honoured in full.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
-/// The phrase that identifies a broker's response to a client that is over its quota.
-const QUOTA_PHRASE: &str = "the client exceeds its";
+/// The phrases that identify a broker's response to a client that is over its quota.
+const QUOTA_PHRASES: [&str; 2] = ["the client exceeds its", "quota is exceeded"];
 
 /// Stays with the server that responded last, so a healthy cluster needs only one connection.
 #[derive(Debug)]
@@ -163,7 +163,9 @@ fn demands_tls(error: &trimaran_api::ApiError) -> bool {
 /// a quota of the client. Its `Retry-After` is then only a default, and another broker may have room.
 fn is_broker_limit(error: &trimaran_api::ApiError) -> bool {
     error.body.kafka_error == Some(KafkaError::ThrottlingQuotaExceeded)
-        && !error.body.message.contains(QUOTA_PHRASE)
+        && !QUOTA_PHRASES
+            .iter()
+            .any(|phrase| error.body.message.contains(phrase))
 }
 
 /// Returns the delay that a response with status 429 asks for.

@@ -47,7 +47,7 @@ impl CreateArguments {
 }
 
 /// Returns a warning if `min.insync.replicas` exceeds the replication factor. The cluster accepts
-/// this, as Kafka does, but no write with acks=all can succeed.
+/// this, as Kafka does, and lowers it to the number of replicas.
 pub(crate) fn min_isr_warning(configs: &[ConfigEntry], created: &TopicData) -> Option<String> {
     let min_isr = configs
         .iter()
@@ -57,7 +57,7 @@ pub(crate) fn min_isr_warning(configs: &[ConfigEntry], created: &TopicData) -> O
     (min_isr > replicas).then(|| {
         format!(
             "warning: min.insync.replicas is {min_isr} and the topic has {replicas} replicas: \
-             every append with acks=all will be rejected"
+             writes with acks=all need all of them, and fail while any is out of sync"
         )
     })
 }

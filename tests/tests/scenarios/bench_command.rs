@@ -87,3 +87,35 @@ fn bench_removes_its_topic_after_an_error_and_after_a_signal() {
         expect_no_topic(cluster).await
     });
 }
+
+#[test]
+fn bench_prints_its_result_but_fails_if_its_topic_stays() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        let line = "bench --json --duration 1s --warm-up 0s -p 1 --rate 10 -c deletion.protection.enable=true";
+        let words: Vec<&str> = line.split(' ').collect();
+        let output = cluster.run(&cluster.broker_addresses(), &words).await?;
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(
+            output.status.code() == Some(1) && stderr.contains("may still exist"),
+            "{output:?}"
+        );
+        let report: serde_json::Value = serde_json::from_slice(&output.stdout)?;
+        ensure!(report["results"][0]["protocol"] == "kafka", "{report}");
+        let listed = cluster.trimaran(&["topic", "list"]).await?;
+        ensure!(listed.matches(PREFIX).count() == 1, "{listed}");
+        Ok(())
+    });
+}
+
+#[test]
+fn bench_waits_for_the_mutation_quota_to_remove_its_topic() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        for line in [
+            "quota set --default-user --mutation-rate 1",
+            "bench --protocol http --duration 1s --warm-up 0s -p 18 --rate 10",
+        ] {
+            cluster.trimaran(&Vec::from_iter(line.split(' '))).await?;
+        }
+        expect_no_topic(cluster).await
+    });
+}

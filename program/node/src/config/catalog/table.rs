@@ -104,7 +104,9 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Skip("it sizes a thread pool of Kafka; num.network.threads sets the number of worker threads"),
         "background.threads group.consumer.assignor.offload.enable
         group.coordinator.background.threads group.coordinator.threads num.io.threads
-        num.replica.alter.log.dirs.threads num.replica.fetchers"),
+        num.replica.alter.log.dirs.threads"),
+    (Skip("replica.fetch.shards sets the number of replication streams from each leader"),
+        "num.replica.fetchers"),
     (Skip("it sizes a buffer, queue or cache of Kafka; Trimaran has its own memory limits"),
         "delete.records.purgatory.purge.interval.requests
         fetch.purgatory.purge.interval.requests group.coordinator.cached.buffer.max.bytes
