@@ -300,7 +300,8 @@ async fn remove_topic(connection: &Connection, topic: &TopicName, signals: &mut 
     }
 }
 
-/// Repeats a change while a quota rejects it, until a signal arrives. The load itself may have used up the quota.
+/// Repeats a change while a quota rejects it, until a signal arrives.
+/// Creating the topic may have used up the quota.
 async fn within_quota<T, F: Future<Output = Result<T>>>(
     signals: &mut Signals,
     change: impl Fn() -> F,

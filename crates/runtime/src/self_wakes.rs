@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use parking_lot::Mutex;
 
-/// Polls one future or stream, and answers a wake-up during that poll with a second poll.
+/// Polls one future or stream, and polls it again if it is woken during that poll.
 #[derive(Debug)]
 pub struct SelfWakes {
     relay: Arc<Relay>,

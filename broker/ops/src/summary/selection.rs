@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_metadata::TopicImage;
 use trimaran_types::TopicName;
 
-/// The topics and figures that a caller asks for. The default is all of them.
+/// The topics and figures that a caller requests. The default is all of them.
 #[derive(Debug, Clone, Default)]
 pub struct TopicQuery {
     /// Words that the name must contain, in any letter case.

@@ -104,7 +104,7 @@ impl FakeBroker {
         Ok(())
     }
 
-    /// Answers the controller's queries for its load, without sending heartbeats.
+    /// Responds to the controller's queries for its load, without sending heartbeats.
     pub(crate) async fn report_empty_disks(self) -> Result<()> {
         let report = async || Json(LoadReport::default());
         let routes = Router::new().route(paths::LOAD_REPORT, get(report));
