@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
-use trimaran_test_replicas::partition;
+use trimaran_test_replicas::{image, partition};
 use trimaran_types::KafkaError;
 
 use crate::test_client::{Client, batch, fetch, produce};
@@ -125,6 +125,25 @@ pub(super) async fn client_with_two_partitions(records: &Bytes) -> (Client, Fetc
     second.partition = 1;
     both.topics[0].partitions.push(second);
     (client, both)
+}
+
+#[tokio::test]
+async fn almost_full_response_does_not_read_every_other_partition_in_vain() {
+    let records = batch(&["a"]).into_bytes();
+    let mut client = Client::connected().await;
+    client.broker.set_image(image("t", &[Some(1); 20])).await;
+    let mut request = fetch(12, 0);
+    let template = request.topics[0].partitions.remove(0);
+    for index in 0..20 {
+        let write = produce(9, index, records.clone(), -1);
+        client.call(9, &write).await;
+        let partition = template.clone().with_partition(index);
+        request.topics[0].partitions.push(partition);
+    }
+    let request = request.with_max_bytes(i32::try_from(records.len()).unwrap() + 1);
+    let response = fetch_expecting_no_wait(&mut client, request).await;
+    assert_eq!(response.responses[0].partitions.len(), 20);
+    assert_eq!(client.broker.partitions.read_count(), 3);
 }
 
 #[tokio::test]

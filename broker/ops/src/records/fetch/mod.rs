@@ -388,6 +388,10 @@ fn new_partition_fetch(
     }
 }
 
+/// After this many partitions whose next batch did not fit, a response counts as full. Each such batch
+/// has been read and verified in vain, and a consumer with a backlog may have thousands of partitions.
+const DISCARDED_READS_MAX: usize = 2;
+
 /// Reads all partitions within the size limits, and returns whether the response should be sent
 /// now.
 async fn read_all(
@@ -399,7 +403,7 @@ async fn read_all(
 ) -> bool {
     let free_bytes = budget.free_bytes();
     let response_bytes_max = fetch.bytes_max.min(free_bytes / FREE_MEMORY_DIVISOR);
-    let mut bytes = 0;
+    let (mut bytes, mut discarded_count) = (0, 0);
     let mut is_complete = false;
     let delivery = match fetch.accepts_file_ranges && ops.is_zero_copy_enabled {
         true => Delivery::ZeroCopy,
@@ -414,7 +418,8 @@ async fn read_all(
         let bytes_max = partition_fetch.position.bytes_max.min(remaining_bytes);
         // The first batch of a response is sent whatever its size, so that the consumer can make
         // progress.
-        let (is_first, has_capacity) = (bytes == 0, bytes == 0 || bytes_max > 0);
+        let is_first = bytes == 0;
+        let has_capacity = is_first || (bytes_max > 0 && discarded_count < DISCARDED_READS_MAX);
         let query = immediate_query(&partition_fetch.position, bytes_max.max(1), fetch.isolation);
         let read_bytes = unless_stalled(ops, id, query.offset, async {
             if is_first {
@@ -451,6 +456,7 @@ async fn read_all(
         let read_bytes = result.bytes();
         if !is_first && (read_bytes > remaining_bytes || !share.grow(read_bytes)) {
             result.discard_records();
+            discarded_count += usize::from(read_bytes > 0);
             is_complete = true;
         }
         bytes += result.bytes();
