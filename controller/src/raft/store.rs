@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
+use trimaran_config::Resources;
 use trimaran_disk_health::DiskMonitor;
 use trimaran_raft_store::{AppCodec, CodecError, RaftStore, StoreOptions};
 use trimaran_types::DirectoryId;
@@ -19,6 +20,8 @@ use trimaran_types::DirectoryId;
 use super::types::{ControllerNode, LogData, TypeConfig};
 
 const NODE_VERSION: u8 = 1;
+/// The size of the store's cache on the smallest machines.
+const RECENT_ENTRIES_BYTES_MIN: usize = 256 * 1024;
 
 /// The Raft store of a controller.
 pub(crate) type Store = RaftStore<TypeConfig, StoredCodec>;
@@ -96,12 +99,17 @@ impl DiskTimes {
     /// Returns store options that record the store's calls here.
     pub(crate) fn store_options(&self) -> StoreOptions {
         let histogram = self.syncs.clone();
+        let defaults = StoreOptions::default();
+        // The cached entries are also held in decoded form, which takes about four times these bytes.
+        let full = defaults.recent_entries_bytes_max;
+        let cache_bytes = Resources::detect().budget(full, RECENT_ENTRIES_BYTES_MIN);
         StoreOptions {
+            recent_entries_bytes_max: cache_bytes.min(full),
             monitor: Arc::clone(&self.monitor),
             on_sync: Some(Arc::new(move |duration| {
                 histogram.observe(duration.as_secs_f64())
             })),
-            ..StoreOptions::default()
+            ..defaults
         }
     }
 }
