@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::limits::JSON_SCHEMA_DEPTH_MAX;
 use crate::{DataError, SchemaError};
 
 /// A JSON value that borrows from its text. `Display` prints it without whitespace.
@@ -102,6 +103,38 @@ impl<'a> OrderedJson<'a> {
             }
             _ => {}
         }
+    }
+}
+
+/// Returns whether two canonical texts of Avro or JSON Schema are equal, except for the spelling of numbers
+/// with a fraction or an exponent. A registry in Java stores `0.0001` as `1.0E-4`.
+pub fn differ_only_in_fractions(one: &str, other: &str) -> bool {
+    let parse = |text| OrderedJson::parse_data(text, JSON_SCHEMA_DEPTH_MAX);
+    match (parse(one), parse(other)) {
+        (Ok(one), Ok(other)) => has_same_value(&one, &other),
+        _ => false,
+    }
+}
+
+fn has_same_value(one: &OrderedJson<'_>, other: &OrderedJson<'_>) -> bool {
+    let fraction = |text: &str| {
+        let number = text.parse::<f64>().ok().filter(|it| it.is_finite());
+        number.filter(|_| text.contains(['.', 'e', 'E']))
+    };
+    match (one, other) {
+        (OrderedJson::Number(one), OrderedJson::Number(other)) => {
+            one == other || fraction(one).is_some_and(|number| fraction(other) == Some(number))
+        }
+        (OrderedJson::Array(one), OrderedJson::Array(other)) => {
+            let mut pairs = one.iter().zip(other);
+            one.len() == other.len() && pairs.all(|(one, other)| has_same_value(one, other))
+        }
+        (OrderedJson::Object(one), OrderedJson::Object(other)) => {
+            let mut pairs = one.iter().zip(other);
+            one.len() == other.len()
+                && pairs.all(|(one, other)| one.0 == other.0 && has_same_value(&one.1, &other.1))
+        }
+        _ => one == other,
     }
 }
 

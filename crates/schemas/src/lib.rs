@@ -16,6 +16,7 @@ pub mod wire;
 
 pub use avro::UtcOffset;
 pub use errors::{DataError, Incompatibility, SchemaError};
+pub use json_text::differ_only_in_fractions;
 pub use trimaran_types::schemas::{CompatibilityPolicy, SchemaType};
 
 use avro::AvroSchema;

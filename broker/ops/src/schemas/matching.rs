@@ -3,7 +3,7 @@
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_metadata::{SchemasImage, VersionEntry};
 use trimaran_schemas::contract::Contract;
-use trimaran_schemas::{Equivalence, Origin};
+use trimaran_schemas::{Equivalence, Origin, differ_only_in_fractions};
 use trimaran_types::schemas::{SchemaId, SchemaType, SchemaVersion, SubjectName};
 
 use super::lookup::find_subject;
@@ -79,7 +79,10 @@ impl Versions<'_> {
         let stored = stored_schema(self.schemas, self.subject, entry.id).ok()?;
         let (own, other) = (&candidate.definition, &stored.definition);
         let has_same_references = own.references == other.references;
-        let is_same_text = has_same_references && own.text == other.text;
+        let is_json = own.schema_type != SchemaType::Protobuf;
+        let is_same_text = has_same_references
+            && (own.text == other.text
+                || (is_json && differ_only_in_fractions(&own.text, &other.text)));
         let may_be_equivalent = match own.schema_type {
             // Classes that Avro's Java library generates send their referenced types inline.
             SchemaType::Avro => own.references.is_empty() && !has_same_references,

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::mem::discriminant;
 
 use super::logical::Logical;
 use super::nodes::{Annotations, Enum, Field, Kind, Name, Node, NodeId, Record, Table, primitive};
@@ -82,10 +83,10 @@ impl Table {
             _ => return Err(mistyped("a type", "a name, an object or an array", json)),
         };
         match type_name {
-            "record" => self.add_record("record", json, namespace),
-            "error" => self.add_record("error", json, namespace),
-            "enum" => self.add_named("enum", Kind::Enum(parse_enum(json)?), json, namespace),
-            "fixed" => self.add_named("fixed", Kind::Fixed(parse_size(json)?), json, namespace),
+            "record" | "error" | "enum" | "fixed" => {
+                let id = self.add_definition(type_name, json, namespace)?;
+                self.first_definition(id)
+            }
             "array" => {
                 let items = self.add_type(required(json, "items")?, namespace)?;
                 Ok(self.add_unnamed("array", Kind::Array(items), json))
@@ -96,6 +97,68 @@ impl Table {
             }
             name => self.add_by_name(name, json, namespace),
         }
+    }
+
+    fn add_definition(
+        &mut self,
+        type_name: &str,
+        json: &OrderedJson<'_>,
+        namespace: &str,
+    ) -> Result<NodeId, SchemaError> {
+        match type_name {
+            "record" => self.add_record("record", json, namespace),
+            "error" => self.add_record("error", json, namespace),
+            "enum" => self.add_named("enum", Kind::Enum(parse_enum(json)?), json, namespace),
+            _ => self.add_named("fixed", Kind::Fixed(parse_size(json)?), json, namespace),
+        }
+    }
+
+    /// Returns the first definition of the type that `id` defines. As in Java, a type may be defined
+    /// again if only its documentation and its aliases differ.
+    fn first_definition(&self, id: NodeId) -> Result<NodeId, SchemaError> {
+        let name = self.nodes[id].label();
+        let first = self.names[name];
+        if first == id || self.has_same_definition(first, id) {
+            return Ok(first);
+        }
+        Err(invalid(format!(
+            "the type `{name}` is defined twice, in different ways; rename one, or refer to it by \
+             name after its first definition"
+        )))
+    }
+
+    fn has_same_definition(&self, one: NodeId, other: NodeId) -> bool {
+        let (one, other) = (&self.nodes[one], &self.nodes[other]);
+        let is_same_type = |one: &NodeId, other: &NodeId| {
+            let is_unnamed = self.nodes[*one].name.is_none() && self.nodes[*other].name.is_none();
+            one == other || (is_unnamed && self.has_same_definition(*one, *other))
+        };
+        let is_same_field = |(one, other): (&Field, &Field)| {
+            (&one.name, &one.default, &one.order) == (&other.name, &other.default, &other.order)
+                && one.annotations.properties == other.annotations.properties
+                && is_same_type(&one.node, &other.node)
+        };
+        let has_same_content = match (&one.kind, &other.kind) {
+            (Kind::Fixed(one), Kind::Fixed(other)) => one == other,
+            (Kind::Enum(one), Kind::Enum(other)) => {
+                one.symbols == other.symbols && one.default == other.default
+            }
+            (Kind::Array(one), Kind::Array(other)) | (Kind::Map(one), Kind::Map(other)) => {
+                is_same_type(one, other)
+            }
+            (Kind::Union(one), Kind::Union(other)) => {
+                let mut pairs = one.iter().zip(other);
+                one.len() == other.len() && pairs.all(|(one, other)| is_same_type(one, other))
+            }
+            (Kind::Record(one), Kind::Record(other)) => {
+                let mut pairs = one.fields.iter().zip(&other.fields);
+                one.fields.len() == other.fields.len() && pairs.all(is_same_field)
+            }
+            (one, other) => discriminant(one) == discriminant(other),
+        };
+        has_same_content
+            && one.keyword == other.keyword
+            && one.annotations.properties == other.annotations.properties
     }
 
     /// Adds a primitive type, or finds a named type, whose definition may follow.
@@ -169,16 +232,13 @@ impl Table {
         if name.full.starts_with('.') || primitive(&name.full).is_some() {
             return Err(invalid(format!("a type cannot be named `{}`", name.full)));
         }
-        let id = *self
-            .names
-            .entry(name.full.clone())
-            .or_insert(self.nodes.len());
-        if id < self.nodes.len() && !self.undefined.remove(&id) {
-            return Err(invalid(format!(
-                "the type `{}` is defined twice; refer to it by name after its first definition",
-                name.full
-            )));
-        }
+        let next = self.nodes.len();
+        let known = *self.names.entry(name.full.clone()).or_insert(next);
+        // A repeated definition gets a node of its own, which serves only for the comparison.
+        let id = match self.undefined.remove(&known) {
+            true => known,
+            false => next,
+        };
         let mut annotations = parse_annotations(json, TYPE_ATTRIBUTES, name.namespace())?;
         if matches!(kind, Kind::Enum(_)) {
             annotations.properties.retain(|(key, _)| key != "default");
@@ -203,9 +263,9 @@ impl Table {
         json: &OrderedJson<'_>,
         enclosing_namespace: &str,
     ) -> Result<NodeId, SchemaError> {
-        // The name is defined first, because the fields may refer to it.
-        let empty = Kind::Record(Record::default());
-        let id = self.add_named(keyword, empty, json, enclosing_namespace)?;
+        // The name is defined first, because the fields may refer to it. Until the record is complete,
+        // no repeated definition equals it.
+        let id = self.add_named(keyword, Kind::Null, json, enclosing_namespace)?;
         let name = self.nodes[id].name.clone();
         let namespace = name.as_ref().map_or("", Name::namespace);
         let mut record = Record::default();

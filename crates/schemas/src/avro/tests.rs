@@ -519,3 +519,45 @@ fn names_are_checked_as_in_java() {
         assert_eq!(parse(&text).check_names().is_ok(), is_valid, "{text}");
     }
 }
+
+#[test]
+fn type_may_be_defined_again_in_the_same_way() {
+    let money = |symbols: &str| {
+        format!(
+            r#"{{"type":"record","name":"Money","fields":[{{"name":"unit","type":["null",
+                {{"type":"enum","name":"Currency","symbols":[{symbols}]}}]}}]}}"#
+        )
+    };
+    let both = |second: &str| {
+        let first = money(r#""EUR""#);
+        record(&format!(
+            r#"{{"name":"a","type":{first}}},{{"name":"b","type":{second}}}"#
+        ))
+    };
+    assert_eq!(
+        parse(&both(&money(r#""EUR""#))).canonical_text(),
+        parse(&both(r#""Money""#)).canonical_text()
+    );
+    for second in [
+        money(r#""USD""#),
+        money(r#""EUR""#).replace(r#""null""#, r#""int""#),
+        money(r#""EUR""#).replace("unit", "other"),
+        record(""),
+    ] {
+        let error = AvroSchema::parse(&both(&second), &[]).unwrap_err();
+        assert!(error.to_string().contains("defined twice"), "{error}");
+    }
+}
+
+#[test]
+fn spelling_of_a_fraction_does_not_distinguish_texts() {
+    let text = |default: &str| {
+        record(&format!(
+            r#"{{"name":"a","type":"double","default":{default}}}"#
+        ))
+    };
+    let is_same = |one, other| crate::differ_only_in_fractions(&text(one), &text(other));
+    assert!(is_same("1.0E-4", "0.0001") && is_same("1.50", "1.5"));
+    assert!(!is_same("0.0001", "0.001") && !is_same("1", "1.0"));
+    assert!(!is_same("9007199254740993", "9007199254740992"));
+}

@@ -9,6 +9,7 @@ use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
 };
 
+use super::scan::is_package_character;
 use crate::limits::PROTOBUF_DEPTH_MAX;
 
 /// Messages, fields, enum values and other named definitions in one file.
@@ -36,11 +37,7 @@ pub(super) fn check(
         extensions,
     };
     let package = file.package();
-    if !package.is_empty() {
-        package
-            .split('.')
-            .try_fold(String::new(), |scope, part| checker.define(&scope, part))?;
-    }
+    check_package(package)?;
     for message in &file.message_type {
         checker.message(package, message, 1)?;
     }
@@ -52,6 +49,19 @@ pub(super) fn check(
     }
     checker.enums(package, &file.enum_type)?;
     checker.extensions(package, &file.extension)
+}
+
+fn check_package(package: &str) -> Result<(), String> {
+    if package.len() >= FULL_NAME_BYTES_MAX {
+        return Err(format!(
+            "a full name is longer than {FULL_NAME_BYTES_MAX} bytes"
+        ));
+    }
+    let is_valid = |part: &str| !part.is_empty() && part.chars().all(is_package_character);
+    match package.is_empty() || package.split('.').all(is_valid) {
+        true => Ok(()),
+        false => Err(format!("{package:?} is not the name of a package")),
+    }
 }
 
 /// Checks a linked pool for singular fields of an entry type, which could nest an entry in itself.

@@ -57,7 +57,7 @@ impl Parser<'_> {
             .input
             .keyword(&["package", "import", "option", "service", "edition"])
         {
-            "package" if file.package.is_empty() => file.package = self.input.name()?,
+            "package" if file.package.is_empty() => file.package = self.input.packaged_name()?,
             "package" => return Err(self.input.error("the file has two packages")),
             "import" => file.imports.push(Import {
                 modifier: self.input.keyword(&["public", "weak"]),
@@ -160,14 +160,14 @@ impl Parser<'_> {
     fn field(&mut self, is_in_oneof: bool) -> Parsed<Field> {
         let position = self.input.position;
         let label = self.input.keyword(&["optional", "required", "repeated"]);
-        let type_name = self.input.name()?;
+        let type_name = self.input.packaged_name()?;
         let is_group = type_name == "group";
         let is_map = type_name == "map" && self.input.skip('<');
         let mut kind = FieldKind::Named(type_name);
         if is_map {
             let key = self.input.name()?;
             self.input.expect(',')?;
-            kind = FieldKind::Map(key, self.input.name()?);
+            kind = FieldKind::Map(key, self.input.packaged_name()?);
             self.input.expect('>')?;
         }
         let name = self.input.identifier()?;
@@ -285,7 +285,10 @@ impl Parser<'_> {
 
     fn method_type(&mut self) -> Parsed<MethodType> {
         self.input.expect('(')?;
-        let (is_stream, name) = (self.input.skip_keyword("stream"), self.input.name()?);
+        let (is_stream, name) = (
+            self.input.skip_keyword("stream"),
+            self.input.packaged_name()?,
+        );
         self.input.expect(')')?;
         Ok(MethodType { is_stream, name })
     }

@@ -96,13 +96,33 @@ impl<'a> Scanner<'a> {
 
     /// Reads identifiers that are separated by dots, and that may start with one.
     pub(super) fn name(&mut self) -> Result<String, String> {
+        self.dotted(Self::identifier)
+    }
+
+    /// Reads the name of a package, or of a type that may begin with one.
+    pub(super) fn packaged_name(&mut self) -> Result<String, String> {
+        self.dotted(Self::package_part)
+    }
+
+    fn package_part(&mut self) -> Result<String, String> {
+        let rest = self.rest();
+        let end = rest.find(|next| !is_package_character(next));
+        let part = &rest[..end.unwrap_or(rest.len())];
+        if part.is_empty() {
+            return Err(self.expected("a name"));
+        }
+        self.position += part.len();
+        self.limited(part.to_owned())
+    }
+
+    fn dotted(&mut self, part: fn(&mut Self) -> Result<String, String>) -> Result<String, String> {
         let mut name = match self.peek() {
             Some('.') => String::new(),
-            _ => self.identifier()?,
+            _ => part(self)?,
         };
         while self.skip('.') {
             name.push('.');
-            name += &self.identifier()?;
+            name += &part(self)?;
         }
         self.limited(name)
     }
@@ -150,6 +170,12 @@ impl<'a> Scanner<'a> {
         let column = before.chars().rev().take_while(|it| *it != '\n').count() + 1;
         format!("line {line}:{column}: {message}")
     }
+}
+
+/// Kafka Connect names packages after topics, and Java does not check them. So each part of a package may
+/// have hyphens, and may start with a digit.
+pub(super) const fn is_package_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || matches!(character, '_' | '-')
 }
 
 /// Appends the content of the literal at the start of `input`, and returns the rest of the input.

@@ -220,6 +220,20 @@ fn similar_field_names_stay_distinct() {
 }
 
 #[test]
+fn package_may_be_named_after_a_topic() {
+    let schema = parse(&proto(
+        3,
+        "package my-db.2027.orders; message Value { my-db.2027.orders.Key key = 1; } \
+         message Key { int32 id = 1; }",
+    ));
+    assert_round_trips(&schema);
+    assert_eq!(schema.record_name(&[0]).unwrap(), "my-db.2027.orders.Value");
+    let payload = encode(&schema, r#"{"key": {"id": 7}}"#);
+    assert_eq!(decode(&schema, &payload), json!({"key": {"id": 7}}));
+    assert_rejected(&proto(3, "message my-value {}"), "expected '{'");
+}
+
+#[test]
 fn undeclared_options_are_kept_and_their_imports_are_optional() {
     let schema = |value| {
         parse(&proto(
@@ -460,7 +474,7 @@ fn hostile_descriptors_are_rejected() {
     );
     assert_change_rejected(
         |file| file.package = Some("a; b".into()),
-        "not an identifier",
+        "not the name of a package",
     );
     assert_change_rejected(
         |file| file.message_type[0].field[0].default_value = Some("\\777".into()),
