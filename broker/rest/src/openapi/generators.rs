@@ -9,10 +9,14 @@ use trimaran_api::rest::EmbeddedFormat;
 /// Distinguishes the schema of a type in requests from its schema in responses.
 pub(super) const REQUEST_SUFFIX: &str = "Input";
 
-/// Replaces the schema `true` with `{}`, and a choice between strings with an `enum`.
+/// Replaces the schema `true` with `{}`, and a choice between strings with an `enum`. Removes the default
+/// null, with which a generated Python client fails on import.
 pub(super) fn simplify(schema: &mut Schema) {
     if schema.as_bool() == Some(true) {
         schema.ensure_object();
+    }
+    if schema.get("default").is_some_and(Value::is_null) {
+        schema.remove("default");
     }
     let choices = schema
         .get("oneOf")

@@ -364,6 +364,16 @@ async fn invalid_header_values_are_rejected_as_described() {
 }
 
 #[test]
+fn document_has_no_null_default() {
+    let text = document(&operations(), &route_paths()).to_string();
+    let before = text
+        .split_once(r#""default":null"#)
+        .map(|(before, _)| before);
+    let context = before.map(|before| before.rsplit('{').take(3).collect::<Vec<_>>());
+    assert_eq!(context, None);
+}
+
+#[test]
 fn document_has_valid_references_and_unique_operation_ids() {
     let operations = operations();
     let document = document(&operations, &route_paths());
