@@ -11,6 +11,7 @@
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
 # test-kafka     run Apache Kafka's own integration tests against trimaran-server; ARGS=--short runs CI's subset
 # test-migration move applications from real Kafka with mirrors, and upgrade a cluster under load; ARGS go to pytest
+# test-frameworks run Connect with Debezium and Iceberg's sink, and Flink, while brokers are killed; ARGS go to pytest
 # test-tiering   test tiered storage and restores against real S3 servers; ARGS=--short runs CI's subset
 # sim            simulate SEEDS=1 clusters with faults, each from its seed; PROFILE=dev shares the tests' build; ARGS=--help lists the options
 # sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs; PROFILE=dev builds sooner
@@ -38,7 +39,7 @@ profile_dir = $(CARGO_TARGET_DIR)/$(patsubst dev,debug,$(1))
 # $(call cargo,COMMAND,PROFILE) compiles only the crates whose contents differ from those in the build directory.
 cargo = .ci/cached-build "$(call profile_dir,$(2))" cargo $(1) --locked --profile $(2)
 
-.PHONY: run test test-all test-clients test-console test-deploy test-kafka test-migration test-tiering conformance sim sim-bugs chaos soak verify fix \
+.PHONY: run test test-all test-clients test-console test-deploy test-frameworks test-kafka test-migration test-tiering conformance sim sim-bugs chaos soak verify fix \
 	bench bench-peers package dist release image fuzz clean tools build build-programs build-tests
 
 tools:
@@ -90,6 +91,9 @@ test-kafka: build-programs
 test-migration: build-programs
 	$(call cargo,build,dev) --workspace --bin check-history
 	tests/migration/check $(ARGS)
+
+test-frameworks: build-programs
+	tests/frameworks/check $(ARGS)
 
 test-tiering: build-programs
 	$(call cargo,build,dev) --workspace --bin check-history
