@@ -62,7 +62,8 @@ RUN ln -sf bash /usr/bin/sh \
     && install -d /opt/kafka/bin \
     && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin \
     && ln -s /usr/local/bin/trimaran /usr/bin/cub \
-    && for script in acls broker-api-versions cluster configs console-producer metadata-quorum server-start storage topics; do \
+    && for script in acls broker-api-versions cluster configs console-consumer console-producer consumer-groups \
+        metadata-quorum server-start storage topics; do \
         ln -s /usr/local/bin/trimaran "/opt/kafka/bin/kafka-$script.sh" \
         && ln -s /usr/local/bin/trimaran "/usr/bin/kafka-$script" || exit; \
     done

@@ -1,9 +1,10 @@
-//! `kafka-acls`: adds and lists ACLs.
+//! `kafka-acls`: adds, lists and removes ACLs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_kafka_client::{Client, Target, check};
 use trimaran_kafka_wire::security::create_acls::{AclCreation, CreateAclsRequest};
+use trimaran_kafka_wire::security::delete_acls::{AclFilter, DeleteAclsRequest};
 use trimaran_kafka_wire::security::describe_acls::{
     DescribeAclsRequest, ResponseAcl, ResponseResource,
 };
@@ -14,7 +15,7 @@ use super::{Options, Result, Script, ScriptError, connect};
 pub(super) const SCRIPT: Script = Script {
     name: "kafka-acls",
     commands: &[],
-    options: "bootstrap-server= bootstrap-controller= command-config= add list topic=* group=* \
+    options: "bootstrap-server= bootstrap-controller= command-config= add list remove topic=* group=* \
               transactional-id=* cluster resource-pattern-type= operation=* producer consumer \
               idempotent allow-principal=* allow-host=* deny-principal=* deny-host=* force",
     alternative: "'trimaran acl'",
@@ -27,7 +28,7 @@ const ANY: i8 = 1;
 type Pattern<'a> = (ResourceType, &'a str, PatternType);
 
 async fn run(options: &Options) -> Result {
-    let action = options.action(&["add", "list"])?;
+    let action = options.action(&["add", "list", "remove"])?;
     let of_add = [
         "producer",
         "consumer",
@@ -49,6 +50,14 @@ async fn run(options: &Options) -> Result {
     }
     let requested = requested(options, &patterns)?;
     let client = &mut connect(options)?;
+    if action == "remove" {
+        for resource in requested.into_values() {
+            if options.has("force") || confirms_removal(&resource)? {
+                remove(client, resource).await?;
+            }
+        }
+        return Ok(());
+    }
     let existing = existing(client).await?;
     for (pattern, mut resource) in requested {
         let text = pattern_text(&resource);
@@ -140,9 +149,24 @@ fn requested<'a>(
             subjects.extend(hosts.map(|host| (principal.trim(), host.trim(), permission)));
         }
     }
-    if patterns.is_empty() || subjects.is_empty() {
-        let message = "--add requires a resource, and --allow-principal or --deny-principal";
-        return Err(ScriptError::Usage(message.to_owned()));
+    if patterns.is_empty() {
+        return Err(ScriptError::Usage("a resource is required".to_owned()));
+    }
+    // Without a principal, Kafka would ignore these options, and remove every ACL of the resource.
+    let narrowing = [
+        "add",
+        "operation",
+        "producer",
+        "consumer",
+        "allow-host",
+        "deny-host",
+    ];
+    if let Some(option) = narrowing
+        .iter()
+        .find(|it| subjects.is_empty() && options.has(it))
+    {
+        let message = format!("--{option} requires --allow-principal or --deny-principal");
+        return Err(ScriptError::Usage(message));
     }
     let mut requested = BTreeMap::new();
     for pattern in patterns {
@@ -161,7 +185,10 @@ fn requested<'a>(
             });
             resource.acls.extend(acls);
         }
-        requested.insert(*pattern, resource);
+        // A resource without entries stands for all of its ACLs.
+        if subjects.is_empty() || !resource.acls.is_empty() {
+            requested.insert(*pattern, resource);
+        }
     }
     Ok(requested)
 }
@@ -196,6 +223,57 @@ async fn create(client: &mut Client, resource: ResponseResource) -> Result {
         (response.results.iter()).try_for_each(|it| check(it.error_code, &it.error_message))
     });
     Ok(created.await.map(drop)?)
+}
+
+fn confirms_removal(resource: &ResponseResource) -> Result<bool> {
+    let (filter, acls) = (pattern_text(resource), entries_text(&resource.acls));
+    match resource.acls.is_empty() {
+        true => print_line!(
+            "Are you sure you want to delete all ACLs for resource filter `{filter}`? (y/n)"
+        ),
+        false => print_line!(
+            "Are you sure you want to remove ACLs: \n {acls} from resource filter `{filter}`? (y/n)"
+        ),
+    }
+    let mut line = String::new();
+    match std::io::stdin().read_line(&mut line) {
+        Ok(1..) => Ok(line.trim().eq_ignore_ascii_case("y")),
+        _ => Err(ScriptError::Failed(
+            "there is no input to confirm with; add --force".into(),
+        )),
+    }
+}
+
+/// Removes the entries of `resource`, or all of its ACLs if it has none.
+async fn remove(client: &mut Client, resource: ResponseResource) -> Result {
+    let all = AclFilter {
+        resource_type_filter: resource.resource_type,
+        resource_name_filter: Some(resource.resource_name),
+        pattern_type_filter: resource.pattern_type,
+        principal_filter: None,
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+    };
+    let filters = resource.acls.into_iter().map(|entry| AclFilter {
+        principal_filter: Some(entry.principal),
+        host_filter: Some(entry.host),
+        operation: entry.operation,
+        permission_type: entry.permission_type,
+        ..all.clone()
+    });
+    let mut filters: Vec<AclFilter> = filters.collect();
+    if filters.is_empty() {
+        filters.push(all);
+    }
+    let request = DeleteAclsRequest { filters };
+    let removed = client.call(&Target::Any, &request, |response| {
+        response.filter_results.iter().try_for_each(|result| {
+            check(result.error_code, &result.error_message)?;
+            (result.matching_acls.iter()).try_for_each(|it| check(it.error_code, &it.error_message))
+        })
+    });
+    Ok(removed.await.map(drop)?)
 }
 
 fn is_pattern(resource: &ResponseResource, (kind, name, pattern): Pattern<'_>) -> bool {

@@ -11,8 +11,11 @@ macro_rules! print_line {
 mod acls;
 mod cluster;
 mod configs;
+mod consumer;
 mod cub;
 mod describe_topics;
+mod groups;
+mod offsets;
 mod options;
 mod producer;
 mod server_start;
@@ -66,13 +69,15 @@ struct Script {
     run: fn(&Options) -> Pin<Box<dyn Future<Output = Result> + '_>>,
 }
 
-const SCRIPTS: [&Script; 9] = [
+const SCRIPTS: [&Script; 11] = [
     &acls::SCRIPT,
     &cluster::API_VERSIONS,
     &cluster::CLUSTER,
     &cluster::QUORUM,
     &configs::SCRIPT,
+    &consumer::SCRIPT,
     &cub::SCRIPT,
+    &groups::SCRIPT,
     &producer::SCRIPT,
     &storage::SCRIPT,
     &topics::SCRIPT,

@@ -10,14 +10,17 @@ struct Definition {
     /// The names, separated by `|`. The script uses the first.
     names: &'static str,
     has_value: bool,
+    /// Whether the value may be missing.
+    is_optional: bool,
     is_repeatable: bool,
 }
 
 impl Definition {
     fn parse(text: &'static str) -> Self {
         Self {
-            names: text.trim_end_matches(['=', '*']),
+            names: text.trim_end_matches(['=', '*', '?']),
             has_value: text.contains('='),
+            is_optional: text.ends_with('?'),
             is_repeatable: text.ends_with('*'),
         }
     }
@@ -38,7 +41,7 @@ pub(super) struct Options {
 
 impl Options {
     /// Parses the options of `script`, which are separated by white space: `flag`, `name|alias=` for
-    /// one with a value, and `name=*` for a repeatable one.
+    /// one with a value, `name=?` if that is optional, and `name=*` for a repeatable one.
     ///
     /// An option has one or two dashes, and may be abbreviated. Its value follows `=`, or is the next
     /// argument. Like joptsimple, a script without subcommands ignores other arguments.
@@ -46,7 +49,7 @@ impl Options {
         let definitions = script.options.split_whitespace();
         let definitions = definitions.chain(["help|h", "version"]);
         let definitions: Vec<_> = definitions.map(Definition::parse).collect();
-        let (mut options, mut arguments) = (Self::default(), arguments.into_iter());
+        let (mut options, mut arguments) = (Self::default(), arguments.into_iter().peekable());
         while let Some(argument) = arguments.next() {
             if argument == "--" {
                 options.positional.extend(arguments.by_ref());
@@ -56,6 +59,10 @@ impl Options {
                 let (definition, value) = resolve(&definitions, &argument)?;
                 let name = definition.name();
                 let value = match definition.has_value {
+                    true if definition.is_optional => {
+                        let next = || arguments.next_if(|next| !next.starts_with('-'));
+                        Some(value.map(str::to_owned).or_else(next).unwrap_or_default())
+                    }
                     true => value.map(str::to_owned).or_else(|| arguments.next()),
                     false => Some(String::new()),
                 };
@@ -100,6 +107,14 @@ impl Options {
         let parse = |text: &str| {
             let number = text.parse().ok().filter(|it| *it > T::default());
             number.ok_or_else(|| invalid(format!("--{name} needs a positive number, not '{text}'")))
+        };
+        self.value(name).map(parse).transpose()
+    }
+
+    pub(super) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>> {
+        let parse = |text: &str| {
+            let number = text.parse();
+            number.map_err(|_| invalid(format!("--{name} needs a number, not '{text}'")))
         };
         self.value(name).map(parse).transpose()
     }

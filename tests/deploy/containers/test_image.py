@@ -190,4 +190,7 @@ def test_kafkas_scripts_are_at_the_paths_of_each_image(engine: Engine, image: st
         assert node.execute(script, *servers, "--list", "--exclude-internal").split() == ["events"]
     node.execute("/usr/bin/kafka-console-producer", *servers, "--topic", "events", "--sync", stdin="\n".join(VALUES))
     assert client.consume("events") == VALUES
+    reading = ["--topic", "events", "--group", "readers", "--from-beginning", "--max-messages", str(len(VALUES))]
+    assert node.execute("kafka-console-consumer.sh", *servers, *reading).splitlines()[: len(VALUES)] == VALUES
+    assert "readers" in node.execute("kafka-consumer-groups", *servers, "--list").split()
     assert node.execute("kafka-cluster", "cluster-id", *servers).split() == ["Cluster", "ID:", cluster_id]

@@ -148,7 +148,19 @@ async fn unsupported_options_name_the_command_to_use() -> Result<()> {
         ("kafka-topics --list --create", "exactly one action"),
         ("kafka-topics --create --topic a --topic b", "only once"),
         ("kafka-topics --list", "--bootstrap-server is required"),
-        ("kafka-acls --remove", "use 'trimaran acl'"),
+        ("kafka-acls --list --user-principal a", "use 'trimaran acl'"),
+        (
+            "kafka-acls --remove --topic t --operation Read",
+            "--operation requires --allow-principal",
+        ),
+        (
+            "kafka-consumer-groups --validate-regex a",
+            "'trimaran group'",
+        ),
+        (
+            "kafka-console-consumer --formatter a.Formatter",
+            "use 'trimaran consume'",
+        ),
         (
             "kafka-configs --describe --entity-type ips",
             "'trimaran quota'",

@@ -93,6 +93,18 @@ fn passwords_come_from_the_settings_or_a_jaas_file() -> Result<()> {
             "Current ACLs for resource `ResourcePattern(resourceType=GROUP, name=g, patternType=LITERAL)`:\n\
              \t(principal=User:zed, host=*, operation=READ, permissionType=ALLOW)\n\n"
         );
+        let remove =
+            format!("{acls} --remove --topic t --allow-principal User:zed --operation Read");
+        for (input, status, remaining) in [("", 1, 2), ("n\n", 0, 2), ("Y\n", 0, 1)] {
+            let call = Call::new(&remove)?.variable("KAFKA_OPTS", &java);
+            call.run(input, status).await?;
+            assert_eq!(
+                run("--list --topic t").await?.matches("User:zed").count(),
+                remaining
+            );
+        }
+        run("--remove --topic t --force").await?;
+        assert_eq!(run("--list").await?, run("--list --group g").await?);
         Ok(())
     });
     Ok(())

@@ -2,6 +2,7 @@
 //! of Kafka 4.4's own tools.
 
 mod administration;
+mod consumers;
 mod controllers;
 mod logins;
 mod records;

@@ -21,7 +21,7 @@ pub enum ShareOffsetReset {
 
 impl ShareOffsetReset {
     /// Parses `earliest`, `latest` or `by_duration:<duration>`.
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         match text {
             "earliest" => Some(Self::Earliest),
             "latest" => Some(Self::Latest),
