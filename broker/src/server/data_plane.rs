@@ -46,6 +46,12 @@ pub(super) struct DataPlane {
     pub(super) stop: CancellationToken,
 }
 
+fn recovery_threads(config: &BrokerConfig, image: &MetadataImage) -> usize {
+    let dynamic = image.broker_config(config.broker_id, "num.recovery.threads.per.data.dir");
+    let dynamic = dynamic.and_then(|text| text.parse().ok());
+    dynamic.unwrap_or(config.logs.recovery_threads)
+}
+
 /// Opens the logs that `image` assigns to this broker, and applies the assignments.
 pub(super) async fn open(
     config: &BrokerConfig,
@@ -88,8 +94,8 @@ pub(super) async fn open(
         tasks.run_forever("tiered storage", &stop, run);
         tiering
     });
-    let (removed, recovery_threads) = (member.removed.topic_ids(), config.logs.recovery_threads);
-    recover(&replicas, &image, &removed, recovery_threads, readiness).await?;
+    let (removed, threads) = (member.removed.topic_ids(), recovery_threads(config, &image));
+    recover(&replicas, &image, &removed, threads, readiness).await?;
     member.removed.finish();
     replicas.estimate_deduplication_window().await;
     set_storage_probes(readiness, &replicas);

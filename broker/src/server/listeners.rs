@@ -3,7 +3,6 @@
 //! The listeners open first, because their ports are part of the registration. They serve only
 //! health checks until the logs are open.
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,17 +20,17 @@ use trimaran_broker_rest::client_router;
 use trimaran_broker_rest::inter_node::{self, NodeLinks};
 use trimaran_metadata::ListenerEndpoint;
 use trimaran_transport::{
-    AddressLimits, AllowedHost, BindError, BrowserPolicy, CertificateInfo, Limits, Listener,
-    RejectionObserver, Reserve, Tls, bind, lookup_ips, serve,
+    AllowedHost, BindError, BrowserPolicy, CertificateInfo, Limits, Listener, RejectionObserver,
+    Reserve, Tls, bind, serve,
 };
 
 use super::Fatal;
 use super::advertised::{advertised_address, host_of};
+use super::dynamic_settings::ConnectionLimits;
 use super::security::ListenerGuards;
 use super::tasks::Tasks;
 use crate::server::config::{
-    AddressLimitsConfig, BrokerConfig, ClientListenerConfig, INTER_NODE, ListenerAddresses,
-    ListenersConfig,
+    BrokerConfig, ClientListenerConfig, INTER_NODE, ListenerAddresses, ListenersConfig,
 };
 
 /// How long a closing listener still responds, to make its clients disconnect.
@@ -56,7 +55,7 @@ struct BoundListener {
     advertised: String,
 }
 
-/// Opens the listeners and serves them until `stop`.
+/// Opens the listeners and serves them until `stop`. Also returns the limits that they follow.
 pub(super) async fn open(
     broker: &BrokerConfig,
     app: &Arc<App>,
@@ -64,13 +63,18 @@ pub(super) async fn open(
     inter_node_routes: Router,
     tasks: &Tasks,
     stop: &CancellationToken,
-) -> Result<Addresses, Fatal> {
+) -> Result<(Addresses, ConnectionLimits), Fatal> {
     let config = &broker.listeners;
-    let per_address = match &config.per_address {
-        Some(limits) => Some(Arc::new(resolve_address_limits(limits).await?)),
-        None => None,
-    };
+    let client_limits = ConnectionLimits::new(config).await?;
     let (addresses, clients, inter_node) = bind_all(broker).await?;
+    let buffers = config.socket_buffers.within_kernel_limits();
+    for bound in clients.iter().chain([&inter_node]) {
+        let result = bound.listener.set_buffers(buffers);
+        result.map_err(|cause| Fatal::System {
+            what: "the buffers of a listener",
+            cause,
+        })?;
+    }
     let run = |task, serving: BoxFuture<'static, ()>| {
         tasks.run(task, stop, async move {
             serving.await;
@@ -80,7 +84,8 @@ pub(super) async fn open(
     for ((client, guard), bound) in config.clients().zip(&guards.clients).zip(clients) {
         log_client_listener(client, guard.tls.as_ref(), &bound.advertised);
         let mut limits = limits(config, app, &client.name, guard.tls.as_ref());
-        limits.per_address.clone_from(&per_address);
+        limits.per_address = Some(Arc::clone(&client_limits.per_address));
+        limits.dynamic_connection_limit = Some(client_limits.per_listener.subscribe());
         let (app, security) = (Arc::clone(app), Arc::clone(&guard.security));
         if client.protocol.is_http() {
             // Only clients may half-close. Between nodes, a closed connection means that the peer is down.
@@ -105,7 +110,7 @@ pub(super) async fn open(
         "inter-node listener",
         serve(inter_node.listener, routes, limits, stop.clone()).boxed(),
     );
-    Ok(addresses)
+    Ok((addresses, client_limits))
 }
 
 /// Binds the client listeners, in the order of `ListenersConfig::clients`, and the inter-node listener.
@@ -296,19 +301,6 @@ fn audit_rejections(app: &App, listener: &str, mechanism: &'static str) -> Rejec
         };
         security.audit_login(attempt, Err(cause));
     })
-}
-
-/// Resolves the host names among the overrides. As in Kafka, this happens once.
-async fn resolve_address_limits(config: &AddressLimitsConfig) -> Result<AddressLimits, Fatal> {
-    let mut overrides = BTreeMap::new();
-    for (host, limit) in &config.overrides {
-        let ips = lookup_ips(host).await.map_err(|cause| Fatal::UnknownHost {
-            host: host.clone(),
-            cause,
-        })?;
-        overrides.extend(ips.iter().map(|ip| (ip.to_canonical(), *limit)));
-    }
-    Ok(AddressLimits::new(config.default, overrides))
 }
 
 /// Admits only other nodes and super users to the inter-node routes, if the listener is protected.

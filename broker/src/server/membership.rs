@@ -122,7 +122,7 @@ pub(super) async fn join(
     tasks.run("session", stop, session.run_on_own_thread());
     Ok(RegisteredBroker {
         cluster_id,
-        peers: PeerClient::new(connector(links, NodeRole::Broker), cluster_id),
+        peers: PeerClient::new(peer_connector(config, links), cluster_id),
         controllers,
         locked_dirs,
         image,
@@ -177,6 +177,11 @@ fn connector(links: &NodeLinks, role: NodeRole) -> Connector {
         NodeRole::Controller => &links.controllers,
     };
     Connector::new(CONNECT_TIMEOUT).secured(security, role)
+}
+
+fn peer_connector(config: &BrokerConfig, links: &NodeLinks) -> Connector {
+    let buffers = config.listeners.peer_socket_buffers.within_kernel_limits();
+    connector(links, NodeRole::Broker).with_buffers(buffers)
 }
 
 /// Creates the session's controller client. It has its own connector, because a shared connection hangs if

@@ -14,6 +14,7 @@
 //! - `membership` joins the cluster, and `directory` locks the log directories.
 //! - `topic_defaults` writes the configured defaults of topics to the cluster metadata.
 //! - `data_plane` opens the logs and starts replication.
+//! - `dynamic_settings` follows the settings of connection limits and compaction threads.
 //! - `observations` connects the running components to the metrics.
 //! - `isolation` detects that the broker is cut off from the cluster.
 //! - `controlled_shutdown` hands over the leaderships.
@@ -27,6 +28,7 @@ pub mod config;
 mod controlled_shutdown;
 mod data_plane;
 mod directory;
+mod dynamic_settings;
 mod fatal;
 mod handle;
 mod isolation;

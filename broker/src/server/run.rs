@@ -30,6 +30,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_remote_log::store::Store;
 
 use super::data_plane::{self, DataPlane};
+use super::dynamic_settings::{self, ConnectionLimits};
 use super::listeners::{self, Addresses};
 use super::observations::{self, MetricSources};
 use super::process::{self, StopSignals};
@@ -48,6 +49,7 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
 struct Network {
     addresses: Addresses,
     links: inter_node::NodeLinks,
+    client_limits: ConnectionLimits,
 }
 
 /// A broker that has started and is serving.
@@ -144,8 +146,11 @@ async fn serve(
     let support = membership::support_config(&config, &guards.nodes);
     app.support.configure(support);
     let routes = inter_node::router(&app);
+    let (addresses, client_limits) =
+        listeners::open(&config, &app, &guards, routes, &tasks, &stop_listening).await?;
     let network = Network {
-        addresses: listeners::open(&config, &app, &guards, routes, &tasks, &stop_listening).await?,
+        addresses,
+        client_limits,
         links: guards.nodes,
     };
     let starting = start(
@@ -215,6 +220,9 @@ async fn start(
     follow_fencing(readiness, &state, tasks, stop);
     let data_plane =
         data_plane::open(config, member, (image, store.clone()), readiness, tasks).await?;
+    let (limits, cleaner) = (network.client_limits, Arc::clone(&data_plane.log_cleaner));
+    let following = dynamic_settings::follow(config.broker_id, images.clone(), limits, cleaner);
+    tasks.run_forever("dynamic settings", &data_plane.stop, following);
     let problems = &app.status.problems;
     problems.watch_metadata_feed(feed.clone());
     problems.watch_replicas(Arc::clone(&data_plane.replicas));

@@ -131,8 +131,12 @@ impl Layout {
         let mut take_ports =
             |count: u32| -> Vec<u16> { ports.by_ref().take(count as usize).collect() };
         let client_ports = take_ports(brokers);
-        let inter_node_ports = take_ports(brokers);
+        let mut inter_node_ports = take_ports(brokers);
         let controller_ports = take_ports(controllers);
+        if options.base_port.is_none() && inter_node_ports == [ports::KAFKA_CONNECT] {
+            let last = controller_ports.last().copied();
+            inter_node_ports = ports::choose_after(last.unwrap_or(ports::KAFKA_CONNECT), 1, &[])?;
+        }
         let file = LayoutFile {
             format: if options.secure {
                 SECURE_FORMAT_VERSION

@@ -11,6 +11,9 @@ use crate::failure::{Failure, Result};
 /// The preferred base port, which is the conventional REST proxy port.
 const PREFERRED_BASE: u16 = 8082;
 
+/// The default port of Kafka Connect, which a cluster with one broker leaves free.
+pub(super) const KAFKA_CONNECT: u16 = 8083;
+
 /// Fallback base ports. They are below Linux's ephemeral range, so that a stopped cluster finds its
 /// ports free when it restarts.
 const FALLBACK_BASES: Range<u16> = 18_082..32_000;

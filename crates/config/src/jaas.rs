@@ -84,16 +84,21 @@ struct Entry {
 
 fn entries(mut input: &str) -> Result<Vec<Entry>, &'static str> {
     const MALFORMED: &str = "expected entries such as MODULE required user_alice=\"password\";";
-    let mut entries = Vec::new();
+    let (mut entries, mut has_kerberos) = (Vec::new(), false);
     loop {
         let module = match (token(&mut input)?, token(&mut input)?) {
+            (Token::End, _) if has_kerberos && entries.is_empty() => {
+                return Err("Kerberos is not supported, and there is no other login module");
+            }
             (Token::End, _) => return Ok(entries),
             (Token::Text(module), Token::Text(_flag)) => module,
             _ => return Err(MALFORMED),
         };
+        let is_kerberos = module.ends_with(".Krb5LoginModule");
         let is_plain = match module.strip_prefix(MODULE_PACKAGE) {
             Some("plain.PlainLoginModule") => true,
             Some("scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule") => false,
+            _ if is_kerberos => false,
             _ => {
                 return Err(
                     "Java classes cannot be loaded; only Kafka's login modules for PLAIN, SCRAM and OAUTHBEARER are built in",
@@ -113,7 +118,10 @@ fn entries(mut input: &str) -> Result<Vec<Entry>, &'static str> {
             };
             options.insert(option, value);
         }
-        entries.push(Entry { is_plain, options });
+        has_kerberos |= is_kerberos;
+        if !is_kerberos {
+            entries.push(Entry { is_plain, options });
+        }
     }
 }
 
@@ -188,6 +196,14 @@ mod tests {
         let entry =
             format!("{MODULE_PACKAGE}scram.ScramLoginModule required username=a password=b;");
         assert_eq!(own_credentials(&entry), Ok(Some(("a".into(), "b".into()))));
+    }
+
+    #[test]
+    fn kerberos_module_is_skipped_only_beside_another_one() {
+        let kerberos = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;";
+        let both = format!("{kerberos} {MODULE_PACKAGE}plain.PlainLoginModule required user_a=b;");
+        assert_eq!(plain_users(&both), Ok([("a".into(), "b".into())].into()));
+        assert!(plain_users(kerberos).unwrap_err().contains("Kerberos"));
     }
 
     #[test]

@@ -46,10 +46,6 @@ const ADVICE: &[(&str, &str)] = &[
         "a listener's name in 'listeners', or listener.security.protocol.map, selects its protocol",
     ),
     (
-        "ssl.cipher.suites",
-        "the cipher suites are fixed, and all have forward secrecy and authenticated encryption",
-    ),
-    (
         "ssl.client.authentication",
         "ssl.client.auth selects whether clients need a certificate",
     ),

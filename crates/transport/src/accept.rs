@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use trimaran_limits::Limit;
@@ -38,11 +38,12 @@ pub(crate) async fn accept<T, F>(
     F: Future<Output = ()> + Send + 'static,
 {
     let mut open = OpenConnections {
-        permits: Arc::new(Semaphore::new(limits.connections_max)),
+        permits: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
         reserve: Arc::new(Semaphore::new(
             limits.reserve.map_or(0, |reserve| reserve.connections),
         )),
         connections_max: limits.connections_max,
+        dynamic_limit: limits.dynamic_connection_limit.clone(),
         is_reserve_for_nodes: limits.reserve.is_some_and(|reserve| reserve.is_for_nodes),
         per_address: limits.per_address.clone(),
         connections: TaskTracker::new(),
@@ -79,9 +80,11 @@ pub(crate) async fn accept<T, F>(
 
 /// The open connections.
 struct OpenConnections<T> {
+    /// Counts the connections outside the reserve. Only the accept loop takes permits.
     permits: Arc<Semaphore>,
     reserve: Arc<Semaphore>,
     connections_max: usize,
+    dynamic_limit: Option<watch::Receiver<usize>>,
     is_reserve_for_nodes: bool,
     per_address: Option<Arc<AddressLimits>>,
     connections: TaskTracker,
@@ -136,8 +139,12 @@ where
     /// Returns a permit for the connection, from the reserve if it exceeds a limit.
     fn acquire(&mut self, stream: &Connection) -> Option<OwnedSemaphorePermit> {
         let lacks_descriptors = stream.has_reserved_descriptor();
-        if !lacks_descriptors && let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
-            return Some(permit);
+        if let Some(limit) = &self.dynamic_limit {
+            self.connections_max = *limit.borrow();
+        }
+        let open_count = Semaphore::MAX_PERMITS - self.permits.available_permits();
+        if !lacks_descriptors && open_count < self.connections_max {
+            return Arc::clone(&self.permits).try_acquire_owned().ok();
         }
         let port = stream
             .peer()

@@ -9,24 +9,36 @@ use parking_lot::Mutex;
 use trimaran_limits::Limit;
 
 /// The connection limit of each IP address. Listeners that share this value share the limits.
-#[derive(Debug)]
+/// By default, there are none.
+#[derive(Debug, Default)]
 pub struct AddressLimits {
-    default: usize,
-    overrides: BTreeMap<IpAddr, usize>,
+    rules: Mutex<Rules>,
     /// The number of open connections of each address that has any.
     open: Mutex<HashMap<IpAddr, usize>>,
 }
 
+#[derive(Debug, Default)]
+struct Rules {
+    default: Option<usize>,
+    overrides: BTreeMap<IpAddr, usize>,
+}
+
 impl AddressLimits {
-    /// Allows `default` connections for every address that is not in `overrides`.
-    pub fn new(default: usize, overrides: BTreeMap<IpAddr, usize>) -> Self {
+    /// Allows `default` connections for every address that is not in `overrides`. Open connections
+    /// count towards the new limits, but are not closed.
+    pub fn set(&self, default: usize, overrides: BTreeMap<IpAddr, usize>) {
         let overrides = overrides.into_iter();
         let overrides = overrides.map(|(ip, limit)| (ip.to_canonical(), limit));
-        Self {
-            default,
+        *self.rules.lock() = Rules {
+            default: Some(default),
             overrides: overrides.collect(),
-            open: Mutex::default(),
-        }
+        };
+    }
+
+    fn limit_of(&self, ip: IpAddr) -> usize {
+        let rules = self.rules.lock();
+        let limit = rules.overrides.get(&ip).copied().or(rules.default);
+        limit.unwrap_or(usize::MAX)
     }
 
     /// Counts a connection from `ip` until the permit is dropped. At the limit, logs the rejection
@@ -34,7 +46,7 @@ impl AddressLimits {
     pub(crate) fn acquire(self: &Arc<Self>, ip: IpAddr) -> Option<AddressPermit> {
         // A dual-stack socket reports an IPv4 client as an IPv6 address.
         let ip = ip.to_canonical();
-        let limit = self.overrides.get(&ip).copied().unwrap_or(self.default);
+        let limit = self.limit_of(ip);
         let mut open = self.open.lock();
         if open.get(&ip).copied().unwrap_or(0) >= limit {
             drop(open);
@@ -80,7 +92,8 @@ mod tests {
     fn each_address_has_its_own_limit() {
         let [one, two, banned, mapped_one] = ["10.0.0.1", "10.0.0.2", "::1", "::ffff:10.0.0.1"]
             .map(|ip| ip.parse::<IpAddr>().unwrap());
-        let limits = Arc::new(AddressLimits::new(1, [(two, 2), (banned, 0)].into()));
+        let limits = Arc::new(AddressLimits::default());
+        limits.set(1, [(two, 2), (banned, 0)].into());
         let permits = [one, mapped_one, two, two, two, banned].map(|ip| limits.acquire(ip));
         let admitted = permits.each_ref().map(Option::is_some);
         assert_eq!(admitted, [true, false, true, true, false, false]);
@@ -91,7 +104,8 @@ mod tests {
 
     #[test]
     fn concurrent_connections_never_exceed_the_limit() {
-        let limits = &Arc::new(AddressLimits::new(1, BTreeMap::new()));
+        let limits = &Arc::new(AddressLimits::default());
+        limits.set(1, BTreeMap::new());
         let ip = IpAddr::from([10, 0, 0, 1]);
         std::thread::scope(|scope| {
             for _ in 0..8 {

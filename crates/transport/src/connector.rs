@@ -21,7 +21,7 @@ use trimaran_certificates::{NodeName, NodeRole};
 use crate::dial::{Dialer, io_error_kind, node_uri, root_cause};
 use crate::stream::OpenedAt;
 use crate::tls::outbound::NodeTls;
-use crate::{NodeSecurity, Stream, Tls};
+use crate::{NodeSecurity, SocketBuffers, Stream, Tls};
 
 /// How long an unused connection stays in the pool. A node that was killed and restarted leaves dead
 /// connections there, and this timeout and the caller's retries keep them from hiding the new process.
@@ -98,6 +98,14 @@ impl Connector {
     pub fn for_clients(self) -> Self {
         let mut dialer = self.dialer;
         dialer.spares_reserve = true;
+        Self::from_dialer(dialer)
+    }
+
+    /// Returns a connector with its own pool whose connections have these buffers.
+    #[must_use]
+    pub fn with_buffers(self, buffers: SocketBuffers) -> Self {
+        let mut dialer = self.dialer;
+        dialer.set_buffers(buffers);
         Self::from_dialer(dialer)
     }
 

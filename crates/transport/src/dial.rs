@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use tower::Service;
 use trimaran_certificates::NodeName;
 
+use crate::SocketBuffers;
 use crate::login::Login;
 use crate::reserve::has_reserved_descriptor;
 use crate::resolver::Resolver;
@@ -71,6 +72,11 @@ impl Dialer {
             login: None,
             spares_reserve: false,
         }
+    }
+
+    pub(crate) fn set_buffers(&mut self, buffers: SocketBuffers) {
+        self.tcp.set_send_buffer_size(buffers.send);
+        self.tcp.set_recv_buffer_size(buffers.receive);
     }
 
     /// Connects to the node at `uri`, which [`node_uri`] built. The TLS handshake and the login each

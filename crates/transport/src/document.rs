@@ -11,15 +11,15 @@ use http::header::{ACCEPT, AUTHORIZATION, HOST, LOCATION, PROXY_AUTHORIZATION, U
 use http::{HeaderValue, Request, StatusCode, Uri};
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use hyper_util::rt::TokioIo;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use trimaran_certificates::{crypto_provider, read_certificates};
+use trimaran_certificates::{crypto_provider, read_truststore};
 use url::Url;
 
 use crate::dial::{Dialer, root_cause};
 use crate::stream::Stream;
-use crate::tls::outbound;
+use crate::tls::{ServerVerifier, outbound};
 
 /// Why a document could not be fetched. No message repeats the URL, which may hold a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -56,8 +56,10 @@ const TUNNEL_RESPONSE_BYTES_MAX: usize = 16 * 1024;
 /// What a server requires besides its URL. It has no `Debug` output, because it holds a secret.
 #[derive(Default)]
 pub struct DocumentAccess {
-    /// The certificates to trust in PEM format, instead of the system's.
+    /// The certificates to trust instead of the system's, as a PEM, JKS or PKCS#12 store.
     pub authorities: Option<Vec<u8>>,
+    /// The password of that store.
+    pub authorities_password: Option<String>,
     /// A bearer token. A redirect to another server does not receive it.
     pub token: Option<String>,
 }
@@ -220,8 +222,9 @@ async fn connect(
             open_tunnel(&mut socket, &address, proxy.basic_auth()).await?;
         }
         let authorities = access.authorities.clone();
-        let config = trimaran_runtime::spawn_blocking(move || trust_config(authorities.as_deref()))
-            .await??;
+        let password = access.authorities_password.clone();
+        let read_config = move || trust_config(authorities.as_deref(), password.as_deref());
+        let config = trimaran_runtime::spawn_blocking(read_config).await??;
         match outbound::handshake(config, &mut socket, host).await? {
             Some(session) => Ok(Stream::new(socket, Some(session))),
             None => Err(io::Error::other("the server does not speak TLS")),
@@ -232,23 +235,19 @@ async fn connect(
 }
 
 /// Reads the system's trust store, unless `authorities` replace it. This function blocks.
-fn trust_config(authorities: Option<&[u8]>) -> io::Result<Arc<ClientConfig>> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(match authorities {
-        Some(pem) => read_certificates(pem).map_err(io::Error::other)?,
+fn trust_config(
+    authorities: Option<&[u8]>,
+    password: Option<&str>,
+) -> io::Result<Arc<ClientConfig>> {
+    let verifier = ServerVerifier::new(match authorities {
+        Some(store) => read_truststore(store, password).map_err(io::Error::other)?,
         None => rustls_native_certs::load_native_certs().certs,
-    });
-    if roots.is_empty() {
-        return Err(io::Error::other(
-            "the system trusts no CA; install the package ca-certificates, or set SSL_CERT_FILE",
-        ));
-    }
+    })?;
     let builder = ClientConfig::builder_with_provider(crypto_provider());
     let builder = builder.with_safe_default_protocol_versions();
-    let builder = builder.map_err(io::Error::other)?;
-    Ok(Arc::new(
-        builder.with_root_certificates(roots).with_no_client_auth(),
-    ))
+    let builder = builder.map_err(io::Error::other)?.dangerous();
+    let builder = builder.with_custom_certificate_verifier(Arc::new(verifier));
+    Ok(Arc::new(builder.with_no_client_auth()))
 }
 
 async fn exchange(
@@ -378,8 +377,8 @@ mod tests {
         };
         let (own, other) = (start().await, start().await);
         let access = DocumentAccess {
-            authorities: None,
             token: Some("secret".to_owned()),
+            ..DocumentAccess::default()
         };
         let fetch = async |query: &str| {
             get_through(
@@ -425,7 +424,7 @@ mod tests {
         };
         let access = DocumentAccess {
             authorities: Some(pki.0.certificate_pem().into()),
-            token: None,
+            ..DocumentAccess::default()
         };
         let url = format!("https://{}/", server.address);
         let both = async { tokio::join!(get_through(&proxies, &url, &access, LONG, 100), relay) };

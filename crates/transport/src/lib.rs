@@ -30,6 +30,7 @@ mod reserve;
 mod resolver;
 mod serve;
 mod simulated;
+mod socket_buffers;
 mod stream;
 mod streams;
 mod tls;
@@ -52,6 +53,7 @@ pub use serve::{FrameHandler, Routes, serve, serve_with_frames};
 pub use simulated::{
     SimulatedListener, SimulatedNetwork, SimulatedStream, connect_simulated, install_network,
 };
+pub use socket_buffers::SocketBuffers;
 pub use stream::Stream;
 pub use streams::{ClientStream, serve_streams};
 pub use tls::{ClientAuth, RejectionObserver, Tls, TlsError, TlsSettings, TlsStatus};

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::watch;
+
 use crate::{AddressLimits, BrowserPolicy, Login, RejectionObserver, Reserve, Tls};
 
 /// The size limits, timeouts and TLS of one listener.
@@ -11,6 +13,8 @@ pub struct Limits {
     /// Maximum concurrent connections. Additional connections are closed, after a 503 response if
     /// the listener serves HTTP without TLS.
     pub connections_max: usize,
+    /// Replaces `connections_max` with a value that can change. A lower one closes no connection.
+    pub dynamic_connection_limit: Option<watch::Receiver<usize>>,
     /// The further connections for other nodes or for health checks.
     pub reserve: Option<Reserve>,
     /// Timeout for receiving a request head, measured from its first byte or from the end of the
@@ -60,6 +64,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             connections_max: 4_096,
+            dynamic_connection_limit: None,
             reserve: None,
             header_timeout: Duration::from_secs(75),
             header_bytes_max: 64 * 1024,

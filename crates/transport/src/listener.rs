@@ -5,8 +5,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::task::Poll;
 
+use socket2::SockRef;
 use tokio::net::TcpListener;
 
+use crate::SocketBuffers;
 use crate::connection::Connection;
 use crate::keepalive::enable_keepalive;
 use crate::simulated::SimulatedListener;
@@ -46,6 +48,19 @@ impl Listener {
             Sockets::Tcp(sockets) => sockets.iter().map(TcpListener::local_addr).collect(),
             Sockets::Simulated(listener) => Ok(vec![listener.local_addr()?]),
         }
+    }
+
+    /// Sets the buffers of the connections that arrive from now on.
+    ///
+    /// # Errors
+    /// Fails if a socket option cannot be set.
+    pub fn set_buffers(&self, buffers: SocketBuffers) -> io::Result<()> {
+        if let Sockets::Tcp(sockets) = &self.0 {
+            for socket in sockets {
+                buffers.apply(&SockRef::from(socket))?;
+            }
+        }
+        Ok(())
     }
 
     /// Accepts the next connection on any address. This method is cancel safe.

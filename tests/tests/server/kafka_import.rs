@@ -256,11 +256,7 @@ fn command_imports_a_crashed_kafka_4_with_a_torn_tail() -> Result<()> {
             "Kafka's files were modified"
         );
         assert_eq!(report["clean_shutdown"], false);
-        let skipped = [
-            "70 bytes after offset 11 of ledger-0",
-            "num.io.threads",
-            "share group",
-        ];
+        let skipped = ["70 bytes after offset 11 of ledger-0", "share group"];
         assert_contains(&report["skipped"].to_string(), &skipped);
         assert_contains(
             &report["warnings"].to_string(),

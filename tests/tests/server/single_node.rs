@@ -20,7 +20,7 @@ fn node_without_configuration_is_durable_and_binds_only_loopback() -> Result<()>
             addresses.iter().all(|it| it.ip().is_loopback()),
             "{addresses:?}"
         );
-        for port in [8082, 8083, 9092, 9093] {
+        for port in [8082, 9083, 9092, 9093] {
             assert!(
                 addresses.iter().any(|it| it.port() == port),
                 "{addresses:?}"

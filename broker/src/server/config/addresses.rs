@@ -2,8 +2,9 @@
 //! addresses. Host names are not resolved until they are used.
 
 use trimaran_config::{Address, ConfigError, InvalidAddress, Resources, Settings, split_scheme};
+use trimaran_metadata::settings::parse_host_limit;
 use trimaran_security::SecurityProtocol;
-use trimaran_transport::{AllowedHost, AllowedOrigin};
+use trimaran_transport::{AllowedHost, AllowedOrigin, SocketBuffers};
 
 use super::UnusedSettings;
 use super::listener_names::{
@@ -38,6 +39,10 @@ pub struct ListenersConfig {
     pub connections_max: usize,
     /// The limits on the connections of one address to all client listeners, if there are any.
     pub per_address: Option<AddressLimitsConfig>,
+    /// `socket.send.buffer.bytes` and `socket.receive.buffer.bytes`: the buffers of all listeners.
+    pub socket_buffers: SocketBuffers,
+    /// `replica.socket.receive.buffer.bytes`: the buffers of the connections to other brokers.
+    pub peer_socket_buffers: SocketBuffers,
     /// `allow_insecure`: whether listeners may bind to non-loopback addresses, although they lack
     /// encryption or authentication.
     pub allow_insecure: bool,
@@ -83,6 +88,15 @@ pub struct AddressLimitsConfig {
     pub default: usize,
     /// `max.connections.per.ip.overrides`: host names or IP addresses, with their limits.
     pub overrides: Vec<(String, usize)>,
+}
+
+impl Default for AddressLimitsConfig {
+    fn default() -> Self {
+        Self {
+            default: CONNECTIONS_MAX,
+            overrides: Vec::new(),
+        }
+    }
 }
 
 impl ListenersConfig {
@@ -136,6 +150,14 @@ impl ListenersConfig {
                 CONNECTIONS_MAX,
             )?,
             per_address: address_limits(settings)?,
+            socket_buffers: SocketBuffers {
+                send: buffer_size(settings, "socket.send.buffer.bytes")?,
+                receive: buffer_size(settings, "socket.receive.buffer.bytes")?,
+            },
+            peer_socket_buffers: SocketBuffers {
+                send: None,
+                receive: buffer_size(settings, "replica.socket.receive.buffer.bytes")?,
+            },
             allow_insecure: settings.or("allow_insecure", false)?,
             allowed_origins: settings.list("http.allowed.origins")?,
             allowed_hosts: settings.list("http.allowed.hosts")?,
@@ -283,15 +305,19 @@ fn inter_node_addresses(
     })
 }
 
+/// Returns the size of a socket buffer, or `None` if the kernel chooses it, which -1 selects.
+fn buffer_size(settings: &Settings, key: &str) -> Result<Option<usize>, ConfigError> {
+    let bytes = settings.optional_bounded(key, -1, i32::MAX)?;
+    Ok(bytes
+        .and_then(|bytes| usize::try_from(bytes).ok())
+        .filter(|bytes| *bytes > 0))
+}
+
 fn address_limits(settings: &Settings) -> Result<Option<AddressLimitsConfig>, ConfigError> {
     let (key, overrides_key) = ("max.connections.per.ip", "max.connections.per.ip.overrides");
     let default = settings.limit(key, CONNECTIONS_MAX, 0, CONNECTIONS_MAX)?;
     let parse_override = |entry: &String| {
-        let parsed = entry.rsplit_once(':').and_then(|(host, limit)| {
-            let host = host.trim().trim_matches(['[', ']']);
-            let limit = limit.trim().parse().ok().filter(|_| !host.is_empty())?;
-            Some((host.to_owned(), limit))
-        });
+        let parsed = parse_host_limit(entry);
         let cause = "expected HOST:LIMIT, such as 10.0.0.7:500";
         parsed.ok_or_else(|| ConfigError::invalid(overrides_key, entry, cause))
     };

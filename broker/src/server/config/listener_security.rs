@@ -35,6 +35,7 @@ const HTTP_AUTHENTICATION: &str = "http.authentication";
 const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const JWKS_REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
 const JWKS_CA: &str = "sasl.oauthbearer.jwks.endpoint.ca.location";
+const JWKS_CA_PASSWORD: &str = "sasl.oauthbearer.jwks.endpoint.ca.password";
 const JWKS_TOKEN: &str = "sasl.oauthbearer.jwks.endpoint.token.location";
 const JAAS: &str = "sasl.jaas.config";
 const IDLE_TIMEOUT: &str = "connections.max.idle.ms";
@@ -360,6 +361,7 @@ impl ListenerSettings<'_> {
         Ok(TokenConfig {
             jwks_url,
             ca_file: self.optional(JWKS_CA)?,
+            ca_password: self.optional(JWKS_CA_PASSWORD)?,
             token_file: self.optional(JWKS_TOKEN)?,
             refresh_interval: self.duration(JWKS_REFRESH, 3_600_000, 1_000, 30 * DAY_MS)?,
             rules: TokenRules {
@@ -385,6 +387,7 @@ const CONDITIONAL_SETTINGS: &[(&[&str], &str)] = &[
             JWKS_URL,
             JWKS_REFRESH,
             JWKS_CA,
+            JWKS_CA_PASSWORD,
             JWKS_TOKEN,
             ISSUER,
             AUDIENCE,
@@ -403,6 +406,7 @@ const CONDITIONAL_SETTINGS: &[(&[&str], &str)] = &[
             CLIENT_AUTH,
             MAPPING_RULES,
             "ssl.allow.plaintext",
+            "ssl.cipher.suites",
             "ssl.enabled.protocols",
             "ssl.key.password",
             "ssl.keystore.certificate.chain",

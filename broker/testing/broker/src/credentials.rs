@@ -54,6 +54,7 @@ impl LoginFixture {
             http_schemes: vec![HttpScheme::Basic, HttpScheme::Bearer],
             tokens: Some(TokenConfig {
                 ca_file: None,
+                ca_password: None,
                 token_file: None,
                 jwks_url: url.parse().expect("the URL is valid"),
                 refresh_interval: Duration::from_secs(3600),

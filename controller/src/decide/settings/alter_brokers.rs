@@ -6,7 +6,7 @@ use std::path::Path;
 use trimaran_api::controller::{AlterBrokerConfigsRequest, BrokerConfigs};
 use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{Config, ConfigResourceType};
-use trimaran_metadata::settings::CORDONED;
+use trimaran_metadata::settings::{CORDONED, RESOURCE_SETTINGS};
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::{BrokerId, KafkaError};
 
@@ -46,6 +46,12 @@ pub(crate) fn alter_broker_configs(
     let changes = validate_broker_configs(&request.configs, broker)?;
     for change in changes.iter().filter(|it| it.name == CORDONED.name) {
         check_cordoned_paths(view, broker, change.value.as_deref().unwrap_or_default())?;
+    }
+    let is_resource_setting = |name: &str| RESOURCE_SETTINGS.iter().any(|it| it.name == name);
+    let mut new_values = changes.iter().filter(|change| change.value.is_some());
+    if new_values.any(|change| is_resource_setting(&change.name)) {
+        require_level(view, MetadataVersion::V11, "dynamic limits and threads")
+            .map_err(|error| invalid(error.message))?;
     }
     let changes_lag_settings = touches_lags(&changes);
     let current = broker_configs(view, broker).configs;

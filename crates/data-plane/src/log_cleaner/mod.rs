@@ -53,21 +53,31 @@ impl LogCleaner {
             stats: CleanerStats::default(),
             config,
         });
-        let count = if shared.config.is_enabled {
-            shared.config.threads
-        } else {
-            0
-        };
-        let threads = (0..count).map(|number| {
-            let shared = Arc::clone(&shared);
-            let name = format!("log-cleaner-{number}");
-            spawn_thread(&name, move || shared.run_worker())
-        });
-        let threads = threads.collect::<io::Result<Vec<_>>>()?;
-        Ok(Arc::new(Self {
+        let cleaner = Arc::new(Self {
             shared,
-            threads: Mutex::new(threads),
-        }))
+            threads: Mutex::default(),
+        });
+        cleaner.start_missing_threads()?;
+        Ok(cleaner)
+    }
+
+    /// Starts threads until there are as many as the current settings require. Those beyond a lowered
+    /// number stay idle.
+    ///
+    /// # Errors
+    /// Fails if the operating system cannot start a thread.
+    pub fn start_missing_threads(&self) -> io::Result<()> {
+        let config = self.shared.current_config();
+        let mut threads = self.threads.lock();
+        if !config.is_enabled || self.shared.queue.lock().is_stopping {
+            return Ok(());
+        }
+        for number in threads.len()..config.threads {
+            let shared = Arc::clone(&self.shared);
+            let name = format!("log-cleaner-{number}");
+            threads.push(spawn_thread(&name, move || shared.run_worker(number))?);
+        }
+        Ok(())
     }
 
     /// Interrupts running passes and blocks until all threads have exited.
@@ -82,8 +92,8 @@ impl LogCleaner {
         for handle in busy {
             handle.reader().interrupt_cleaning();
         }
-        let mut threads = self.threads.lock();
-        for thread in threads.drain(..) {
+        let threads = std::mem::take(&mut *self.threads.lock());
+        for thread in threads {
             if thread.join().is_err() {
                 tracing::error!("a thread of the log cleaner has panicked, please report it");
             }

@@ -11,6 +11,7 @@ use trimaran_runtime::catch_panic;
 use trimaran_types::{BrokerId, Offset, TopicName};
 
 use super::Shared;
+use crate::config::LogCleanerConfig;
 use crate::failures::FailureKind;
 use crate::partition::{Clock, PartitionHandle, TopicSettings};
 use crate::replicas::CorruptionOutcome;
@@ -35,11 +36,18 @@ impl Drop for BusyGuard<'_> {
 }
 
 impl Shared {
-    /// Compacts eligible logs until the cleaner stops.
-    pub(super) fn run_worker(&self) {
-        let mut cleaner = Cleaner::new(self.config.per_thread_settings());
+    /// Compacts eligible logs until the cleaner stops. `number` counts the threads from 0.
+    pub(super) fn run_worker(&self, number: usize) {
+        let mut settings = self.config.per_thread_settings();
+        let mut cleaner = Cleaner::new(settings);
         loop {
-            let is_running = match self.acquire_dirtiest() {
+            let config = self.current_config();
+            if config.per_thread_settings() != settings {
+                settings = config.per_thread_settings();
+                cleaner = Cleaner::new(settings);
+            }
+            let is_needed = number < config.threads;
+            let is_running = match is_needed.then(|| self.acquire_dirtiest()).flatten() {
                 Some((candidate, plan)) => {
                     self.clean(&mut cleaner, &candidate, plan);
                     !self.queue.lock().is_stopping
@@ -176,14 +184,12 @@ impl Shared {
     }
 
     fn backoff(&self) -> Duration {
-        self.cleaner_overrides()
-            .backoff
-            .unwrap_or(self.config.backoff)
+        self.current_config().backoff
     }
 
-    fn cleaner_overrides(&self) -> CleanerOverrides {
+    pub(super) fn current_config(&self) -> LogCleanerConfig {
         let context = self.replicas.context();
-        cleaner_overrides(&context.current_image(), context.broker_id)
+        effective_config(&self.config, &context.current_image(), context.broker_id)
     }
 
     fn retry_at(&self) -> Instant {
@@ -269,8 +275,7 @@ struct OwnerControl<'a> {
 impl CleanControl for OwnerControl<'_> {
     fn throttle(&mut self, bytes: u64) -> Option<Duration> {
         self.shared.stats.record_io(bytes);
-        let dynamic_rate = self.shared.cleaner_overrides().bytes_per_second_max;
-        let rate = dynamic_rate.or(self.shared.config.io_bytes_per_second_max);
+        let rate = self.shared.current_config().io_bytes_per_second_max;
         let mut rate_limit = self.shared.rate_limit.lock();
         let pause = rate_limit.pause_after(bytes, rate, Instant::now());
         drop(rate_limit);
@@ -313,17 +318,22 @@ pub(super) fn compaction_settings(
     }
 }
 
-/// Dynamic overrides of `log.cleaner.backoff.ms` and `log.cleaner.io.max.bytes.per.second`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct CleanerOverrides {
-    pub(super) backoff: Option<Duration>,
-    pub(super) bytes_per_second_max: Option<u64>,
-}
-
-pub(super) fn cleaner_overrides(image: &MetadataImage, local_id: BrokerId) -> CleanerOverrides {
+/// Returns the settings of the broker's file, with the dynamic ones in their place.
+fn effective_config(
+    file: &LogCleanerConfig,
+    image: &MetadataImage,
+    local_id: BrokerId,
+) -> LogCleanerConfig {
     let number = |key: &str| -> Option<u64> { image.broker_config(local_id, key)?.parse().ok() };
-    CleanerOverrides {
-        backoff: number("log.cleaner.backoff.ms").map(Duration::from_millis),
-        bytes_per_second_max: number("log.cleaner.io.max.bytes.per.second"),
+    let size = |key: &str| usize::try_from(number(key)?).ok();
+    let backoff = number("log.cleaner.backoff.ms").map(Duration::from_millis);
+    LogCleanerConfig {
+        is_enabled: file.is_enabled,
+        threads: size("log.cleaner.threads").unwrap_or(file.threads),
+        dedupe_bytes_max: size("log.cleaner.dedupe.buffer.size").unwrap_or(file.dedupe_bytes_max),
+        io_bytes: size("log.cleaner.io.buffer.size").unwrap_or(file.io_bytes),
+        io_bytes_per_second_max: number("log.cleaner.io.max.bytes.per.second")
+            .or(file.io_bytes_per_second_max),
+        backoff: backoff.unwrap_or(file.backoff),
     }
 }

@@ -88,7 +88,31 @@ const BROKER_ONLY_SETTINGS: &[BrokerSetting] = &[
     REMOTE_COPY_RATE,
     REMOTE_FETCH_RATE,
     integer_setting("num.partitions", 1, 10_000, SettingScope::WholeCluster),
-    integer_setting("producer.id.expiration.ms", 1, i32::MAX as i64, SettingScope::OneBroker),
+    integer_setting("producer.id.expiration.ms", 1, INT_MAX, SettingScope::OneBroker),
+];
+
+const INT_MAX: i64 = i32::MAX as i64;
+
+/// The dynamic settings of limits and threads, which need `metadata.version` 11. A limit of 0 would lock
+/// out the administrator who must undo it, so only a file or an override can have one.
+#[rustfmt::skip]
+pub const RESOURCE_SETTINGS: &[BrokerSetting] = &[
+    integer_setting("log.cleaner.dedupe.buffer.size", 1 << 20, 64 << 30, SettingScope::OneBroker),
+    integer_setting("log.cleaner.io.buffer.size", 4096, 64 << 20, SettingScope::OneBroker),
+    integer_setting("log.cleaner.threads", 1, 16, SettingScope::OneBroker),
+    integer_setting("max.connections", 1, INT_MAX, SettingScope::OneBroker),
+    integer_setting("max.connections.per.ip", 1, INT_MAX, SettingScope::OneBroker),
+    BrokerSetting {
+        name: "max.connections.per.ip.overrides",
+        values: AllowedValues::HostLimits,
+        reach: SettingScope::OneBroker,
+        topic_setting: None,
+    },
+    integer_setting("num.recovery.threads.per.data.dir", 1, 256, SettingScope::OneBroker),
+    // These size Kafka's thread pools. They are only stored, so that tuning scripts keep working.
+    integer_setting("background.threads", 1, INT_MAX, SettingScope::OneBroker),
+    integer_setting("num.io.threads", 1, INT_MAX, SettingScope::OneBroker),
+    integer_setting("num.replica.fetchers", 1, INT_MAX, SettingScope::OneBroker),
 ];
 
 /// Controller-only settings, which a controller reads from its configuration file at startup.
@@ -140,10 +164,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "listeners.kafka",
     "log.cache.bytes",
     "log.cache.files",
-    "log.cleaner.dedupe.buffer.size",
     "log.cleaner.enable",
-    "log.cleaner.io.buffer.size",
-    "log.cleaner.threads",
     "log.dir.min.free.percent",
     "log.dirs",
     "log.initial.task.delay.ms",
@@ -153,10 +174,8 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "log.scrub.io.max.bytes.per.second",
     "logging.format",
     "logging.level",
-    "max.connections",
     "node.id",
     "num.network.threads",
-    "num.recovery.threads.per.data.dir",
     "offset.metadata.max.bytes",
     "offsets.retention.check.interval.ms",
     "offsets.retention.minutes",
@@ -197,8 +216,8 @@ const OTHER_FILE_SETTINGS: &[&str] = &[
     "advertised.listeners", "allow.everyone.if.no.acl.found", "authorizer.class.name", "broker.id",
     "connections.max.idle.ms", "connections.max.reauth.ms", "controller.listener.names",
     "inter.broker.listener.name", "listener.name.", "listener.security.protocol.map", "listeners",
-    "log.dir", "max.connections.per.ip", "max.connections.per.ip.overrides", "process.roles", "sasl.",
-    "security.inter.broker.protocol", "ssl.", "super.users",
+    "log.dir", "process.roles", "replica.socket.receive.buffer.bytes", "sasl.",
+    "security.inter.broker.protocol", "socket.", "ssl.", "super.users",
 ];
 
 /// Returns whether a broker reads `name` only from its configuration file, at startup.
@@ -216,6 +235,7 @@ pub fn broker_settings() -> impl Iterator<Item = BrokerSetting> {
 fn other_settings() -> impl Iterator<Item = BrokerSetting> {
     BROKER_ONLY_SETTINGS
         .iter()
+        .chain(RESOURCE_SETTINGS)
         .copied()
         .chain(MAINTENANCE_SETTINGS.map(|(setting, _)| setting))
 }

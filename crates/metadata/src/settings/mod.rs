@@ -21,8 +21,8 @@ mod values;
 pub(crate) use broker::ALL_LOG_DIRS;
 pub use broker::{
     BrokerSetting, CLEANER_RATE, CONTROLLER_SETTINGS, CORDONED, DIRECTORY_MOVE_RATE,
-    REMOTE_COPY_RATE, REMOTE_FETCH_RATE, STATIC_BROKER_SETTINGS, broker_setting, broker_settings,
-    is_static_broker_setting,
+    REMOTE_COPY_RATE, REMOTE_FETCH_RATE, RESOURCE_SETTINGS, STATIC_BROKER_SETTINGS, broker_setting,
+    broker_settings, is_static_broker_setting,
 };
 pub use group::{
     ConsumerTiming, DEAD_LETTER_TOPIC, GROUP_ID_BYTES_MAX, GROUP_SETTINGS, GroupSetting,
@@ -45,7 +45,7 @@ pub use topic::{
     SettingClass, TOPIC_SETTINGS, TopicSetting, topic_setting, topic_setting_by_cluster_name,
 };
 pub use value_type::{ValueType, value_type};
-pub use values::{AllowedValues, InvalidValue};
+pub use values::{AllowedValues, InvalidValue, parse_host_limit};
 
 /// The scope at which a broker setting or topic default can be set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -35,19 +35,20 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "controlled.shutdown.timeout.ms", "group.consumer.heartbeat.interval.ms",
         "group.consumer.session.timeout.ms", "group.initial.rebalance.delay.ms",
         "group.max.session.timeout.ms", "group.max.size", "group.min.session.timeout.ms",
-        "initial.broker.registration.timeout.ms", "log.cleaner.io.buffer.size", "log.cleaner.threads",
+        "initial.broker.registration.timeout.ms",
         "log.retention.hours", "log.retention.minutes", "log.roll.hours", "log.roll.jitter.hours",
         "log.cache.files", "replica.fetch.shards",
-        "log.dir.min.free.percent", "max.connections", "node.id", "num.network.threads", "num.recovery.threads.per.data.dir",
+        "log.dir.min.free.percent", "node.id", "num.network.threads",
         "offset.metadata.max.bytes", "offsets.retention.minutes", "offsets.topic.num.partitions",
         "offsets.topic.segment.bytes", "replica.fetch.wait.max.ms", "request.timeout.ms", "transaction.max.timeout.ms",
         "transaction.state.log.min.isr", "transaction.state.log.num.partitions",
         "transaction.state.log.segment.bytes", "transactional.id.expiration.ms",
-        "connection.failed.authentication.delay.ms", "max.connections.per.ip",
+        "connection.failed.authentication.delay.ms",
+        "replica.socket.receive.buffer.bytes", "socket.receive.buffer.bytes", "socket.send.buffer.bytes",
         "sasl.oauthbearer.clock.skew.seconds", "sasl.server.max.receive.size",
     ]),
     (ValueType::Long, &[
-        "log.cache.bytes", "log.cleaner.dedupe.buffer.size", "log.initial.task.delay.ms", "log.journal.bytes",
+        "log.cache.bytes", "log.initial.task.delay.ms", "log.journal.bytes",
         "log.retention.check.interval.ms", "log.scrub.interval.ms", "log.scrub.io.max.bytes.per.second",
         "producer.state.max.bytes", "queued.append.max.bytes", "queued.max.request.bytes", "queued.max.response.bytes",
         "offsets.retention.check.interval.ms", "replica.lag.bytes.max", "replica.lag.time.max.ms",
@@ -58,6 +59,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
     (ValueType::List, &[
         "advertised.listeners", "controller.quorum.bootstrap.servers", "listeners", "log.dirs", "process.roles",
         "http.authentication", "sasl.enabled.mechanisms", "sasl.oauthbearer.expected.audience", "ssl.enabled.protocols",
+        "ssl.cipher.suites",
     ]),
 ];
 
@@ -68,7 +70,7 @@ pub fn value_type(name: &str) -> ValueType {
     let values = values.or_else(|| group_setting(name)?.allowed_values());
     match values.or_else(|| broker_setting(name).map(|setting| setting.values)) {
         Some(AllowedValues::Boolean) => ValueType::Boolean,
-        Some(AllowedValues::OneOf(_)) => ValueType::String,
+        Some(AllowedValues::OneOf(_) | AllowedValues::HostLimits) => ValueType::String,
         Some(AllowedValues::Integer { high, .. }) if high > i32::MAX.into() => ValueType::Long,
         Some(AllowedValues::Integer { .. } | AllowedValues::Level { .. }) => ValueType::Int,
         Some(AllowedValues::Ratio | AllowedValues::Rate { .. }) => ValueType::Double,

@@ -37,6 +37,8 @@ pub enum AllowedValues {
     Replicas,
     /// `*`, or a possibly empty list of absolute paths.
     LogDirs,
+    /// A possibly empty list of `host:limit` pairs.
+    HostLimits,
 }
 
 /// The error returned for a value that a setting does not accept.
@@ -91,6 +93,10 @@ impl AllowedValues {
             }
             Self::Replicas => normalise_replica_list(text),
             Self::LogDirs => normalise_paths(text),
+            Self::HostLimits => {
+                let is_valid = |pair: &str| parse_host_limit(pair).is_some();
+                (text.is_empty() || text.split(',').all(is_valid)).then(|| text.to_owned())
+            }
             Self::Boolean => {
                 let text = text.to_ascii_lowercase();
                 matches!(text.as_str(), "true" | "false").then_some(text)
@@ -107,6 +113,7 @@ impl AllowedValues {
             Self::Level { low, high } => format!("{low} to {high}, or -1"),
             Self::Ratio => "0 to 1".to_owned(),
             Self::LogDirs => "'*', or a comma-separated list of absolute paths".to_owned(),
+            Self::HostLimits => "host:limit pairs such as 10.0.0.7:500,[::1]:9".to_owned(),
             Self::Rate { low } => format!("a number of at least {low}"),
             Self::Replicas => "'*', or partition:broker pairs such as 0:1,0:2".to_owned(),
             Self::Boolean => "'true' or 'false'".to_owned(),
@@ -116,6 +123,14 @@ impl AllowedValues {
             }
         }
     }
+}
+
+/// Parses one element of `max.connections.per.ip.overrides`: a host, a colon and a limit.
+pub fn parse_host_limit(pair: &str) -> Option<(String, usize)> {
+    let (host, limit) = pair.rsplit_once(':')?;
+    let host = host.trim().trim_matches(['[', ']']);
+    let limit = limit.trim().parse().ok()?;
+    (!host.is_empty()).then(|| (host.to_owned(), limit))
 }
 
 /// Parses a decimal number like Java's `Double.parseDouble`, which allows a type suffix such as `0.5d`.

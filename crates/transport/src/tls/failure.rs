@@ -20,7 +20,8 @@ pub(super) fn to_io_error(error: Error) -> io::Error {
         Error::AlertReceived(alert) => format!("{} (TLS alert {alert:?})", describe_alert(alert)),
         Error::PeerIncompatible(cause) => format!(
             "the peer supports none of the enabled TLS versions, cipher suites or signature \
-             algorithms ({cause:?}); check ssl.enabled.protocols on both sides"
+             algorithms ({cause:?}); check ssl.enabled.protocols and ssl.cipher.suites on both \
+             sides"
         ),
         error => format!("TLS protocol error: {error}"),
     };

@@ -102,6 +102,20 @@ async fn client_that_distrusts_the_server_or_lacks_its_version_is_reported() {
 }
 
 #[tokio::test]
+async fn only_the_configured_cipher_suites_are_used_in_the_servers_order() {
+    let pki = Pki::new();
+    let mut settings = pki.settings("broker-1");
+    let names = "TLS_CHACHA20_POLY1305_SHA256,TLS_AES_256_GCM_SHA384";
+    settings.cipher_suites = Some(super::cipher_suites::select(names, &[&TLS13]).unwrap());
+    let mut server = Server::http(Some(Tls::load(&settings).unwrap())).await;
+    let stream = pki.connect(server.address, None, &TLS13).await.unwrap();
+    let suite = stream.get_ref().1.negotiated_cipher_suite().unwrap();
+    assert_eq!(format!("{suite:?}"), "TLS13_CHACHA20_POLY1305_SHA256");
+    pki.connect(server.address, None, &TLS12).await.unwrap_err();
+    server.assert_rejected("ssl.cipher.suites").await;
+}
+
+#[tokio::test]
 async fn plaintext_http_client_is_told_to_use_https() {
     let mut server = https_server(&Pki::new(), ClientAuth::None).await;
     let stream = TcpStream::connect(server.address).await.unwrap();
@@ -248,8 +262,10 @@ async fn client_close_cancels_work_but_a_pipelined_request_does_not() {
 
 #[tokio::test]
 async fn listeners_share_the_limit_of_an_address() {
+    let per_address = AddressLimits::default();
+    per_address.set(1, BTreeMap::new());
     let limits = Limits {
-        per_address: Some(Arc::new(AddressLimits::new(1, BTreeMap::new()))),
+        per_address: Some(Arc::new(per_address)),
         ..Limits::default()
     };
     let (first, mut first_streams) = Server::streams(limits.clone()).await;

@@ -4,10 +4,12 @@ use std::fmt::{self, Display};
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
+use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
 use trimaran_config::{ConfigError, Settings, listener_prefix};
+
+use super::cipher_suites;
 
 const KEYSTORE_LOCATION: &str = "ssl.keystore.location";
 const KEYSTORE_KEY: &str = "ssl.keystore.key";
@@ -17,6 +19,7 @@ const KEY_PASSWORD: &str = "ssl.key.password";
 const TRUSTSTORE_LOCATION: &str = "ssl.truststore.location";
 const TRUSTSTORE_CERTIFICATES: &str = "ssl.truststore.certificates";
 const PROTOCOLS: &str = "ssl.enabled.protocols";
+const CIPHER_SUITES: &str = "ssl.cipher.suites";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const ALLOW_PLAINTEXT: &str = "ssl.allow.plaintext";
 
@@ -83,7 +86,7 @@ impl Display for Source {
 }
 
 /// The TLS settings of one listener. Debug output omits the key and its password.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct TlsSettings {
     /// `ssl.client.auth`. A listener for nodes always requests a certificate.
     pub client_auth: ClientAuth,
@@ -97,7 +100,12 @@ pub struct TlsSettings {
     pub(super) truststore_password: Option<Hidden>,
     pub(super) truststore: Option<Source>,
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
+    /// The suites in order of preference, of which at least one belongs to `versions`. `None` allows all.
+    pub(super) cipher_suites: Option<Vec<SupportedCipherSuite>>,
 }
+
+// Cipher suites compare by their ids, although rustls does not declare them `Eq`.
+impl Eq for TlsSettings {}
 
 impl TlsSettings {
     /// Reads the settings of `listener`, for which `listener.name.<listener>.<key>` takes precedence
@@ -118,6 +126,15 @@ impl TlsSettings {
         let allow_plaintext = keys.parse(ALLOW_PLAINTEXT)?.unwrap_or(false);
         let key_password = keys.text(KEY_PASSWORD)?.map(|entry| Hidden(entry.value));
         let versions = keys.text(PROTOCOLS)?.map(parse_versions).transpose()?;
+        let mut versions = versions.unwrap_or_else(|| vec![&TLS13, &TLS12]);
+        let cipher_suites = keys.text(CIPHER_SUITES)?.map(|entry| {
+            cipher_suites::select(&entry.value, &versions).map_err(|cause| entry.invalid(cause))
+        });
+        let cipher_suites = cipher_suites.transpose()?;
+        // As in Java, a version without a suite is off, so that clients fall back on the other one.
+        if let Some(suites) = &cipher_suites {
+            versions.retain(|version| suites.iter().any(|suite| suite.version() == *version));
+        }
         let truststore = keys.store(TRUSTSTORE_LOCATION, &[TRUSTSTORE_CERTIFICATES])?;
         let keystore = keys.store(KEYSTORE_LOCATION, &[KEYSTORE_KEY, KEYSTORE_CHAIN])?;
         Ok(keystore.map(|keystore| Self {
@@ -129,7 +146,8 @@ impl TlsSettings {
             keystore_password,
             truststore_password,
             truststore,
-            versions: versions.unwrap_or_else(|| vec![&TLS13, &TLS12]),
+            versions,
+            cipher_suites,
         }))
     }
 
@@ -145,6 +163,7 @@ impl TlsSettings {
             truststore_password: None,
             truststore: truststore_pem.map(|pem| Source::inline(TRUSTSTORE_CERTIFICATES, pem)),
             versions: vec![&TLS13, &TLS12],
+            cipher_suites: None,
         }
     }
 }
@@ -317,6 +336,18 @@ mod tests {
     }
 
     #[test]
+    fn cipher_suites_keep_their_order_and_select_the_versions() {
+        let text = "ssl.keystore.location=/a.pem\nssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA, \
+            TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
+        let tls = read(text).unwrap().unwrap();
+        assert_eq!(tls.versions, [&TLS12]);
+        assert_eq!(
+            format!("{:?}", tls.cipher_suites.unwrap()),
+            "[TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384]"
+        );
+    }
+
+    #[test]
     fn errors_name_the_remedy_and_no_secret() {
         for (text, expected) in [
             ("ssl.keystore.type=BCFKS", "expected PEM, JKS or PKCS12"),
@@ -330,6 +361,15 @@ mod tests {
                 "expected a path",
             ),
             ("ssl.enabled.protocols=TLSv1,TLSv1.1", "only TLSv1.2 and"),
+            ("ssl.cipher.suites=ECDHE-RSA-AES128-SHA", "standard name"),
+            (
+                "ssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA",
+                "add one of TLS_AES_256_GCM_SHA384, ",
+            ),
+            (
+                "ssl.cipher.suites=TLS_AES_256_GCM_SHA384\nssl.enabled.protocols=TLSv1.2",
+                "add one of TLS_ECDHE_",
+            ),
             ("ssl.client.auth=always", "none, requested or required"),
         ] {
             let error = read(text).unwrap_err().to_string();

@@ -131,7 +131,7 @@ impl LoadedStores {
         holder: &Holder,
         contents: StoreContents,
     ) -> Result<Self, TlsError> {
-        let provider = crypto_provider();
+        let provider = provider_for(settings);
         let keystore_error = |cause: &dyn Display| TlsError::keystore(&settings.keystore, cause);
         let is_named = matches!(holder, Holder::NamedNode(_));
         let (key, certificate) = load_keystore(settings, is_named, &contents.keystore, &provider)
@@ -169,7 +169,7 @@ impl LoadedStores {
             check_node_chain(&key.cert, &*servers, &*clients).map_err(|it| keystore_error(&it))?;
         }
         let key = Arc::new(SingleCertAndKey::from(key));
-        let versions_supported = "the provider supports TLS 1.2 and 1.3";
+        let versions_supported = "the settings have a suite for each version";
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&settings.versions)
             .expect(versions_supported)
@@ -177,6 +177,7 @@ impl LoadedStores {
             .with_cert_resolver(Arc::<SingleCertAndKey>::clone(&key));
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
+        server.ignore_client_order = settings.cipher_suites.is_some();
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&settings.versions)
             .expect(versions_supported)
@@ -192,6 +193,16 @@ impl LoadedStores {
             client: Arc::new(client),
         })
     }
+}
+
+fn provider_for(settings: &TlsSettings) -> Arc<CryptoProvider> {
+    let mut provider = crypto_provider();
+    if let Some(suites) = &settings.cipher_suites {
+        Arc::make_mut(&mut provider)
+            .cipher_suites
+            .clone_from(suites);
+    }
+    provider
 }
 
 fn exposed(password: Option<&Hidden>) -> Option<&str> {

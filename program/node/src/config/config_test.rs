@@ -112,7 +112,7 @@ fn no_configuration_gives_one_node_on_loopback() {
         "localhost:9092"
     );
     assert_eq!(describe(&broker.listeners.http.addresses), "localhost:8082");
-    assert_eq!(describe(&broker.listeners.inter_node), "127.0.0.1:8083");
+    assert_eq!(describe(&broker.listeners.inter_node), "127.0.0.1:9083");
     assert!(!broker.listeners.allow_insecure && !controller.allow_insecure);
 }
 
@@ -156,7 +156,7 @@ fn listeners_are_divided_between_the_roles() {
         ("INSIDE", "*:19092 as broker:19092"),
     ];
     assert_eq!(clients, expected.map(|(name, it)| (name, it.to_owned())));
-    assert_eq!(describe(&listeners.inter_node), "*:8083 as broker:0");
+    assert_eq!(describe(&listeners.inter_node), "*:9083 as broker:0");
     assert!(listeners.inter_node.may_change_port && listeners.http.addresses.may_change_port);
     assert!(!listeners.kafka.addresses.may_change_port);
 }
@@ -192,6 +192,14 @@ fn brokers_of_a_cluster_advertise_distinct_http_addresses() {
 }
 
 #[test]
+fn single_node_keeps_the_inter_node_port_that_it_advertises() {
+    let advertised = "KAFKA_ADVERTISED_LISTENERS_INTER_NODE=gateway:8083";
+    let broker = load(&[IN_CONTAINER, SINGLE_NODE, advertised]).broker;
+    let inter_node = broker.unwrap().listeners.inter_node;
+    assert_eq!(describe(&inter_node), "*:8083 as gateway:8083");
+}
+
+#[test]
 fn forwarded_inter_broker_address_is_not_used_for_replication() {
     let forwarded = "KAFKA_ADVERTISED_LISTENERS=OUTSIDE://localhost:9092,INSIDE://gateway:19092";
     let config = load(&[IN_CONTAINER, SINGLE_NODE, THREE_VOTERS, forwarded]);
@@ -209,7 +217,7 @@ fn forwarded_inter_broker_address_is_not_used_for_replication() {
 #[test]
 fn undeclared_listeners_avoid_declared_ports() {
     let config = load(&[
-        "KAFKA_LISTENERS=A://localhost:8082,B://localhost:8083,C://localhost:9093",
+        "KAFKA_LISTENERS=A://localhost:8082,B://localhost:9083,C://localhost:9093",
         "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT,B:PLAINTEXT,C:PLAINTEXT",
     ]);
     let listeners = config.broker.unwrap().listeners;
@@ -250,7 +258,7 @@ fn undeclared_listeners_are_never_more_exposed_than_the_declared_ones() {
     // The stores do not exist, and there are no passwords, so a single node cannot serve other brokers.
     for inside in ["SSL", "SASL_SSL", "SASL_PLAINTEXT"] {
         let map = map("PLAINTEXT", inside);
-        assert_eq!(listeners(&map, ""), ("localhost:8083".to_owned(), false));
+        assert_eq!(listeners(&map, ""), ("localhost:9083".to_owned(), false));
     }
     for (controller, inside) in [
         ("PLAINTEXT", "SASL_SSL"),
@@ -281,7 +289,9 @@ fn single_node_opens_its_inter_node_port_unless_an_earlier_release_founded_its_c
         jaas.display()
     );
     for (properties, expected) in [
-        ("", "*:8083"),
+        ("", "*:9083"),
+        ("cluster.id=a\nmetadata.version=11", "*:9083"),
+        ("cluster.id=a\nmetadata.version=10", "*:8083"),
         ("cluster.id=a\nmetadata.version=9", "*:8083"),
         ("cluster.id=a\nmetadata.version=6", "localhost:8083"),
         ("cluster.id=a", "localhost:8083"),
@@ -511,7 +521,7 @@ fn container_keeps_default_listeners_local_beside_a_protected_one() {
     );
     let listeners = config.broker.unwrap().listeners;
     assert_eq!(describe(&listeners.http.addresses), "localhost:8082");
-    assert_eq!(describe(&listeners.inter_node), "localhost:8083");
+    assert_eq!(describe(&listeners.inter_node), "localhost:9083");
 }
 
 #[test]

@@ -28,6 +28,8 @@ pub(super) const CONTROLLER_PORT: u16 = 9093;
 const KAFKA_PORT: u16 = 9092;
 const HTTP_PORT: u16 = 8082;
 const INTER_NODE_PORT: u16 = 8083;
+/// The inter-node port of a single node, beside which Kafka Connect often runs on its default port, 8083.
+const SINGLE_INTER_NODE_PORT: u16 = 9083;
 
 /// One element of `listeners` or `advertised.listeners`.
 #[derive(Debug, Clone)]
@@ -93,6 +95,8 @@ pub(super) struct Implied {
     has_inter_node: bool,
     /// The advertised address of the inter-broker listener, if the inter-node listener follows it.
     inter_broker: Option<Address>,
+    /// Whether the inter-node listener has the broker's own default address, but the port of a single node.
+    replaces_inter_node_port: bool,
 }
 
 impl Listeners {
@@ -460,6 +464,8 @@ impl Listeners {
         implied: &mut Implied,
     ) -> Result<(), ConfigError> {
         let listener = self.inter_broker_listener()?;
+        let leaves_port =
+            topology.leaves_port_to_connect() && self.advertised.find(INTER_NODE).is_none();
         let settings = &mut topology.broker;
         let is_declared = self.declares_inter_node(settings);
         let is_exposed = |it: &Listener| it.address(KAFKA_PORT).is_some_and(|it| !is_loopback(&it));
@@ -478,13 +484,15 @@ impl Listeners {
         }
         implied.has_inter_node = !is_declared;
         if is_declared || listener.is_none() {
+            implied.replaces_inter_node_port = leaves_port && !is_declared;
             return Ok(());
         }
+        let port = match leaves_port {
+            true => SINGLE_INTER_NODE_PORT,
+            false => INTER_NODE_PORT,
+        };
         let listener = listener.filter(|_| !is_weaker);
-        settings.derive(
-            INTER_NODE_KEY,
-            self.implied_address(listener, INTER_NODE_PORT),
-        );
+        settings.derive(INTER_NODE_KEY, self.implied_address(listener, port));
         let advertised = listener.and_then(|it| self.advertised.find(&it.name));
         implied.inter_broker = advertised.and_then(|it| it.address(0));
         Ok(())
@@ -498,6 +506,9 @@ impl Implied {
         let (http, inter_node) = (&mut config.http.addresses, &mut config.inter_node);
         http.may_change_port = self.has_http;
         inter_node.may_change_port = self.has_inter_node;
+        if self.replaces_inter_node_port {
+            inter_node.listen = inter_node.listen.with_port(SINGLE_INTER_NODE_PORT);
+        }
         // An advertised port 0 is later replaced by the port that the listener is bound to.
         let advertise = |addresses: &mut ListenerAddresses, address: &Address| {
             if addresses.may_change_port && addresses.listen.is_wildcard() {

@@ -139,6 +139,7 @@ impl NodeConfig {
     fn load_on(sources: &Sources, host: &dyn Host) -> Result<Self, InvalidConfig> {
         let platform = Platform::detect(sources);
         let (mut values, mut notes) = read_files(sources.file.as_deref(), platform, host)?;
+        let mut jvm_defaults = None;
         if !sources.ignores_variables {
             let read_file = |path: &Path| std::fs::read_to_string(path);
             let environment = environment::read(&sources.variables, &read_file);
@@ -151,9 +152,13 @@ impl NodeConfig {
                 );
             }
             notes.extend(describe_skipped(environment.skipped));
+            jvm_defaults = Some(environment.jvm_defaults);
         }
         for (key, value) in &sources.overrides {
             values.set(key, value.clone(), Source::Argument);
+        }
+        if let Some(defaults) = jvm_defaults {
+            defaults.apply(&mut values);
         }
         let original = values.clone();
         let explain = |errors: Vec<ConfigError>| InvalidConfig(original.explain(&errors));

@@ -177,6 +177,11 @@ impl Node<'_> {
             security::keep_defaults_local(&mut config.listeners);
         }
         notes.extend(implied.complete(&mut config.listeners, self.host));
+        if let Some(default) = config.defaults.get_mut("listeners.inter_node")
+            && config.listeners.inter_node.is_default
+        {
+            *default = config.listeners.inter_node.listen.to_string();
+        }
         notes.extend(security::describe_authorization(&config));
         Ok(config)
     }

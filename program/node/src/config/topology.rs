@@ -26,6 +26,8 @@ const BITNAMI_DATA_DIRECTORY: &str = "/bitnami/kafka/data";
 const TEMPORARY_DIRECTORIES: [&str; 2] = ["/tmp/kafka-logs", "/tmp/kraft-combined-logs"];
 /// The `metadata.version` of the first release whose nodes accept Kafka's credentials.
 const KAFKA_CREDENTIALS_VERSION: u16 = 9;
+/// The `metadata.version` of the first release whose single nodes leave port 8083 to Kafka Connect.
+const CONNECT_PORT_VERSION: u16 = 11;
 
 /// `process.roles`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +89,8 @@ pub(super) struct Topology {
     /// Whether the node has both roles and is the only voter.
     pub(super) is_single_node: bool,
     pub(super) dynamic_quorum: Option<DynamicQuorum>,
+    /// The `metadata.version` with which the cluster in the metadata directory was founded, if there is one.
+    founding_version: Option<u16>,
     pub(super) broker: Values,
     pub(super) controller: Values,
 }
@@ -104,6 +108,7 @@ impl Topology {
             roles,
             is_single_node: false,
             dynamic_quorum: None,
+            founding_version: None,
             broker: Values::default(),
             controller: Values::default(),
         };
@@ -116,6 +121,7 @@ impl Topology {
         topology.controller.derive("node.id", node_id.to_string());
         topology.take_controllers(values, node_id, listeners, platform, host)?;
         topology.take_directories(values, platform, host)?;
+        topology.founding_version = topology.read_founding_version();
         Ok(topology)
     }
 
@@ -199,11 +205,29 @@ impl Topology {
     /// Returns whether the metadata directory has a cluster that was founded before nodes accepted Kafka's
     /// credentials.
     pub(super) fn has_earlier_cluster(&self) -> bool {
+        self.was_founded_before(KAFKA_CREDENTIALS_VERSION)
+    }
+
+    /// Returns whether the node may leave the usual inter-node port to Kafka Connect. Firewalls and other
+    /// brokers may depend on the port of a cluster's member, or of a node that an earlier release set up.
+    pub(super) fn leaves_port_to_connect(&self) -> bool {
+        self.is_single_node
+            && !self.broker.has("advertised.listeners.inter_node")
+            && !self.was_founded_before(CONNECT_PORT_VERSION)
+    }
+
+    fn was_founded_before(&self, metadata_version: u16) -> bool {
+        self.founding_version
+            .is_some_and(|founded| founded < metadata_version)
+    }
+
+    fn read_founding_version(&self) -> Option<u16> {
         let directory = self.controller.get(METADATA_DIRECTORY).unwrap_or_default();
         let file = trimaran_config::read_file(&Path::new(directory).join("meta.properties"));
         let file = file.unwrap_or_default();
         let version = file.get("metadata.version").and_then(|it| it.parse().ok());
-        file.contains_key("cluster.id") && version.unwrap_or(1) < KAFKA_CREDENTIALS_VERSION
+        file.contains_key("cluster.id")
+            .then(|| version.unwrap_or(1))
     }
 
     /// Returns a warning for each data directory that would be lost with the container.

@@ -6,7 +6,9 @@ use std::net::Ipv4Addr;
 use anyhow::{Result, ensure};
 use kafka_protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest};
 use trimaran_tests::client::KafkaConnection;
-use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, configured_scenario, free_port};
+use trimaran_tests::cluster::{
+    Cluster, ClusterSpec, NodeName, configured_scenario, free_port, scenario,
+};
 use trimaran_tests::until;
 
 use super::rejection::expect_rejection;
@@ -45,6 +47,45 @@ fn each_listener_gives_its_own_addresses_and_connections_are_limited_per_address
         check_connection_limit(cluster, &format!("127.0.0.1:{}", outside_ports[0])).await
     });
     Ok(())
+}
+
+#[test]
+fn connection_limits_change_at_run_time_and_return_to_those_of_the_file() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        let address = cluster.bootstrap_servers();
+        let connect = async |host: u8| -> Result<KafkaConnection> {
+            let source = Ipv4Addr::new(127, 0, 0, host);
+            let mut connection = KafkaConnection::open_from(source, &address).await?;
+            connection.broker_addresses().await?;
+            Ok(connection)
+        };
+        let wait_until = async |host: u8, is_admitted: bool| {
+            until("the limit to apply", TIMEOUT, async || {
+                Ok((connect(host).await.is_ok() == is_admitted).then_some(()))
+            })
+            .await
+        };
+        let mut held = Vec::new();
+        for _ in 0..30 {
+            held.push(connect(2).await?);
+        }
+        for (key, value, other_host_is_admitted) in [
+            ("max.connections", "30", false),
+            ("max.connections.per.ip", "30", true),
+            ("max.connections.per.ip.overrides", "127.0.0.2:1", true),
+        ] {
+            let setting = format!("{key}={value}");
+            let set = ["config", "set", "--broker", "1", &setting];
+            cluster.trimaran(&set).await?;
+            wait_until(2, false).await?;
+            wait_until(3, other_host_is_admitted).await?;
+            held[29].broker_addresses().await?;
+            let unset = ["config", "unset", "--broker", "1", key];
+            cluster.trimaran(&unset).await?;
+            wait_until(2, true).await?;
+        }
+        Ok(())
+    });
 }
 
 /// Checks that a client of any of these addresses learns exactly these addresses, by broker id.

@@ -94,8 +94,10 @@ impl FromStr for HttpScheme {
 pub struct TokenConfig {
     /// `sasl.oauthbearer.jwks.endpoint.url`: where the identity provider publishes its keys.
     pub jwks_url: JwksUrl,
-    /// `sasl.oauthbearer.jwks.endpoint.ca.location`: a PEM file with the authorities of that server.
+    /// `sasl.oauthbearer.jwks.endpoint.ca.location`: a truststore with the authorities of that server.
     pub ca_file: Option<String>,
+    /// `sasl.oauthbearer.jwks.endpoint.ca.password`: the password of that store.
+    pub ca_password: Option<Secret>,
     /// `sasl.oauthbearer.jwks.endpoint.token.location`: a file with a bearer token for that server.
     pub token_file: Option<String>,
     /// `sasl.oauthbearer.jwks.endpoint.refresh.ms`: the interval between fetches of the keys.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
+use trimaran_security::Secret;
 use trimaran_security::jwt::{KeySet, KeySetError, TokenRules};
 use trimaran_transport::{DocumentAccess, get_document};
 use trimaran_types::Backoff;
@@ -42,6 +43,7 @@ pub struct JwksProblem {
 pub(super) struct KeySource {
     url: JwksUrl,
     ca_file: Option<String>,
+    ca_password: Option<Secret>,
     token_file: Option<String>,
     refresh_interval: Duration,
     rules: Arc<TokenRules>,
@@ -65,6 +67,7 @@ impl KeySource {
         Self {
             url: config.jwks_url,
             ca_file: config.ca_file,
+            ca_password: config.ca_password,
             token_file: config.token_file,
             refresh_interval: config.refresh_interval,
             rules: Arc::new(config.rules),
@@ -123,6 +126,8 @@ impl KeySource {
         }
         let mut access = DocumentAccess::default();
         if let Some(path) = &self.ca_file {
+            let password = self.ca_password.as_ref();
+            access.authorities_password = password.map(|secret| secret.expose().to_owned());
             access.authorities = Some(
                 read_file(path)
                     .await

@@ -154,6 +154,21 @@ async fn open_transaction_does_not_block_compaction_of_other_logs() {
 }
 
 #[tokio::test]
+async fn dynamic_number_of_threads_replaces_that_of_the_file() {
+    let pair = Pair::start().await;
+    let id = create_compacted_topic(&pair, "flights", &[ONE]).await;
+    fill(&pair, id).await;
+    let cleaner = cleaner(&pair, ONE, LogCleanerConfig { threads: 0, ..FAST });
+    pair.set_cluster_config("log.cleaner.threads", "2");
+    until("a pass", || {
+        cleaner.start_missing_threads().unwrap();
+        metric(&cleaner, "log_cleaner_passes") > 0
+    })
+    .await;
+    stop(cleaner).await;
+}
+
+#[tokio::test]
 async fn corruption_found_by_the_cleaner_rebuilds_the_replica() {
     let mut pair = Pair::start().await;
     let id = create_compacted_topic(&pair, "flights", &[ONE, TWO]).await;

@@ -438,6 +438,15 @@ impl Pair {
         })]);
     }
 
+    pub(super) fn set_cluster_config(&self, name: &str, value: &str) {
+        self.quorum.change(&[MetadataRecord::Config(Config {
+            resource_type: ConfigResourceType::Broker,
+            resource_name: String::new(),
+            name: name.to_owned(),
+            value: Some(value.to_owned()),
+        })]);
+    }
+
     pub(super) async fn append(
         &self,
         broker_id: BrokerId,

@@ -153,6 +153,10 @@ fn tuning_and_settings_of_absent_features_are_skipped() {
             "org.apache.kafka.common.security.scram.ScramLoginModule required;",
         ),
         (
+            "listener.name.a.gssapi.sasl.jaas.config",
+            "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;",
+        ),
+        (
             "listener.name.a.oauthbearer.sasl.server.callback.handler.class",
             "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
         ),
@@ -179,7 +183,7 @@ fn unsupported_behaviour_is_rejected_with_a_remedy_and_without_the_value() {
             "a.Handler",
             "built in",
         ),
-        ("listener.name.a.ssl.cipher.suites", "hunter2", "remove"),
+        ("delegation.token.secret.key", "hunter2", "remove"),
     ] {
         let Treatment::Reject(advice) = classify(key, value) else {
             panic!("{key}={value} is not rejected");

@@ -212,6 +212,9 @@ fn jaas_config(key: &str, value: &str) -> Treatment {
     {
         return replace_with(&[&format!("{listener}.sasl.jaas.config")], value);
     }
+    if key.ends_with(".gssapi.sasl.jaas.config") {
+        return Treatment::Skip("Kerberos is not supported");
+    }
     let module = value.split([' ', '\t', '\n']).next().unwrap_or_default();
     match module.strip_prefix("org.apache.kafka.common.security.") {
         Some("scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule")
@@ -220,6 +223,20 @@ fn jaas_config(key: &str, value: &str) -> Treatment {
             Treatment::Skip("SCRAM and OAUTHBEARER are built in and need no login module")
         }
         _ => Treatment::Broker,
+    }
+}
+
+/// Kafka's stock file repeats its small defaults, which would only slow down distant connections.
+fn socket_buffer(key: &str, value: &str) -> Treatment {
+    let default = match key.starts_with("replica.") {
+        true => "65536",
+        false => "102400",
+    };
+    match value == default {
+        true => {
+            Treatment::Skip("at Kafka's default, the kernel adapts the size to each connection")
+        }
+        false => Treatment::Broker,
     }
 }
 

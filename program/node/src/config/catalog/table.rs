@@ -25,7 +25,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         ssl.allow.plaintext ssl.enabled.protocols ssl.key.password ssl.keystore.certificate.chain
         ssl.keystore.key ssl.keystore.location ssl.keystore.type ssl.principal.mapping.rules
         ssl.truststore.certificates ssl.truststore.location ssl.truststore.type super.users
-        ssl.keystore.key.location ssl.keystore.password ssl.truststore.password"),
+        ssl.keystore.key.location ssl.keystore.password ssl.truststore.password ssl.cipher.suites"),
     (Controller,
         "auto.leader.rebalance.enable controller.quorum.election.timeout.ms
         controller.quorum.heartbeat.interval.ms controller.request.timeout.ms initial.self.healing.mode
@@ -90,7 +90,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         sasl.oauthbearer.expected.audience sasl.oauthbearer.expected.issuer
         sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.jwks.endpoint.url
         sasl.oauthbearer.sub.claim.name sasl.server.max.receive.size ssl.client.auth
-        sasl.oauthbearer.jwks.endpoint.ca.location sasl.oauthbearer.jwks.endpoint.token.location"),
+        sasl.oauthbearer.jwks.endpoint.ca.location sasl.oauthbearer.jwks.endpoint.ca.password
+        sasl.oauthbearer.jwks.endpoint.token.location"),
 
     // Settings whose treatment depends on the value.
     (Convert(super::controlled_shutdown), "controlled.shutdown.enable"),
@@ -98,6 +99,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Convert(super::quorum_fetch_timeout), "controller.quorum.fetch.timeout.ms"),
     (Convert(super::rebalance_protocols), "group.coordinator.rebalance.protocols"),
     (Convert(super::server_callback_handler), "sasl.server.callback.handler.class"),
+    (Convert(super::socket_buffer),
+        "replica.socket.receive.buffer.bytes socket.receive.buffer.bytes socket.send.buffer.bytes"),
     (Convert(super::timestamp_difference), "log.message.timestamp.difference.max.ms"),
 
     // Settings that only tune Kafka's implementation.
@@ -113,15 +116,13 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         log.cleaner.io.buffer.load.factor max.incremental.fetch.session.cache.slots
         offsets.load.buffer.size
         producer.purgatory.purge.interval.requests queued.max.requests socket.listen.backlog.size
-        socket.receive.buffer.bytes socket.send.buffer.bytes
         transaction.state.log.load.buffer.size"),
     (ReportUnless("104857600",
         "requests of up to 129 MiB are accepted, and queued.max.request.bytes limits their memory"),
         "socket.request.max.bytes"),
     (Skip("it tunes Kafka's replica fetchers; Trimaran replicates with its own protocol"),
         "replica.fetch.backoff.ms replica.fetch.max.bytes replica.fetch.min.bytes
-        replica.fetch.response.max.bytes replica.socket.receive.buffer.bytes
-        replica.socket.timeout.ms"),
+        replica.fetch.response.max.bytes replica.socket.timeout.ms"),
     (Skip("it tunes Kafka's metadata quorum; Trimaran's controllers use their own protocol"),
         "controller.quorum.append.linger.ms controller.quorum.election.backoff.max.ms
         controller.quorum.fetch.max.bytes controller.quorum.fetch.snapshot.max.bytes
@@ -333,6 +334,5 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "cordoned.log.dirs"),
     (Reject("this setting is stored in the cluster; remove this key and use 'trimaran config set'"),
         "follower.replication.throttled.rate leader.replication.throttled.rate"),
-    (RejectWithSecurityAdvice,
-        "delegation.token.master.key delegation.token.secret.key ssl.cipher.suites"),
+    (RejectWithSecurityAdvice, "delegation.token.master.key delegation.token.secret.key"),
 ];

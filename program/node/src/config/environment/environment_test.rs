@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::catalog::{Treatment, classify};
+use crate::config::values::Values;
 
 /// Reads `NAME=value` pairs, with one file in the secrets directory.
 fn read_pairs(pairs: &[&str]) -> Result<Environment, ConfigError> {
@@ -103,6 +104,7 @@ fn variables_of_the_jvm_and_of_clients_are_skipped() {
     let jvm = [
         "KAFKA_HEAP_OPTS=-Xmx1G",
         "KAFKA_OPTS=-javaagent:/jmx.jar=7071:/jmx.yml",
+        "KAFKA_JVM_PERFORMANCE_OPTS=-Djdk.tls.ephemeralDHKeySize=2048 -Djdk.tls.client.protocols=TLSv1.2",
         "KAFKA_JMX_PORT=9101",
         "KAFKA_JMX_OPTS=-Djavax.net.ssl.keyStore=/jmx.jks",
         "KAFKA_HOME=/opt/kafka",
@@ -187,8 +189,12 @@ fn variables_that_cannot_be_honoured_are_rejected_without_their_values() {
             "cannot use the JAAS file",
         ),
         (
-            "KAFKA_OPTS=-Djavax.net.ssl.keyStorePassword=hunter2",
-            "KAFKA_SSL_",
+            "KAFKA_OPTS=-Xss1m -Djdk.tls.namedGroups=hunter2",
+            "-Djdk.tls.namedGroups; remove it",
+        ),
+        (
+            "KAFKA_HEAP_OPTS=-Djava.security.auth.login.config=hunter2",
+            "Only KAFKA_OPTS",
         ),
         ("KAFKA_CLIENT_USERS=hunter2", "one password for each user"),
         (
@@ -286,6 +292,53 @@ fn variable_for_another_image_is_skipped_if_it_contradicts_the_prevailing_form()
 fn backslash_continues_a_line() {
     let pairs = ["KAFKA_LISTENERS=A://:1,\\\n  B://:2\n"];
     assert_eq!(settings(&pairs), ["listeners=A://:1,B://:2"]);
+}
+
+#[test]
+fn escapes_are_resolved_except_in_the_administrators_password() {
+    let pairs = [
+        r"KAFKA_BOOTSTRAP_ADMIN_PASSWORD=a\\b",
+        r#"KAFKA_SASL_JAAS_CONFIG=Module required user_a=\"b\";"#,
+    ];
+    let expected = [
+        r"bootstrap.admin.password=a\\b",
+        r#"sasl.jaas.config=Module required user_a="b";"#,
+    ];
+    assert_eq!(settings(&pairs), expected);
+}
+
+#[test]
+fn jvm_options_are_the_defaults_of_the_tls_settings_in_use() {
+    let options = "KAFKA_OPTS=-Djavax.net.ssl.trustStore=/all.jks -Djavax.net.ssl.trustStoreType=JKS \
+                   -Djavax.net.ssl.trustStorePassword='changeit' -Djdk.tls.server.cipherSuites=TLS_A";
+    let environment = read_pairs(&[options]).unwrap();
+    assert_eq!(environment.skipped, []);
+    let added = |keys: &[&str]| {
+        let mut values = Values::default();
+        for key in keys {
+            values.derive(key, "own");
+        }
+        environment.jvm_defaults.apply(&mut values);
+        let entries = values.iter().filter(|(_, entry)| entry.value != "own");
+        let entries = entries.map(|(key, entry)| format!("{key}={}", entry.value));
+        entries.collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(added(&[]), "");
+    assert_eq!(
+        added(&["ssl.keystore.location"]),
+        "ssl.cipher.suites=TLS_A ssl.truststore.location=/all.jks ssl.truststore.password=changeit"
+    );
+    let own = [
+        "ssl.keystore.location",
+        "ssl.cipher.suites",
+        "listener.name.a.ssl.truststore.location",
+    ];
+    assert_eq!(added(&own), "");
+    assert_eq!(
+        added(&["listener.name.a.sasl.oauthbearer.jwks.endpoint.url"]),
+        "sasl.oauthbearer.jwks.endpoint.ca.location=/all.jks \
+         sasl.oauthbearer.jwks.endpoint.ca.password=changeit"
+    );
 }
 
 #[test]

@@ -5,6 +5,8 @@
 //! for `___`, `_` for `__` and `.` for `_`.
 
 mod bitnami;
+mod escapes;
+mod jvm_options;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,6 +16,7 @@ use trimaran_config::{ConfigError, LISTENER_PREFIX, is_sensitive, jaas, listener
 
 use super::catalog;
 use bitnami::Bitnami;
+use jvm_options::JvmDefaults;
 
 const PREFIX: &str = "KAFKA_";
 
@@ -37,6 +40,8 @@ pub(crate) struct Environment {
     pub(crate) settings: Vec<Variable>,
     /// The names of the variables that have no effect, each with the reason.
     pub(crate) skipped: Vec<(String, &'static str)>,
+    /// The defaults that the JVM's options supply.
+    pub(crate) jvm_defaults: JvmDefaults,
 }
 
 /// The meaning of a variable that does not follow the general mapping.
@@ -99,22 +104,12 @@ const RULES: &[(Rule, &str)] = &[
         "DATA_DIR VOLUME_DIR"),
 ];
 
-/// The beginnings of the JVM's system properties that configure authentication or TLS.
-const SECURITY_PROPERTIES: &[&str] = &[
-    "-Djava.security.auth.",
-    "-Djava.security.properties",
-    "-Djavax.net.ssl.",
-    "-Djdk.tls.",
-];
-
 const JAAS_PROPERTY: &str = "-Djava.security.auth.login.config=";
 
 const BITNAMI_JAAS_FILE: &str = "/opt/bitnami/kafka/config/kafka_jaas.conf";
 
-const SECURITY_OPTIONS: Rule = Reject(
-    "it configures logins or TLS for the JVM, which Trimaran cannot apply; remove these options. \
-     Only KAFKA_OPTS can name a JAAS file, and KAFKA_SSL_* variables configure TLS",
-);
+/// Kafka has no such setting, so no image has ever written this password into a properties file.
+const LITERAL_KEY: &str = "bootstrap.admin.password";
 
 /// Translates the variables that begin with `KAFKA_`, and `CLUSTER_ID`. `read_file` reads the
 /// password files that they name.
@@ -126,7 +121,10 @@ pub(crate) fn read(
     variables: &BTreeMap<String, String>,
     read_file: &dyn Fn(&Path) -> io::Result<String>,
 ) -> Result<Environment, ConfigError> {
-    let mut environment = Environment::default();
+    let mut environment = Environment {
+        jvm_defaults: JvmDefaults::read(variables)?,
+        ..Environment::default()
+    };
     for (name, text) in variables {
         let Some(suffix) = name
             .strip_prefix(PREFIX)
@@ -147,6 +145,7 @@ pub(crate) fn read(
         let (key, value) = match rule {
             Some(Image) => continue,
             Some(Skip(_)) if suffix == "OPTS" && text.contains(JAAS_PROPERTY) => continue,
+            Some(Skip(_)) if environment.jvm_defaults.uses_variable(name) => continue,
             Some(Skip(reason)) => {
                 environment.skipped.push((name.clone(), reason));
                 continue;
@@ -166,6 +165,10 @@ pub(crate) fn read(
                 (key.to_owned(), content)
             }
             None => (key_of(suffix, variables), text.clone()),
+        };
+        let value = match key == LITERAL_KEY {
+            true => value,
+            false => escapes::resolve(&value),
         };
         environment.add(name, key, &value)?;
     }
@@ -223,11 +226,6 @@ impl Environment {
     }
 
     fn add(&mut self, name: &str, key: String, value: &str) -> Result<(), ConfigError> {
-        // The images write each variable into a properties file, where a backslash continues a line.
-        let lines = value.split("\\\n").enumerate();
-        let value: String = lines
-            .map(|(index, it)| if index == 0 { it } else { it.trim_start() })
-            .collect();
         // Files written on Windows end their values with CR. A password may contain spaces.
         let value = match is_sensitive(&key) {
             true => value.trim_end_matches(['\r', '\n']),
@@ -259,19 +257,6 @@ fn unusable(name: &str, cause: String) -> ConfigError {
 
 /// Returns the rule for the variable `KAFKA_<suffix>`, or `None` if the general mapping applies.
 fn rule(suffix: &str, value: &str, variables: &BTreeMap<String, String>) -> Option<Rule> {
-    if suffix.ends_with("OPTS")
-        && value.split_whitespace().any(|option| {
-            !(suffix == "OPTS" && option.contains(JAAS_PROPERTY))
-                && SECURITY_PROPERTIES.iter().any(|it| option.contains(it))
-        })
-    {
-        // The options of JMX secure only JMX.
-        return Some(if suffix == "JMX_OPTS" {
-            JVM
-        } else {
-            SECURITY_OPTIONS
-        });
-    }
     if suffix == "REST_LISTENERS" && value == "http://0.0.0.0:8082" {
         return Some(REST_PROXY);
     }
