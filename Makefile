@@ -11,7 +11,7 @@
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
 # test-kafka     run Apache Kafka's own integration tests against trimaran-server; ARGS=--short runs CI's subset
 # test-migration move applications from real Kafka with mirrors, and upgrade a cluster under load; ARGS go to pytest
-# test-frameworks run Connect with Debezium and Iceberg's sink, and Flink, while brokers are killed; ARGS go to pytest
+# test-frameworks run Connect with Debezium and Iceberg's sink, Flink and Kafka Streams while brokers are killed; ARGS go to pytest
 # test-tiering   test tiered storage and restores against real S3 servers; ARGS=--short runs CI's subset
 # sim            simulate SEEDS=1 clusters with faults, each from its seed; PROFILE=dev shares the tests' build; ARGS=--help lists the options
 # sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs; PROFILE=dev builds sooner

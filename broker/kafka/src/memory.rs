@@ -8,6 +8,7 @@ use trimaran_broker_ops::{ByteShare, MemoryBudgets};
 use trimaran_kafka_wire::groups::consumer_group_describe::ConsumerGroupDescribeRequest;
 use trimaran_kafka_wire::groups::describe_groups::DescribeGroupsRequest;
 use trimaran_kafka_wire::groups::offset_fetch::{self, OffsetFetchRequest};
+use trimaran_kafka_wire::groups::streams_group_describe::StreamsGroupDescribeRequest;
 use trimaran_kafka_wire::settings::describe_configs::DescribeConfigsRequest;
 use trimaran_kafka_wire::share::describe_share_group_offsets::DescribeShareGroupOffsetsRequest;
 use trimaran_kafka_wire::share::share_group_describe::ShareGroupDescribeRequest;
@@ -78,6 +79,8 @@ pub(super) fn check_descriptions(request: &dyn Any) -> Result<usize, NoResponse>
     } else if let Some(DescribeGroupsRequest { groups, .. }) = request.downcast_ref() {
         check_repetitions(groups.iter())?;
     } else if let Some(ConsumerGroupDescribeRequest { group_ids, .. }) = request.downcast_ref() {
+        check_repetitions(group_ids.iter())?;
+    } else if let Some(StreamsGroupDescribeRequest { group_ids, .. }) = request.downcast_ref() {
         check_repetitions(group_ids.iter())?;
     } else if let Some(ShareGroupDescribeRequest { group_ids, .. }) = request.downcast_ref() {
         check_repetitions(group_ids.iter())?;

@@ -7,7 +7,9 @@ use trimaran_api::rest::SettingData;
 use trimaran_api::rest::queue_settings::{QueueSetting, QueueSettings, QueueSettingsUpdate};
 use trimaran_broker_ops::settings::SettingsResource;
 use trimaran_broker_ops::{Ops, RequestContext};
-use trimaran_metadata::settings::{descriptions, group_setting, is_consumer_setting};
+use trimaran_metadata::settings::{
+    descriptions, group_setting, is_consumer_setting, is_streams_setting,
+};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
 
@@ -53,9 +55,12 @@ fn describe(ops: &Ops, context: &RequestContext, group: &str) -> HttpResult {
     json_response(&QueueSettings { settings })
 }
 
-/// Returns `None` for the settings of consumer groups, which do not apply to queues.
+/// Returns `None` for the settings of consumer and streams groups, which do not apply to queues.
 fn to_queue_setting(setting: SettingData) -> Option<QueueSetting> {
-    let definition = group_setting(&setting.name).filter(|it| !is_consumer_setting(it.name))?;
+    if is_consumer_setting(&setting.name) || is_streams_setting(&setting.name) {
+        return None;
+    }
+    let definition = group_setting(&setting.name)?;
     let description = descriptions::description(definition.name).unwrap_or_default();
     Some(QueueSetting {
         name: setting.name,

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use trimaran_metadata::record::{RegisterBroker, RemoveTopic};
 use trimaran_metadata::settings::RemoteMode;
-use trimaran_metadata::settings::is_consumer_setting;
 use trimaran_metadata::settings::{CORDONED, DELETION_PROTECTION, SchemaValidation};
+use trimaran_metadata::settings::{is_consumer_setting, is_streams_setting};
 use trimaran_metadata::{
     BrokerRegistration, MetadataImage, MetadataRecord, MetadataVersion, TopicImage,
 };
@@ -180,6 +180,7 @@ fn downgrade_records(
     }
     if to < MetadataVersion::V11 {
         check_replicas_are_compared(view, to)?;
+        check_no_streams_settings(view, to)?;
         super::mirrors::check_downgrade(view).map_err(update_failed)?;
     }
     if let Some(mirror) = view.mirrors.iter().find(|_| to < MetadataVersion::V10) {
@@ -307,14 +308,31 @@ fn check_no_client_limits(view: &MetadataImage, to: MetadataVersion) -> Result<(
         .iter()
         .find(|(_, values)| values.contains_key(&kind));
     let quota = quota.map(|(entity, _)| format!("the {kind} of {entity}"));
-    let setting = view.configs.group_ids().find_map(|group| {
-        let (name, _) = view
-            .configs
-            .group(group)
-            .find(|(name, _)| is_consumer_setting(name))?;
+    reject_unstorable(
+        quota.or_else(|| find_group_setting(view, is_consumer_setting)),
+        to,
+    )
+}
+
+/// Rejects the downgrade while a streams group has a setting.
+fn check_no_streams_settings(
+    view: &MetadataImage,
+    to: MetadataVersion,
+) -> Result<(), DecisionError> {
+    reject_unstorable(find_group_setting(view, is_streams_setting), to)
+}
+
+/// Names the first setting of any group that `matches` accepts.
+fn find_group_setting(view: &MetadataImage, matches: fn(&str) -> bool) -> Option<String> {
+    view.configs.group_ids().find_map(|group| {
+        let mut settings = view.configs.group(group);
+        let (name, _) = settings.find(|(name, _)| matches(name))?;
         Some(format!("{name} of group '{group:.64}'"))
-    });
-    match quota.or(setting) {
+    })
+}
+
+fn reject_unstorable(item: Option<String>, to: MetadataVersion) -> Result<(), DecisionError> {
+    match item {
         Some(item) => Err(update_failed(format!(
             "metadata.version {to} cannot store {item}; unset it before the downgrade"
         ))),

@@ -155,7 +155,8 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         | E::UnsupportedVersion | E::UnsupportedEndpointType | E::MismatchedEndpointType
         | E::FetchSessionTopicIdError | E::SecurityDisabled | E::InvalidTransactionTimeout
         | E::IllegalSaslState | E::UnsupportedSaslMechanism | E::DuplicateResource
-        | E::UnacceptableCredential | E::InvalidVoterKey | E::CorruptMessage => 40002,
+        | E::UnacceptableCredential | E::InvalidVoterKey | E::StreamsInvalidTopology
+        | E::CorruptMessage => 40002,
         #[rustfmt::skip]
         E::InconsistentClusterId | E::DuplicateBrokerRegistration | E::StaleBrokerEpoch
         | E::BrokerIdNotRegistered | E::InvalidUpdateVersion | E::ReassignmentInProgress

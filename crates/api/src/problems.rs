@@ -52,6 +52,8 @@ pub mod kinds {
     pub const SET_ASIDE_LOGS: &str = "set-aside-logs";
     /// A queue has discarded records, has lost them to retention, or cannot make progress.
     pub const QUEUE: &str = "queue";
+    /// The members of a streams group get no tasks, because a topic is missing or has the wrong size.
+    pub const STREAMS_GROUP: &str = "streams-group";
     /// The bucket is unusable, lacks an object, or is behind the logs.
     pub const REMOTE_STORAGE: &str = "remote-storage";
     /// A mirror has stopped, makes no progress, or has missed records of its source.

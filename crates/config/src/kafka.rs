@@ -57,6 +57,7 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("group.min.session.timeout.ms", BrokerOnly),
     ("group.share.max.share.sessions", BrokerOnly),
     ("group.share.max.size", BrokerOnly),
+    ("group.streams.max.size", BrokerOnly),
     ("group.", NoEquivalent),
     ("host.name", Renamed("listeners.kafka")),
     ("log.cleaner.delete.retention.ms", BrokerOnly),

@@ -22,6 +22,8 @@ pub enum GroupState {
     CompletingRebalance,
     /// The group was deleted.
     Dead,
+    /// Streams protocol: a topic is missing or has the wrong number of partitions.
+    NotReady,
 }
 
 impl GroupState {
@@ -35,6 +37,7 @@ impl GroupState {
             Self::PreparingRebalance => "PreparingRebalance",
             Self::CompletingRebalance => "CompletingRebalance",
             Self::Dead => "Dead",
+            Self::NotReady => "NotReady",
         }
     }
 }
@@ -48,6 +51,8 @@ pub enum GroupKind {
     Classic,
     /// The group only stores offsets and has never had a member.
     Simple,
+    /// The coordinator assigns the tasks of a Kafka Streams application (KIP-1071).
+    Streams,
 }
 
 /// A snapshot of a group for the describe APIs.

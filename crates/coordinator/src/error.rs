@@ -32,13 +32,31 @@ pub enum GroupError {
         /// The cause, in Kafka's words.
         reason: &'static str,
     },
-    /// The id belongs to a share group and the request is for a consumer group, or the reverse.
+    /// The id belongs to a group of another type, such as a share group.
     #[error("group '{group}' is a {existing} group; use another group id")]
     WrongType {
         /// The group.
         group: GroupId,
         /// The type of the existing group.
         existing: &'static str,
+    },
+    /// A request of the streams protocol names a group of another type.
+    #[error("Group {group} is not a streams group.")]
+    NotStreamsGroup {
+        /// The group.
+        group: GroupId,
+    },
+    /// The tasks of a topology cannot be derived.
+    #[error("{reason}")]
+    InvalidTopology {
+        /// The cause.
+        reason: String,
+    },
+    /// A heartbeat contradicts the topology of its streams group.
+    #[error("{reason}")]
+    InvalidStreamsRequest {
+        /// The cause, in Kafka's words.
+        reason: String,
     },
     /// The member left or its session expired.
     #[error("group '{group}' has no member '{member}': it left or its session ended; join again")]
@@ -200,7 +218,10 @@ impl GroupError {
     /// Returns the corresponding Kafka error.
     pub const fn kafka_error(&self) -> KafkaError {
         match self {
-            Self::UnknownGroup { .. } | Self::WrongType { .. } => KafkaError::GroupIdNotFound,
+            Self::UnknownGroup { .. } | Self::WrongType { .. } | Self::NotStreamsGroup { .. } => {
+                KafkaError::GroupIdNotFound
+            }
+            Self::InvalidTopology { .. } => KafkaError::StreamsInvalidTopology,
             Self::IllegalGeneration { .. } => KafkaError::IllegalGeneration,
             Self::RebalanceInProgress { .. } => KafkaError::RebalanceInProgress,
             Self::MemberIdRequired { .. } => KafkaError::MemberIdRequired,
@@ -219,6 +240,7 @@ impl GroupError {
             Self::NonEmptyGroup { .. } => KafkaError::NonEmptyGroup,
             Self::GroupFull { .. } => KafkaError::GroupMaxSizeReached,
             Self::IncompleteJoin { .. }
+            | Self::InvalidStreamsRequest { .. }
             | Self::JoinWithPartitions { .. }
             | Self::InvalidMemberEpoch { .. } => KafkaError::InvalidRequest,
         }

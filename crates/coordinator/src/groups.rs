@@ -8,7 +8,8 @@ use trimaran_types::{ProducerId, Timestamp, TopicName, TopicPartition};
 
 use crate::consumer::ConsumerGroup;
 use crate::pending_offsets::PendingOffsets;
-use crate::records::{ClassicGroupValue, Payload, Record};
+use crate::records::{ClassicGroupValue, Payload, Record, StreamsPayload};
+use crate::streams::StreamsGroup;
 use crate::{CommittedOffset, Decision, EncodedRecord, GroupId, MemberId, ProducerIdentity};
 
 /// The persistent state of one group.
@@ -17,11 +18,24 @@ pub(crate) struct Group {
     pub(crate) offsets: BTreeMap<TopicPartition, CommittedOffset>,
     pub(crate) consumer: ConsumerGroup,
     pub(crate) classic: Option<ClassicGroupValue>,
+    pub(crate) streams: StreamsGroup,
 }
+
+/// The streams state of every group that has none.
+static NO_STREAMS_GROUP: StreamsGroup = StreamsGroup {
+    epoch: None,
+    topology: None,
+    target_epoch: None,
+    members: BTreeMap::new(),
+    targets: BTreeMap::new(),
+    current: BTreeMap::new(),
+};
 
 impl Group {
     pub(crate) fn member_count(&self) -> usize {
-        self.consumer.members.len() + self.classic.as_ref().map_or(0, |it| it.members.len())
+        let classic = self.classic.as_ref();
+        let classic = classic.map_or(0, |classic| classic.members.len());
+        classic + self.consumer.members.len() + self.streams.members.len()
     }
 
     /// Returns when the last member left, if that is known.
@@ -31,7 +45,10 @@ impl Group {
             .as_ref()
             .filter(|classic| classic.members.is_empty());
         let consumer = self.consumer.epoch.and_then(|epoch| epoch.empty_since);
-        consumer.or_else(|| classic?.state_timestamp)
+        let streams = self.streams.epoch.as_ref();
+        consumer
+            .or_else(|| streams?.empty_since)
+            .or_else(|| classic?.state_timestamp)
     }
 
     /// Returns whether any member subscribes to `topic`.
@@ -40,11 +57,18 @@ impl Group {
             .classic
             .as_ref()
             .is_some_and(|classic| classic.is_subscribed_to(topic));
-        in_classic_group || self.consumer.is_subscribed_to(topic)
+        in_classic_group
+            || self.consumer.is_subscribed_to(topic)
+            || self.streams.is_subscribed_to(topic)
     }
 
     fn exists(&self) -> bool {
-        !self.offsets.is_empty() || self.classic.is_some() || self.consumer.exists()
+        !self.offsets.is_empty() || self.has_type()
+    }
+
+    /// Returns whether the log has a record of the group itself, and not only of its offsets.
+    pub(crate) fn has_type(&self) -> bool {
+        self.classic.is_some() || self.consumer.exists() || self.streams.exists()
     }
 }
 
@@ -59,6 +83,12 @@ pub(crate) struct Groups {
 impl Groups {
     pub(crate) fn get(&self, group: &GroupId) -> Option<&Group> {
         self.by_id.get(group)
+    }
+
+    /// Returns the state of a streams group, which is empty if there is no such group.
+    pub(crate) fn streams(&self, group: &GroupId) -> &StreamsGroup {
+        let group = self.get(group);
+        group.map_or(&NO_STREAMS_GROUP, |group| &group.streams)
     }
 
     /// Returns a copy that contains only `group`, for a dry run.
@@ -136,10 +166,22 @@ impl Groups {
             Payload::Current(member, value) => {
                 upsert_or_remove(&mut group.consumer.current, member, value)
             }
+            Payload::Streams(payload) => update_streams_group(&mut group.streams, payload),
         }
         if !group.exists() {
             self.by_id.remove(&id);
         }
+    }
+}
+
+fn update_streams_group(group: &mut StreamsGroup, payload: StreamsPayload) {
+    match payload {
+        StreamsPayload::Epoch(epoch) => group.epoch = epoch,
+        StreamsPayload::Topology(topology) => group.topology = topology,
+        StreamsPayload::TargetEpoch(epoch) => group.target_epoch = epoch,
+        StreamsPayload::Member(id, value) => upsert_or_remove(&mut group.members, id, value),
+        StreamsPayload::Target(id, value) => upsert_or_remove(&mut group.targets, id, value),
+        StreamsPayload::Current(id, value) => upsert_or_remove(&mut group.current, id, value),
     }
 }
 
@@ -195,6 +237,10 @@ impl<'a> Changes<'a> {
             .filter(|group| group.exists())
     }
 
+    pub(crate) fn streams(&self, group: &GroupId) -> &StreamsGroup {
+        self.groups.streams(group)
+    }
+
     pub(crate) fn write(&mut self, group: &GroupId, payload: Payload) {
         let record = Record {
             group: group.clone(),
@@ -217,6 +263,15 @@ impl<'a> Changes<'a> {
         self.write(group, Payload::Current(member.clone(), None));
         self.write(group, Payload::Target(member.clone(), None));
         self.write(group, Payload::Member(member.clone(), None));
+    }
+
+    /// Writes tombstones for the group-level records of an empty streams group.
+    pub(crate) fn delete_streams_metadata(&mut self, group: &GroupId) {
+        if self.streams(group).exists() {
+            self.write(group, Payload::Streams(StreamsPayload::TargetEpoch(None)));
+            self.write(group, Payload::Streams(StreamsPayload::Epoch(None)));
+            self.write(group, Payload::Streams(StreamsPayload::Topology(None)));
+        }
     }
 
     /// Finishes the operation with `reply`.

@@ -1,4 +1,4 @@
-//! State machines for consumer groups, share groups, committed offsets and transactions.
+//! State machines for consumer, streams and share groups, committed offsets and transactions.
 //!
 //! A [`Coordinator`] holds the groups of one partition of `__consumer_offsets`. Its state is
 //! derived from the records in that partition, so a new leader rebuilds it by replaying them. It
@@ -23,8 +23,8 @@
 //! the deliveries of one HTTP consumer.
 //!
 //! Reading order: `coordinator` (the operations), `consumer` (server-side assignment, KIP-848),
-//! `offsets`, `classic` (assignment by the group leader), `share`, `http_consumer`, `transactions`,
-//! `records` (encoding).
+//! `reconcile`, `offsets`, `classic` (assignment by the group leader), `streams`, `share`,
+//! `http_consumer`, `transactions`, `records` (encoding).
 
 mod assignor;
 mod classic;
@@ -45,10 +45,12 @@ mod offset_commit;
 mod offsets;
 mod pattern;
 mod pending_offsets;
+mod reconcile;
 mod records;
 mod settings;
 mod share;
 mod skipped_record;
+mod streams;
 mod subscription;
 mod timers;
 mod transactions;
@@ -88,6 +90,12 @@ pub use share::{
     UNFINISHED_RECORDS_MAX,
 };
 pub use skipped_record::SkippedRecord;
+pub use streams::{
+    CopartitionGroup, Endpoint, EndpointPartitions, InternalTopic, StatusCode,
+    StreamsGroupDescription, StreamsHeartbeat, StreamsHeartbeatReply, StreamsLeave, StreamsMember,
+    StreamsMemberDescription, StreamsStatus, Subtopology, SubtopologyId, Task, TaskId, TaskOffsets,
+    TaskPositions, TaskRole, Tasks, Topology,
+};
 pub use subscription::{Subscription, TopicPattern, VisibleTopics};
 pub use transactions::{
     EndTransaction, Initialize, OutcomeKey, Outcomes, PendingMarkers, ProducerIdentity,

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use trimaran_metadata::MetadataImage;
-use trimaran_metadata::settings::{ConsumerTiming, ShareGroupSettings};
+use trimaran_metadata::settings::{ConsumerTiming, ShareGroupSettings, StreamsGroupSettings};
 
 /// The limits that all groups share. Each field names its Kafka setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +22,10 @@ pub struct CoordinatorSettings {
     pub share_group_size_max: usize,
     /// `group.share.*`: the defaults of share groups.
     pub share_defaults: ShareGroupSettings,
+    /// `group.streams.max.size`: the maximum number of members in a streams group.
+    pub streams_group_size_max: usize,
+    /// `group.streams.*`: the defaults of streams groups.
+    pub streams_defaults: StreamsGroupSettings,
     /// `group.min.session.timeout.ms`: the minimum session timeout of a classic member.
     pub classic_session_timeout_min_ms: u32,
     /// `group.max.session.timeout.ms`: the maximum session timeout of a classic member.
@@ -59,6 +63,8 @@ impl Default for CoordinatorSettings {
             migration_policy: MigrationPolicy::Bidirectional,
             share_group_size_max: 1_000,
             share_defaults: ShareGroupSettings::default(),
+            streams_group_size_max: 10_000,
+            streams_defaults: StreamsGroupSettings::default(),
             classic_session_timeout_min_ms: 6_000,
             classic_session_timeout_max_ms: 1_800_000,
             classic_join_delay_ms: 200,

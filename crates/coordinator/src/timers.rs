@@ -17,7 +17,9 @@ pub(crate) enum Timer {
     JoinPhase(GroupId),
     /// The members of a classic group did not all send SyncGroup in time.
     SyncPhase(GroupId),
-    /// A large group may compute its next target assignment.
+    /// A streams group that was empty has waited long enough for further members.
+    InitialRebalance(GroupId),
+    /// A large consumer group or a streams group may compute its next target assignment.
     AssignmentInterval(GroupId),
     /// The periodic check for expired offsets is due.
     OffsetExpiry,

@@ -32,6 +32,9 @@ const GROUPS: &str = "group.version";
 /// The feature whose level 1 enables share groups (KIP-932).
 const SHARE_GROUPS: &str = "share.version";
 
+/// The feature whose level 1 enables streams groups (KIP-1071).
+const STREAMS_GROUPS: &str = "streams.version";
+
 /// A feature, the range of levels that this node supports, and the cluster's finalised level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Feature {
@@ -145,7 +148,7 @@ fn is_downgrade(update: &FeatureUpdate) -> Result<bool, ResponseError> {
     }
 }
 
-/// Returns the features at a metadata version. The features of groups, share groups and transactions
+/// Returns the features at a metadata version. The features of groups and transactions
 /// appear once every broker supports them.
 fn features_at(level: MetadataVersion) -> Vec<Feature> {
     let metadata = Feature {
@@ -157,6 +160,9 @@ fn features_at(level: MetadataVersion) -> Vec<Feature> {
     let mut features = vec![fixed_feature(ELIGIBLE_LEADER_REPLICAS, 1), metadata];
     if level >= MetadataVersion::V6 {
         features.push(fixed_feature(SHARE_GROUPS, 1));
+    }
+    if level >= MetadataVersion::V11 {
+        features.push(fixed_feature(STREAMS_GROUPS, 1));
     }
     if level >= MetadataVersion::V2 {
         features.insert(1, fixed_feature(GROUPS, 1));

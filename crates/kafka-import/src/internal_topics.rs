@@ -15,9 +15,8 @@ use crate::report::ImportReport;
 pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
 /// The key version of `ConsumerGroupRegularExpressionKey`, a cache that Trimaran rebuilds.
 const RESOLVED_PATTERN: i16 = 16;
-/// The key versions of the records without which a share group or a streams group does not exist.
+/// The key version of the record without which a share group does not exist.
 const SHARE_GROUP: i16 = 11;
-const STREAMS_GROUP: i16 = 17;
 
 #[derive(Debug)]
 enum State {
@@ -29,8 +28,8 @@ enum State {
 #[derive(Debug)]
 pub(crate) struct InternalPartition {
     state: State,
-    /// The share groups and streams groups, by the version of their key.
-    removed_groups: BTreeSet<(i16, String)>,
+    /// The share groups.
+    removed_groups: BTreeSet<String>,
     /// The reasons why other records are not understood.
     problems: BTreeSet<String>,
 }
@@ -82,20 +81,20 @@ impl InternalPartition {
         };
         match &replayed {
             Err(SkippedRecord::UnknownKind {
-                version: version @ (SHARE_GROUP | STREAMS_GROUP),
+                version: SHARE_GROUP,
             }) => {
                 // The key is its version, and the group as a string with a 16-bit length.
                 let name = String::from_utf8_lossy(key.get(4..).unwrap_or_default());
-                let group = (*version, name.into_owned());
+                let group = name.into_owned();
                 match value {
                     Some(_) => self.removed_groups.insert(group),
                     None => self.removed_groups.remove(&group),
                 };
             }
-            // The members, assignments and topologies of such groups.
+            // The members and assignments of such groups.
             Ok(())
             | Err(SkippedRecord::UnknownKind {
-                version: 10..=15 | RESOLVED_PATTERN | 19..=23,
+                version: 10..=15 | RESOLVED_PATTERN,
             }) => {}
             Err(error) => drop(self.problems.insert(error.to_string())),
         }
@@ -107,13 +106,10 @@ impl InternalPartition {
             State::Groups(groups) => report.groups += groups.groups().count(),
             State::Transactions(ids) => report.transactional_ids += ids.iter().count(),
         }
-        for (version, group) in self.removed_groups {
-            report.skipped.push(match version {
-                SHARE_GROUP => format!(
-                    "the share group {group:?} and its positions: set them with 'trimaran queue seek'"
-                ),
-                _ => format!("the members of the streams group {group:?}; its offsets are imported"),
-            });
+        for group in self.removed_groups {
+            report.skipped.push(format!(
+                "the share group {group:?} and its positions: set them with 'trimaran queue seek'"
+            ));
         }
         let problems = self.problems.into_iter();
         report

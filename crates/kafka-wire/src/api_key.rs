@@ -30,6 +30,10 @@ pub trait ApiRequest: Codec {
 macro_rules! apis {
     // The reference codec has only Kafka's APIs.
     (@test $subject:ident describe_source $request:ident) => {};
+    // It lacks those of streams groups, which the conformance suite encodes from Kafka's definitions.
+    (@test $subject:ident streams_group_heartbeat $request:ident) => {};
+    (@test $subject:ident streams_group_describe $request:ident) => {};
+    (@test $subject:ident streams_group_topology_description_update $request:ident) => {};
     (@test $subject:ident $module:ident $request:ident) => {
         #[test]
         fn $module() {
@@ -284,12 +288,18 @@ apis! {
         cluster::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
     RemoveRaftVoter = 81 [versions 0..=0] [flexible 0..]
         cluster::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+    StreamsGroupHeartbeat = 88 [versions 0..=1] [flexible 0..]
+        groups::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+    StreamsGroupDescribe = 89 [versions 0..=1] [flexible 0..]
+        groups::streams_group_describe::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
     DescribeShareGroupOffsets = 90 [versions 0..=1] [flexible 0..]
         share::describe_share_group_offsets::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
     AlterShareGroupOffsets = 91 [versions 0..=0] [flexible 0..]
         share::alter_share_group_offsets::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
     DeleteShareGroupOffsets = 92 [versions 0..=0] [flexible 0..]
         share::delete_share_group_offsets::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
+    StreamsGroupTopologyDescriptionUpdate = 93 [versions 0..=0] [flexible 0..]
+        groups::streams_group_topology_description_update::{StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse};
     DescribeSource = 21_586 [versions 0..=0]
         cluster::describe_source::{DescribeSourceRequest, DescribeSourceResponse};
 }

@@ -117,7 +117,7 @@ limits! {
         "close unused share consumers, add brokers, or raise group.share.max.share.sessions";
     GroupMembers("group-members", Isolated):
         "new members of a full group are rejected",
-        "run fewer consumers in the group, or raise group.max.size; for a share group, group.share.max.size";
+        "run fewer consumers in the group, or raise group.max.size; for other types, group.share.max.size or group.streams.max.size";
     HttpConsumers("http-consumers", Shared):
         "new HTTP consumers are rejected",
         "delete the consumers that are no longer used";

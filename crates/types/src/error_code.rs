@@ -254,6 +254,8 @@ kafka_errors! {
     InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", false;
     /// The client has reached another cluster or broker than it expected, so it must bootstrap again.
     RebootstrapRequired = 129, "REBOOTSTRAP_REQUIRED", false;
+    /// The topology of a Kafka Streams application is invalid.
+    StreamsInvalidTopology = 130, "STREAMS_INVALID_TOPOLOGY", false;
     /// The broker has reached its limit of share sessions.
     ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED", true;
 }

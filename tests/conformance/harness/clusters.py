@@ -34,6 +34,9 @@ min.insync.replicas=2
 group.initial.rebalance.delay.ms=200
 group.consumer.assignment.interval.ms=0
 group.share.assignment.interval.ms=0
+group.streams.assignor.offload.enable=false
+group.streams.assignment.interval.ms=0
+group.streams.initial.rebalance.delay.ms=0
 group.share.min.record.lock.duration.ms=1000
 share.coordinator.state.topic.num.partitions=1
 transaction.abort.timed.out.transaction.cleanup.interval.ms=500
@@ -136,5 +139,6 @@ def run_kafka(folder: Path) -> Iterator[str]:
 @contextlib.contextmanager
 def run_trimaran(folder: Path) -> Iterator[str]:
     """Runs `trimaran dev`, and yields its bootstrap addresses."""
-    with DevCluster(folder) as cluster:
+    delays = ("group.streams.assignment.interval.ms", "group.streams.initial.rebalance.delay.ms")
+    with DevCluster(folder, *(f"--set={name}=0" for name in delays)) as cluster:
         yield cluster.bootstrap_servers

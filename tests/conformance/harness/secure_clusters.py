@@ -26,6 +26,8 @@ COMMON_SETTINGS = {
     "connection.failed.authentication.delay.ms": 0,
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "group.initial.rebalance.delay.ms": 0,
+    "group.streams.initial.rebalance.delay.ms": 0,
+    "group.streams.assignment.interval.ms": 0,
     "offsets.topic.num.partitions": 1,
     "offsets.topic.replication.factor": 1,
     "transaction.state.log.num.partitions": 1,
@@ -44,6 +46,7 @@ super.users=User:{admin.user};User:ANONYMOUS
 transaction.state.log.min.isr=1
 group.consumer.assignment.interval.ms=0
 group.share.assignment.interval.ms=0
+group.streams.assignor.offload.enable=false
 share.coordinator.state.topic.num.partitions=1
 share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1

@@ -31,6 +31,7 @@ from .security_setup import (
     upsertion,
 )
 from .share_clients import EPOCHS, FETCH_LIMITS, ShareGroup, ShareMember, fetch_view, start_offsets
+from .streams_groups import joining, part
 from .transactions import RETRY_PRODUCE
 
 T, G, C, X = Resource.TOPIC, Resource.GROUP, Resource.CLUSTER, Resource.TRANSACTIONAL_ID
@@ -475,6 +476,23 @@ def consumer_group_describe(f: Fixture, names: list[str]) -> Fields:
     for name in f.names:
         require_success(f.s.call("ConsumerGroupHeartbeat", GroupId=name, MemberId="member", **join_fields(name)))
     return {"GroupIds": names, "IncludeAuthorizedOperations": True}
+
+
+@needs("StreamsGroupHeartbeat", (READ, G), (DESCRIBE, T), harmless=False)
+def streams_group_heartbeat(f: Fixture, names: list[str]) -> Fields:
+    return {"GroupId": f.unused_name(f.names[0]), "MemberId": "member", **joining(part(0, names))}
+
+
+@needs("StreamsGroupDescribe", (DESCRIBE, G), (DESCRIBE, T), names=[MIXED], harmless=False)
+def streams_group_describe(f: Fixture, names: list[str]) -> Fields:
+    for name in f.names:
+        require_success(f.s.call("StreamsGroupHeartbeat", GroupId=name, MemberId="member", **joining(part(0, [name]))))
+    return {"GroupIds": names, "IncludeAuthorizedOperations": True}
+
+
+@needs("StreamsGroupTopologyDescriptionUpdate", (READ, G), names=[EXISTING, ("other",)])
+def streams_group_topology_description_update(f: Fixture, names: list[str]) -> Fields:
+    return {"GroupId": names[0], "MemberId": "member"}
 
 
 @needs("DeleteGroups", (DELETE, G), harmless=False)

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use kafka_protocol::messages::{
     ApiKey, FindCoordinatorRequest, MetadataRequest, RequestHeader, ResponseHeader,
     SaslAuthenticateRequest, SaslHandshakeRequest,
@@ -13,6 +13,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
+use trimaran_kafka_wire::{ApiRequest, decode_response, encode_request};
 
 use super::Login;
 
@@ -148,6 +149,35 @@ impl KafkaConnection {
             .with_context(|| format!("no response to {:?}", ApiKey::try_from(R::KEY)))?
     }
 
+    /// Sends a request that the `kafka-protocol` crate lacks, with Trimaran's own codec.
+    pub async fn call_with_own_codec<R: ApiRequest>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response> {
+        self.correlation_id += 1;
+        let header = trimaran_kafka_wire::RequestHeader {
+            api_key: R::KEY,
+            api_version: version,
+            correlation_id: self.correlation_id,
+            client_id: Some("scenario".into()),
+        };
+        let mut frame = encode_request(&header, request);
+        let frame = frame.copy_to_bytes(frame.remaining());
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, self.exchange_frames(&frame)).await;
+        let response = response.with_context(|| format!("no response to {}", R::KEY))??;
+        Ok(decode_response::<R>(response, version)?.1)
+    }
+
+    /// Sends a request with its length, and returns the response without its length.
+    async fn exchange_frames(&mut self, request: &[u8]) -> Result<Bytes> {
+        self.stream.write_all(request).await?;
+        self.stream.flush().await?;
+        let mut frame = vec![0; self.stream.read_u32().await? as usize];
+        self.stream.read_exact(&mut frame).await?;
+        Ok(frame.into())
+    }
+
     async fn exchange<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         self.correlation_id += 1;
         let header = RequestHeader::default()
@@ -160,13 +190,7 @@ impl KafkaConnection {
         request.encode(&mut encoded, version)?;
         let length = u32::try_from(encoded.len())?.to_be_bytes();
         // Use a single write, because Nagle's algorithm would delay a second one.
-        self.stream
-            .write_all(&[&length, &*encoded].concat())
-            .await?;
-        self.stream.flush().await?;
-        let mut frame = vec![0; self.stream.read_u32().await? as usize];
-        self.stream.read_exact(&mut frame).await?;
-        let mut frame = Bytes::from(frame);
+        let mut frame = self.exchange_frames(&[&length, &*encoded].concat()).await?;
         let header = ResponseHeader::decode(&mut frame, R::Response::header_version(version))?;
         ensure!(header.correlation_id == self.correlation_id, "{header:?}");
         let response = R::Response::decode(&mut frame, version)?;

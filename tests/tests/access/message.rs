@@ -42,6 +42,7 @@ pub(crate) fn text<T: From<StrBytes>>(text: &str) -> T {
 /// Returns the error codes other than 0 in the `Debug` form of a response, at any depth.
 pub(crate) fn error_codes(response: &str) -> Vec<i32> {
     let mut codes = numbers_after(response, " error_code: ");
+    codes.extend(numbers_after(response, " error_code: ErrorCode("));
     codes.extend(numbers_after(response, " partition_error_code: "));
     codes.retain(|code| *code != 0);
     codes

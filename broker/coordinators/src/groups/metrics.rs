@@ -22,13 +22,14 @@ const LATENCY_BUCKETS: [f64; 12] = [
 ];
 
 /// The states that an existing group can be in.
-const STATES: [GroupState; 6] = [
+const STATES: [GroupState; 7] = [
     GroupState::Empty,
     GroupState::Assigning,
     GroupState::Reconciling,
     GroupState::Stable,
     GroupState::PreparingRebalance,
     GroupState::CompletingRebalance,
+    GroupState::NotReady,
 ];
 
 /// Counters of the group coordinators. Clones are cheap and share the same counters.

@@ -6,7 +6,7 @@
 //! are in `runtime`.
 //!
 //! Reading order: `shard` (the groups of one partition); the requests to it in `classic`,
-//! `members`, `offsets` and `inspection`; `transactional` (offsets in transactions);
+//! `members`, `streams`, `offsets` and `inspection`; `transactional` (offsets in transactions);
 //! `access` (ACLs); `http_consumers`; `queues` (share groups).
 
 mod access;
@@ -19,6 +19,7 @@ mod metrics;
 mod offsets;
 pub mod queues;
 mod shard;
+mod streams;
 pub mod transactional;
 
 use trimaran_metadata::{MetadataImage, TopicImage};
@@ -46,6 +47,7 @@ pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics, LagDetail};
 pub use offsets::{CommitOffsets, DeleteOffsets, FetchOffsets, StoredOffsets};
 pub use runtime::{CoordinationError, OFFSETS_TOPIC};
 pub use shard::Shard;
+pub use streams::{DescribeStreamsGroup, ListStalledStreamsGroups};
 
 /// The coordinators of consumer groups on this broker.
 pub type GroupCoordinators = runtime::Coordinators<Shard>;

@@ -9,7 +9,7 @@ use trimaran_broker_ops::groups::{
     AssignedTopic, Client, DescribedGroup, DescribedMember, GroupKind, GroupState,
     parse_group_id_allowing_empty,
 };
-use trimaran_broker_ops::{OpResult, Ops, RequestContext};
+use trimaran_broker_ops::{OpError, OpResult, Ops, RequestContext};
 use trimaran_kafka_wire::groups::consumer_group_describe::{
     self, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
 };
@@ -86,6 +86,7 @@ fn matches_filters(request: &ListGroupsRequest, group: &ListedGroup) -> bool {
 const fn group_type(kind: GroupKind) -> &'static str {
     match kind {
         GroupKind::Consumer => "consumer",
+        GroupKind::Streams => "streams",
         GroupKind::Classic | GroupKind::Simple => "classic",
     }
 }
@@ -113,6 +114,13 @@ async fn describe_classic(
         Ok(group) => ops.groups.describe_group(&request.context, &group).await,
         Err(error) => Err(error),
     };
+    let result = result.and_then(|group| {
+        if group.kind != GroupKind::Streams {
+            return Ok(group);
+        }
+        let message = format!("Group {name} is not a classic group.");
+        Err(OpError::new(KafkaError::GroupIdNotFound, message))
+    });
     let mut response = describe_groups::DescribedGroup {
         group_id: name.to_owned(),
         ..Default::default()

@@ -1,4 +1,4 @@
-//! Handlers for the classic, consumer and share group protocols and for the groups' offsets.
+//! Handlers for the classic, consumer, streams and share group protocols and for the groups' offsets.
 //!
 //! Each group has one coordinator, which clients locate with `FindCoordinator`. Other brokers
 //! return `NOT_COORDINATOR`, which makes the client look up the coordinator again.
@@ -10,6 +10,7 @@ mod find_coordinator;
 mod offsets;
 mod share_members;
 mod share_offsets;
+mod streams;
 
 #[cfg(test)]
 mod classic_test;
@@ -30,6 +31,9 @@ use trimaran_kafka_wire::groups::list_groups::ListGroupsRequest;
 use trimaran_kafka_wire::groups::offset_commit::OffsetCommitRequest;
 use trimaran_kafka_wire::groups::offset_delete::OffsetDeleteRequest;
 use trimaran_kafka_wire::groups::offset_fetch::OffsetFetchRequest;
+use trimaran_kafka_wire::groups::streams_group_describe::StreamsGroupDescribeRequest;
+use trimaran_kafka_wire::groups::streams_group_heartbeat::StreamsGroupHeartbeatRequest;
+use trimaran_kafka_wire::groups::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest;
 use trimaran_kafka_wire::groups::sync_group::SyncGroupRequest;
 use trimaran_kafka_wire::share::alter_share_group_offsets::AlterShareGroupOffsetsRequest;
 use trimaran_kafka_wire::share::delete_share_group_offsets::DeleteShareGroupOffsetsRequest;
@@ -57,6 +61,12 @@ pub(super) static APIS: &[Api] = &[
         admin::describe_consumer_groups
     ),
     api!(DeleteGroupsRequest, admin::delete),
+    api!(StreamsGroupHeartbeatRequest, streams::heartbeat),
+    api!(StreamsGroupDescribeRequest, streams::describe),
+    api!(
+        StreamsGroupTopologyDescriptionUpdateRequest,
+        streams::update_topology_description
+    ),
     api!(ShareGroupHeartbeatRequest, share_members::heartbeat),
     api!(ShareGroupDescribeRequest, share_members::describe),
     api!(

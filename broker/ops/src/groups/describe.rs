@@ -292,10 +292,12 @@ pub(super) fn overview(
             GroupState::Stable => GroupStateV3::Stable,
             GroupState::PreparingRebalance => GroupStateV3::PreparingRebalance,
             GroupState::CompletingRebalance => GroupStateV3::CompletingRebalance,
+            GroupState::NotReady => GroupStateV3::NotReady,
             GroupState::Dead => GroupStateV3::Dead,
         },
         group_type: match kind {
             GroupKind::Consumer => GroupTypeV3::Consumer,
+            GroupKind::Streams => GroupTypeV3::Streams,
             GroupKind::Classic | GroupKind::Simple => GroupTypeV3::Classic,
         },
         members: are_classic.len(),

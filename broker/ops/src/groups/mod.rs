@@ -14,6 +14,7 @@ mod list;
 mod metrics;
 mod offsets;
 mod partitions;
+mod streams;
 mod unread;
 
 #[cfg(test)]
@@ -56,6 +57,15 @@ pub use trimaran_coordinator::{
 };
 
 pub use trimaran_broker_coordinators::groups::{DeleteGroup, DescribeGroup};
+
+/// The types in the signatures of the operations on streams groups.
+pub mod streams_types {
+    pub use trimaran_coordinator::{
+        CopartitionGroup, Endpoint, EndpointPartitions, InternalTopic, StatusCode,
+        StreamsGroupDescription, StreamsHeartbeat, StreamsHeartbeatReply, StreamsMemberDescription,
+        Subtopology, SubtopologyId, Task, TaskId, TaskOffsets, TaskRole, Tasks, Topology,
+    };
+}
 
 /// The operations on consumer groups.
 #[derive(Debug, Clone)]

@@ -7,8 +7,8 @@ use trimaran_api::rest::{ConfigSource, ConfigSynonym, SettingData};
 use trimaran_config::is_sensitive;
 use trimaran_data_plane::partition::honoured_value;
 use trimaran_metadata::settings::{
-    DIRECTORY_MOVE_RATE, GROUP_SETTINGS, MAINTENANCE_SETTINGS, ShareGroupSettings, TOPIC_SETTINGS,
-    TopicSetting, broker_setting, broker_settings, default_replication_factor, is_consumer_setting,
+    DIRECTORY_MOVE_RATE, GROUP_SETTINGS, MAINTENANCE_SETTINGS, TOPIC_SETTINGS, TopicSetting,
+    broker_setting, broker_settings, default_replication_factor, has_broker_default,
     limited_replication_factor,
 };
 use trimaran_metadata::{ListenerEndpoint, MetadataImage};
@@ -163,10 +163,8 @@ pub(super) fn describe_group(
         let of_file = file.get(&key).map(String::as_str);
         synonyms
             .extend(of_file.map(|it| synonym(&key, Some(it), ConfigSource::StaticBrokerConfig)));
-        let has_broker_default =
-            is_consumer_setting(name) || ShareGroupSettings::BROKER_DEFAULTS.contains(&name);
         synonyms.push(synonym(
-            if has_broker_default { &key } else { name },
+            if has_broker_default(name) { &key } else { name },
             Some(setting.default),
             ConfigSource::DefaultConfig,
         ));

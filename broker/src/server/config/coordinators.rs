@@ -8,7 +8,7 @@ use trimaran_broker_coordinators::runtime::InternalTopicConfig;
 use trimaran_broker_coordinators::transactions::{TRANSACTIONS_TOPIC, TransactionsConfig};
 use trimaran_config::{ConfigError, Settings};
 use trimaran_coordinator::{CoordinatorSettings, TransactionSettings};
-use trimaran_metadata::settings::{ShareGroupSettings, group_setting};
+use trimaran_metadata::settings::{ShareGroupSettings, StreamsGroupSettings, group_setting};
 
 use super::{DAY_MS, MIB, NEVER_MS, duration_setting, replication_factor};
 
@@ -87,8 +87,17 @@ fn coordinator_settings(settings: &Settings) -> Result<CoordinatorSettings, Conf
     let min_session_ms = defaults.classic_session_timeout_min_ms;
     let min_session_ms = ms("group.min.session.timeout.ms", min_session_ms, 0)?;
     let max_session_ms = defaults.classic_session_timeout_max_ms.max(min_session_ms);
+    let share_values = group_defaults(settings, &ShareGroupSettings::BROKER_DEFAULTS)?;
+    let streams_values = group_defaults(settings, &StreamsGroupSettings::BROKER_DEFAULTS)?;
     Ok(CoordinatorSettings {
-        share_defaults: share_defaults(settings)?,
+        share_defaults: ShareGroupSettings::of_broker(&share_values),
+        streams_defaults: StreamsGroupSettings::of_broker(&streams_values),
+        streams_group_size_max: settings.limit(
+            "group.streams.max.size",
+            defaults.streams_group_size_max,
+            1,
+            MEMBERS_MAX,
+        )?,
         share_group_size_max: settings.limit(
             "group.share.max.size",
             defaults.share_group_size_max,
@@ -173,12 +182,13 @@ pub(super) fn transactions_config(
     })
 }
 
-fn share_defaults(settings: &Settings) -> Result<ShareGroupSettings, ConfigError> {
+/// Reads and normalises the broker's defaults for the group settings `names`.
+fn group_defaults(
+    settings: &Settings,
+    names: &[&str],
+) -> Result<BTreeMap<String, String>, ConfigError> {
     let mut values = BTreeMap::new();
-    for setting in ShareGroupSettings::BROKER_DEFAULTS
-        .into_iter()
-        .filter_map(group_setting)
-    {
+    for setting in names.iter().copied().filter_map(group_setting) {
         let key = format!("group.{}", setting.name);
         let text: String = settings.or(&key, setting.default.to_owned())?;
         let value = setting
@@ -186,5 +196,5 @@ fn share_defaults(settings: &Settings) -> Result<ShareGroupSettings, ConfigError
             .map_err(|error| ConfigError::invalid(&key, &text, error.to_string()))?;
         values.insert(key, value);
     }
-    Ok(ShareGroupSettings::of_broker(&values))
+    Ok(values)
 }

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use trimaran_api::controller::{AlterGroupConfigsRequest, GroupConfigs};
 use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{Config, ConfigResourceType};
-use trimaran_metadata::settings::{group_setting, is_consumer_setting, validate_group_id};
+use trimaran_metadata::settings::{
+    group_setting, is_consumer_setting, is_streams_setting, validate_group_id,
+};
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::KafkaError;
 
@@ -40,6 +42,9 @@ pub(crate) fn alter_group_configs(
         if is_consumer_setting(&change.name) && change.value.is_some() {
             require_level(view, MetadataVersion::V9, "settings of consumer groups")?;
         }
+        if is_streams_setting(&change.name) && change.value.is_some() {
+            require_level(view, MetadataVersion::V11, "settings of streams groups")?;
+        }
         let previous = match &change.value {
             Some(value) => configs.insert(change.name.clone(), value.clone()),
             None => configs.remove(&change.name),
@@ -55,6 +60,7 @@ pub(crate) fn alter_group_configs(
     }
     check_session_timeout(&configs, "consumer")?;
     check_session_timeout(&configs, "share")?;
+    check_session_timeout(&configs, "streams")?;
     if !had_settings && !configs.is_empty() {
         check_group_count(view)?;
     }
@@ -156,7 +162,8 @@ mod tests {
                 "must be greater than",
             ),
             ("consumer.assignment.interval.ms", "1", "not supported"),
-            ("streams.num.standby.replicas", "1", "not supported"),
+            ("streams.num.standby.replicas", "11", "expected 0 to 10"),
+            ("streams.session.timeout.ms", "5000", "must be greater than"),
         ] {
             let change = request("g", &[(name, Some(value))]);
             let error = expect_error(alter_group_configs(&image, &change));

@@ -205,8 +205,6 @@ fn unknown_broker_setting(name: &str) -> DecisionError {
 fn unknown_group_setting(name: &str) -> DecisionError {
     let reason = if name.starts_with("consumer.assign") {
         "the assignment of consumer groups cannot be configured"
-    } else if name.starts_with("streams.") {
-        "Kafka Streams uses the classic group protocol"
     } else if name.starts_with("share.assign") {
         "the assignment of share groups cannot be configured"
     } else {

@@ -4,7 +4,8 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::TopicPartition;
 
 use super::group::{ClassicGroup, ClassicMember, RebalancePhase};
-use crate::consumer::{ConsumerGroup, CurrentAssignment, MemberMetadata};
+use crate::consumer::{ConsumerGroup, MemberMetadata};
+use crate::reconcile::CurrentAssignment;
 use crate::records::{
     GroupEpoch, MemberSubscription, Partitions, Payload, decode_assignment, encode_assignment,
     has_user_data,

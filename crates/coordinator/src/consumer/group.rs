@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 
 use trimaran_types::{TopicIdPartition, TopicName};
 
-use super::member::{CurrentAssignment, MemberMetadata, MemberState};
+use super::MemberMetadata;
+use crate::reconcile::{CurrentAssignment, MemberState};
 use crate::records::{GroupEpoch, Partitions, SubscribedTopics};
 use crate::{GroupError, GroupId, GroupState, InstanceId, MemberEpoch, MemberId, instance};
 

@@ -3,16 +3,12 @@
 use trimaran_types::TopicIdPartition;
 
 use super::messages::{Heartbeat, HeartbeatReply};
-use super::reconcile::{self, Target};
 use super::target::{AssignmentTiming, assign_partitions, preferred_assignor, reassign};
-use super::{ConsumerGroup, CurrentAssignment, MemberMetadata};
+use super::{ConsumerGroup, MemberMetadata};
 use crate::groups::Changes;
+use crate::reconcile::{self, CurrentAssignment, Target, UNSETTLED_INTERVAL_MS};
 use crate::records::{Partitions, Payload};
 use crate::{Context, CoordinatorSettings, GroupError, InstanceId, MemberEpoch, MemberId};
-
-/// Maximum heartbeat interval of a member that is still reconciling. It is short because released
-/// partitions stay idle until their new owner's next heartbeat.
-const UNSETTLED_INTERVAL_MS: u32 = 500;
 
 /// How the sender of a heartbeat is admitted to the group.
 enum Admission {
@@ -92,7 +88,7 @@ fn reconcile_member(
     };
     let target = Target {
         epoch: group.target_epoch(),
-        partitions: group.target(member),
+        units: group.target(member),
     };
     // A joining member implicitly owns no partitions.
     let owned = match admission {
@@ -100,7 +96,7 @@ fn reconcile_member(
         Admission::Joining | Admission::Replacing(_) => Some(&[][..]),
     };
     let held_by_other = |partition: &TopicIdPartition| group.is_held_by_another(partition, member);
-    let mut current = reconcile::next_assignment(&start, target, owned, held_by_other);
+    let mut current = reconcile::next_assignment(&start, &target, owned, held_by_other);
     if has_new_subscription && let Some(metadata) = group.members.get(member) {
         reconcile::revoke_unsubscribed(&mut current, |partition| {
             let topic = context.image.topics.get(partition.topic_id);
@@ -157,7 +153,7 @@ fn admit(
         let unknown = || GroupError::UnknownGroup { group: id.clone() };
         let group = changes.consumer(id).ok_or_else(unknown)?;
         let current = existing_assignment(group, request, request.instance.as_ref())?;
-        check_epoch(current, request)?;
+        current.check_heartbeat_epoch(member, *epoch, request.owned.as_deref())?;
         return Ok(Admission::Existing);
     }
     let owned = request.owned.as_ref().map_or(0, Vec::len);
@@ -217,24 +213,6 @@ fn existing_assignment<'a>(
             group: request.group.clone(),
             member: request.member.clone(),
         })
-}
-
-/// Checks the member epoch. The previous epoch is accepted from a member that missed the last
-/// reply, provided that it owns only partitions assigned to it.
-fn check_epoch(current: &CurrentAssignment, request: &Heartbeat) -> Result<(), GroupError> {
-    let missed_reply = || {
-        let owned = request.owned.as_ref();
-        request.epoch == current.previous_epoch
-            && owned.is_some_and(|owned| owned.iter().all(|it| current.assigned.contains(it)))
-    };
-    if request.epoch == current.epoch || missed_reply() {
-        return Ok(());
-    }
-    Err(GroupError::FencedMemberEpoch {
-        member: request.member.clone(),
-        sent: request.epoch,
-        current: current.epoch,
-    })
 }
 
 /// The changes to a member's metadata that a heartbeat causes.

@@ -11,7 +11,6 @@ mod heartbeat;
 mod leave;
 mod member;
 mod messages;
-mod reconcile;
 mod target;
 
 #[cfg(test)]
@@ -20,6 +19,6 @@ mod consumer_test;
 pub(crate) use group::ConsumerGroup;
 pub(crate) use heartbeat::heartbeat;
 pub(crate) use leave::{leave, remove_members};
-pub(crate) use member::{AssignmentEpochs, CurrentAssignment, MemberMetadata, MemberState};
+pub(crate) use member::MemberMetadata;
 pub use messages::{Heartbeat, HeartbeatReply, Leave};
 pub(crate) use target::{AssignmentTiming, is_large, preferred_assignor, refresh_target};

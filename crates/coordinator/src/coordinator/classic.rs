@@ -31,6 +31,12 @@ impl Coordinator {
         if self.is_active_consumer_group(id) {
             return self.join_mixed(context, request);
         }
+        if self.streams.contains_key(id) {
+            return Err(GroupError::ProtocolMismatch {
+                group: id.clone(),
+                existing: "streams",
+            });
+        }
         if !self.classic.contains_key(id) {
             if let Some(member) = &request.member {
                 let (group, member) = (id.clone(), member.clone());
@@ -40,7 +46,7 @@ impl Coordinator {
         }
         let joined = self.with_classic_group(context, id, |step| {
             classic::join(step, request)?;
-            if step.changes.consumer(id).is_some() {
+            if step.changes.consumer(id).is_some() || step.changes.streams(id).exists() {
                 delete_group_metadata(step.changes, id);
             }
             Ok(())

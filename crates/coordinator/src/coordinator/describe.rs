@@ -8,6 +8,7 @@ use super::Coordinator;
 use crate::classic::ClassicGroup;
 use crate::consumer::{ConsumerGroup, preferred_assignor};
 use crate::records::Partitions;
+use crate::streams::describe_as_group;
 use crate::{
     GroupDescription, GroupId, GroupKind, GroupState, MemberDescription, MemberEpoch, Subscription,
 };
@@ -30,10 +31,9 @@ impl Coordinator {
     /// Returns the groups whose members subscribe to `topic`, or that have an offset of it in an
     /// open transaction.
     pub fn readers_of(&self, topic: &TopicName) -> BTreeSet<GroupId> {
-        let consumer = self
-            .groups
-            .iter()
-            .filter(|(_, group)| group.consumer.is_subscribed_to(topic));
+        let consumer = self.groups.iter().filter(|(_, group)| {
+            group.consumer.is_subscribed_to(topic) || group.streams.is_subscribed_to(topic)
+        });
         let classic = self
             .classic
             .iter()
@@ -56,9 +56,12 @@ impl Coordinator {
         if let Some(classic) = self.classic.get(id) {
             return Some(describe_classic(id, classic));
         }
-        let consumer = &self.groups.get(id)?.consumer;
-        if consumer.exists() {
-            return Some(describe_consumer(id, consumer));
+        let group = self.groups.get(id)?;
+        if group.consumer.exists() {
+            return Some(describe_consumer(id, &group.consumer));
+        }
+        if group.streams.exists() {
+            return Some(describe_as_group(id, &group.streams, self.streams.get(id)));
         }
         Some(GroupDescription {
             group_id: id.clone(),

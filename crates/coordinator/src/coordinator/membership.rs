@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use trimaran_types::{MonotonicTime, TopicIdPartition};
 
 use super::Coordinator;
-use crate::consumer::{self, AssignmentTiming, CurrentAssignment, MemberState};
+use crate::consumer::{self, AssignmentTiming};
 use crate::groups::Changes;
+use crate::reconcile::{CurrentAssignment, MemberState};
 use crate::timers::Timer;
 use crate::{
     Context, Decision, GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch,
@@ -25,6 +26,12 @@ impl Coordinator {
         request: &Heartbeat,
     ) -> Result<Decision<HeartbeatReply>, GroupError> {
         let Heartbeat { group, member, .. } = request;
+        if self.groups.streams(group).exists() {
+            return Err(GroupError::WrongType {
+                group: group.clone(),
+                existing: "streams",
+            });
+        }
         let upgrade_records = self.prepare_upgrade(context, request)?;
         let previous = self.current_assignment(group, member).cloned();
         let timing = self.assignment_timing(group);
@@ -135,7 +142,7 @@ impl Coordinator {
         (current.state == MemberState::Releasing).then(|| (current.epoch, owned.copied().collect()))
     }
 
-    /// Checks that a member may fetch offsets under this epoch. Only consumer-protocol groups restrict that.
+    /// Checks that a member may fetch offsets under this epoch. Classic groups do not restrict that.
     ///
     /// # Errors
     /// The member is unknown, or at another epoch.
@@ -145,6 +152,10 @@ impl Coordinator {
         member: &MemberId,
         epoch: MemberEpoch,
     ) -> Result<(), GroupError> {
+        let streams = self.groups.streams(id);
+        if streams.exists() {
+            return streams.check_epoch(id, member, epoch);
+        }
         match self.groups.get(id).map(|group| &group.consumer) {
             Some(group) if group.exists() && !self.classic.contains_key(id) => {
                 crate::offsets::check_epoch(group, id, member, epoch)
@@ -170,16 +181,13 @@ impl Coordinator {
         member: &MemberId,
         previous: Option<&CurrentAssignment>,
     ) {
-        let releasing_epoch = |current: &CurrentAssignment| {
-            (current.state == MemberState::Releasing).then_some(current.epoch)
-        };
         let timer = Timer::Revocation(group.clone(), member.clone());
         let epoch = self
             .current_assignment(group, member)
-            .and_then(releasing_epoch);
+            .and_then(CurrentAssignment::releasing_epoch);
         if epoch.is_none() {
             self.timers.clear(&timer);
-        } else if epoch != previous.and_then(releasing_epoch) {
+        } else if epoch != previous.and_then(CurrentAssignment::releasing_epoch) {
             let metadata = self
                 .groups
                 .get(group)

@@ -7,9 +7,10 @@
 
 use super::Coordinator;
 use crate::classic::{self, to_topic_partitions};
-use crate::consumer::{self, ConsumerGroup, CurrentAssignment, MemberState};
+use crate::consumer::{self, ConsumerGroup};
 use crate::groups::Changes;
 use crate::offsets::delete_group_metadata;
+use crate::reconcile::{CurrentAssignment, MemberState};
 use crate::records::{MemberSubscription, Payload, assignment_for};
 use crate::timers::Timer;
 use crate::{

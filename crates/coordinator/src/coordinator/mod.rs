@@ -5,6 +5,7 @@ mod describe;
 mod membership;
 mod mixed;
 mod offsets;
+mod streams;
 mod tick;
 mod transactional;
 
@@ -23,6 +24,7 @@ use crate::classic::ClassicGroup;
 use crate::consumer;
 use crate::groups::{Changes, Groups};
 use crate::records::Record;
+use crate::streams::ActiveGroup;
 use crate::timers::{Timer, Timers};
 use crate::{Context, CoordinatorSettings, Decision, GroupId, MemberId, SkippedRecord};
 
@@ -36,6 +38,8 @@ pub struct Coordinator {
     groups: Groups,
     /// The classic groups, including rebalances in progress.
     classic: BTreeMap<GroupId, ClassicGroup>,
+    /// The streams groups that have members.
+    streams: BTreeMap<GroupId, ActiveGroup>,
     timers: Timers,
 }
 
@@ -46,6 +50,7 @@ impl Coordinator {
             settings,
             groups: Groups::default(),
             classic: BTreeMap::new(),
+            streams: BTreeMap::new(),
             timers: Timers::default(),
         }
     }
@@ -79,6 +84,7 @@ impl Coordinator {
             self.update_revocation_timer(context.now, &group, &member, None);
         }
         self.load_classic(context.now);
+        let mut decision = self.load_streams_groups(context);
         let check = context.now.plus_ms(self.settings.offsets_check_interval_ms);
         self.timers.set(Timer::OffsetExpiry, check);
         let group_ids: Vec<GroupId> = self.groups.iter().map(|(id, _)| id.clone()).collect();
@@ -87,7 +93,8 @@ impl Coordinator {
         for group in group_ids {
             consumer::refresh_target(&mut changes, context, &group);
         }
-        changes.into_decision(())
+        decision.extend(changes.into_decision(()));
+        decision
     }
 
     /// Handles created and deleted topics and added partitions. Rebalances the groups that
@@ -102,6 +109,7 @@ impl Coordinator {
             .map(|partition| &partition.topic)
             .collect();
         topics.dedup();
+        self.refresh_streams_layouts(context.image, &topics);
         let is_affected = |id: &GroupId| {
             let group = self.groups.get(id);
             group.is_some_and(|group| topics.iter().any(|topic| group.is_subscribed_to(topic)))

@@ -60,7 +60,9 @@ impl Coordinator {
             committer,
             ..
         } = request;
-        let is_empty = self.classic_member_count(id) == 0 && !self.is_active_consumer_group(id);
+        let is_empty = self.classic_member_count(id) == 0
+            && !self.is_active_consumer_group(id)
+            && !self.streams.contains_key(id);
         // Before KIP-447, transactional producers did not know their consumer's member id.
         let is_old_producer =
             kind == CommitKind::Transactional && *committer == Committer::Standalone;
@@ -71,8 +73,11 @@ impl Coordinator {
             return checked;
         }
         let unknown = || GroupError::UnknownGroup { group: id.clone() };
-        let group = &self.groups.get(id).ok_or_else(unknown)?.consumer;
-        offsets::check_consumer_commit(group, context, &self.settings, request, kind)
+        let group = self.groups.get(id).ok_or_else(unknown)?;
+        if group.streams.exists() {
+            return group.streams.check_commit(request, kind);
+        }
+        offsets::check_consumer_commit(&group.consumer, context, &self.settings, request, kind)
     }
 
     /// Records an empty classic group unless the log already has a record of the group itself. The group
@@ -80,7 +85,7 @@ impl Coordinator {
     pub fn create_group(&mut self, id: &GroupId) -> Decision<()> {
         let mut changes = Changes::new(&mut self.groups);
         let group = changes.group(id);
-        if group.is_none_or(|group| group.classic.is_none() && !group.consumer.exists()) {
+        if group.is_none_or(|group| !group.has_type()) {
             changes.write(id, Payload::Classic(Some(ClassicGroupValue::default())));
         }
         changes.into_decision(())

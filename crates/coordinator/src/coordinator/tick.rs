@@ -73,6 +73,8 @@ impl Coordinator {
                 None => break,
                 Some(Timer::OffsetExpiry) => expired.offset_expiry = true,
                 Some(Timer::AssignmentInterval(group)) => expired.assignments_due.push(group),
+                // The next heartbeat computes the assignment.
+                Some(Timer::InitialRebalance(_)) => {}
                 Some(Timer::JoinPhase(group)) => expired
                     .rebalance_timeouts
                     .push((group, classic::on_join_timeout)),
@@ -91,7 +93,7 @@ impl Coordinator {
         expired
     }
 
-    /// Removes members that left or timed out from a group of either protocol.
+    /// Removes members that left or timed out from a group of any protocol.
     pub(super) fn remove_members(
         &mut self,
         context: Context<'_>,
@@ -109,6 +111,9 @@ impl Coordinator {
                 self.apply_to_classic_group(context, group, |step| classic::remove(step, &members));
             self.remove_classic_if_unused(group);
             return decision;
+        }
+        if self.groups.streams(group).exists() {
+            return self.remove_streams_members(context, group, members);
         }
         let timing = self.assignment_timing(group);
         let mut changes = Changes::new(&mut self.groups);

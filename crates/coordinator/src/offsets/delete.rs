@@ -81,6 +81,7 @@ pub(crate) fn delete_group_metadata(changes: &mut Changes<'_>, id: &GroupId) {
     for tombstone in tombstones.into_iter().flatten() {
         changes.write(id, tombstone);
     }
+    changes.delete_streams_metadata(id);
 }
 
 /// Deletes the offsets of a deleted topic. Offsets of a newer topic with the same name are

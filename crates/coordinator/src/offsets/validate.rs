@@ -1,7 +1,8 @@
 //! Which members of a consumer-protocol group may commit and fetch offsets, and under which epochs.
 
 use super::commit::check_offset;
-use crate::consumer::{ConsumerGroup, CurrentAssignment};
+use crate::consumer::ConsumerGroup;
+use crate::reconcile::CurrentAssignment;
 use crate::{
     Committer, Context, CoordinatorSettings, GroupError, GroupId, MemberEpoch, MemberId,
     OffsetCommit,

@@ -25,10 +25,11 @@ use trimaran_types::{PartitionIndex, Timestamp, TopicIdPartition, TopicName};
 use super::reader::{DecodeError, Reader};
 use super::writer::Writer;
 use super::{GroupEpoch, Partitions, SubscribedTopic, SubscribedTopics};
-use crate::consumer::{AssignmentEpochs, CurrentAssignment, MemberMetadata, MemberState};
+use crate::consumer::MemberMetadata;
+use crate::reconcile::{AssignmentEpochs, CurrentAssignment, MemberState};
 use crate::{AssignorName, Client, InstanceId, MemberEpoch, Pattern, Subscription, TopicPattern};
 
-const EMPTY_SINCE_TAG: u32 = 1000;
+pub(super) const EMPTY_SINCE_TAG: u32 = 1000;
 const CLASSIC_TAG: u32 = 0;
 const SESSION_TIMEOUT_TAG: u32 = 1000;
 const HEARTBEAT_PATTERN_TAG: u32 = 1001;
@@ -383,15 +384,15 @@ fn read_topic_names(value: &mut Reader<'_>) -> Result<BTreeSet<TopicName>, Decod
         .collect()
 }
 
-fn skip_tags(value: &mut Reader<'_>) -> Result<(), DecodeError> {
+pub(super) fn skip_tags(value: &mut Reader<'_>) -> Result<(), DecodeError> {
     value.tagged_fields(|_, _| Ok(()))
 }
 
-fn topic_name(text: &str) -> Result<TopicName, DecodeError> {
+pub(super) fn topic_name(text: &str) -> Result<TopicName, DecodeError> {
     TopicName::new(text).map_err(|_| DecodeError::Field("topic name"))
 }
 
-fn expect_version_zero(version: i16) -> Result<(), DecodeError> {
+pub(super) fn expect_version_zero(version: i16) -> Result<(), DecodeError> {
     if version == 0 {
         Ok(())
     } else {

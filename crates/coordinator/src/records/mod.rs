@@ -10,6 +10,7 @@ mod consumer_protocol;
 mod offset;
 mod reader;
 pub(crate) mod share;
+mod streams_group;
 pub(crate) mod transaction;
 mod writer;
 
@@ -27,7 +28,9 @@ pub(crate) use self::consumer_protocol::{
     MemberSubscription, assignment_for, decode_assignment, encode_assignment, has_user_data,
 };
 use self::reader::{DecodeError, Reader};
-use crate::consumer::{CurrentAssignment, MemberMetadata};
+pub(crate) use self::streams_group::StreamsPayload;
+use crate::consumer::MemberMetadata;
+use crate::reconcile::CurrentAssignment;
 use crate::{CommittedOffset, EncodedRecord, GroupId, MemberId, SkippedRecord};
 
 /// A set of partitions, sorted by topic id and index.
@@ -65,6 +68,8 @@ pub(crate) enum Payload {
     Target(MemberId, Option<Partitions>),
     /// A member's current assignment. Key version 8.
     Current(MemberId, Option<CurrentAssignment>),
+    /// A record of a streams group. Key versions 17 and 19 to 23.
+    Streams(StreamsPayload),
 }
 
 /// A group's epoch.
@@ -122,6 +127,7 @@ impl Record {
                 key: member_key(8, group, member),
                 value: value.as_ref().map(consumer_group::encode_current),
             },
+            Payload::Streams(payload) => payload.encode(group),
         }
     }
 
@@ -138,6 +144,7 @@ impl Record {
             6 => "the epoch of a target assignment",
             7 => "a member's target assignment",
             8 => "a member's assignment",
+            _ if streams_group::KEY_VERSIONS.contains(&version) => "a part of a streams group",
             _ => return Err(SkippedRecord::UnknownKind { version }),
         };
         Self::decode_parts(version, reader, value.map(Reader::new))
@@ -170,10 +177,11 @@ impl Record {
                 member()?,
                 decode_value(value, consumer_group::decode_target)?,
             ),
-            _ => Payload::Current(
+            8 => Payload::Current(
                 member()?,
                 decode_value(value, consumer_group::decode_current)?,
             ),
+            _ => Payload::Streams(StreamsPayload::decode(version, member, value)?),
         };
         Ok(Self { group, payload })
     }

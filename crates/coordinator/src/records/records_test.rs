@@ -6,7 +6,8 @@ use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartitio
 use uuid::Uuid;
 
 use super::{ClassicGroupValue, ClassicMemberValue, GroupEpoch, Payload, Record, SubscribedTopic};
-use crate::consumer::{CurrentAssignment, MemberMetadata, MemberState};
+use crate::consumer::MemberMetadata;
+use crate::reconcile::{CurrentAssignment, MemberState};
 use crate::test_world::{group, member, names, partition, topic};
 use crate::{
     AssignorName, Client, CommittedOffset, EncodedRecord, InstanceId, MemberEpoch, SkippedRecord,

@@ -1,4 +1,4 @@
-//! The APIs of consumer groups and their committed offsets.
+//! The APIs of consumer and streams groups, and their committed offsets.
 
 pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
@@ -13,4 +13,7 @@ pub mod list_groups;
 pub mod offset_commit;
 pub mod offset_delete;
 pub mod offset_fetch;
+pub mod streams_group_describe;
+pub mod streams_group_heartbeat;
+pub mod streams_group_topology_description_update;
 pub mod sync_group;

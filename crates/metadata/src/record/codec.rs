@@ -22,7 +22,7 @@ use super::{
     UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
-use crate::settings::is_consumer_setting;
+use crate::settings::{is_consumer_setting, is_streams_setting};
 
 /// Maximum number of characters of an unknown type name to include in an error.
 const UNKNOWN_TYPE_CHARACTERS_MAX: usize = 64;
@@ -259,6 +259,12 @@ impl MetadataRecord {
                     && is_consumer_setting(&config.name) =>
             {
                 return MetadataVersion::V9;
+            }
+            Self::Config(config)
+                if config.resource_type == ConfigResourceType::Group
+                    && is_streams_setting(&config.name) =>
+            {
+                return MetadataVersion::V11;
             }
             _ => {}
         }

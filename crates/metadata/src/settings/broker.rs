@@ -156,6 +156,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "group.min.session.timeout.ms",
     "group.share.max.share.sessions",
     "group.share.max.size",
+    "group.streams.max.size",
     "http.allowed.hosts",
     "http.allowed.origins",
     "initial.broker.registration.timeout.ms",

@@ -1,11 +1,12 @@
 //! [`GROUP_SETTINGS`]: the settings of a group, and [`ShareGroupSettings`], their parsed values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use trimaran_types::TopicName;
 
-use super::{AllowedValues, InvalidValue, ShareOffsetReset};
+use super::streams_group as streams;
+use super::{AllowedValues, InvalidValue, ShareOffsetReset, StreamsGroupSettings};
 use crate::image::MetadataImage;
 
 /// The maximum length of a group id.
@@ -45,6 +46,8 @@ enum GroupValues {
     OffsetReset,
     /// The name of a topic that is not internal, or the empty string.
     Topic,
+    /// A possibly empty list of distinct client tags.
+    Tags,
 }
 
 const fn define(name: &'static str, values: GroupValues, default: &'static str) -> GroupSetting {
@@ -59,6 +62,10 @@ const fn int(low: i64, high: i64) -> GroupValues {
     GroupValues::General(AllowedValues::Integer { low, high })
 }
 
+/// The maximum length of a list of client tags.
+const TAGS_BYTES_MAX: usize = 1024;
+
+const STREAMS_ASSIGNORS: GroupValues = GroupValues::General(AllowedValues::OneOf(&["sticky"]));
 const BOOLEAN: GroupValues = GroupValues::General(AllowedValues::Boolean);
 const ISOLATION_LEVELS: GroupValues = GroupValues::General(AllowedValues::OneOf(&[
     "read_uncommitted",
@@ -82,6 +89,17 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
     define(RETRY_BACKOFF_MAX, int(0, 86_400_000), "900000"),
     define(RETRY_BACKOFF, int(0, 86_400_000), "0"),
     define(SESSION_TIMEOUT, int(2_000, 3_600_000), "45000"),
+    define(streams::RECOVERY_LAG, int(0, i64::MAX), "10000"),
+    define(streams::ASSIGNMENT_INTERVAL, int(0, 600_000), "1000"),
+    define(streams::ASSIGNOR, STREAMS_ASSIGNORS, "sticky"),
+    define(streams::ASSIGNOR_OFFLOAD, BOOLEAN, "true"),
+    define(streams::HEARTBEAT_INTERVAL, int(100, 600_000), "5000"),
+    define(streams::INITIAL_DELAY, int(0, 3_600_000), "3000"),
+    define(streams::STANDBY_REPLICAS, int(0, 10), "0"),
+    define(streams::WARMUP_REPLICAS, int(0, 1_000), "2"),
+    define(streams::RACK_AWARE_TAGS, GroupValues::Tags, ""),
+    define(streams::SESSION_TIMEOUT, int(500, 3_600_000), "45000"),
+    define(streams::TASK_OFFSET_INTERVAL, int(100, 86_400_000), "60000"),
 ];
 
 /// Returns the group setting of this name.
@@ -89,9 +107,16 @@ pub fn group_setting(name: &str) -> Option<&'static GroupSetting> {
     GROUP_SETTINGS.iter().find(|setting| setting.name == name)
 }
 
-/// Returns whether the group setting `name` applies to consumer groups instead of share groups.
+/// Returns whether the group setting `name` applies to consumer groups instead of share or streams groups.
 pub fn is_consumer_setting(name: &str) -> bool {
     name.starts_with("consumer.")
+}
+
+/// Returns whether a broker's file can set the default of the group setting `name`, with the prefix `group.`.
+pub fn has_broker_default(name: &str) -> bool {
+    is_consumer_setting(name)
+        || ShareGroupSettings::BROKER_DEFAULTS.contains(&name)
+        || StreamsGroupSettings::BROKER_DEFAULTS.contains(&name)
 }
 
 /// The timing of the members that use the consumer protocol.
@@ -154,6 +179,10 @@ impl GroupSetting {
                 text.is_empty() || (TopicName::new(text).is_ok() && !text.starts_with("__")),
                 "a topic name that does not start with '__', or an empty value",
             ),
+            GroupValues::Tags => (
+                is_tag_list(text),
+                "a comma-separated list of distinct client tags, with at most 1024 bytes",
+            ),
         };
         if is_valid {
             return Ok(text.to_owned());
@@ -165,9 +194,16 @@ impl GroupSetting {
     pub(super) const fn allowed_values(&self) -> Option<AllowedValues> {
         match self.values {
             GroupValues::General(values) => Some(values),
+            GroupValues::Tags => Some(AllowedValues::ListOf(&[])),
             GroupValues::OffsetReset | GroupValues::Topic => None,
         }
     }
+}
+
+fn is_tag_list(text: &str) -> bool {
+    let mut seen = BTreeSet::new();
+    let mut tags = streams::tags(text);
+    text.len() <= TAGS_BYTES_MAX && tags.all(|tag| !tag.is_empty() && seen.insert(tag))
 }
 
 /// The effective settings of a share group.
@@ -283,7 +319,7 @@ impl ShareGroupSettings {
 }
 
 /// Leaves `field` unchanged if `value` is invalid, which the controller's validation prevents.
-fn parse_into<T: FromStr>(field: &mut T, value: &str) {
+pub(super) fn parse_into<T: FromStr>(field: &mut T, value: &str) {
     if let Ok(parsed) = value.parse() {
         *field = parsed;
     }

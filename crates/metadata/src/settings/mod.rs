@@ -14,6 +14,7 @@ mod remote;
 mod removed;
 mod replication_factor;
 mod schema_validation;
+mod streams_group;
 mod topic;
 mod value_type;
 mod values;
@@ -26,7 +27,7 @@ pub use broker::{
 };
 pub use group::{
     ConsumerTiming, DEAD_LETTER_TOPIC, GROUP_ID_BYTES_MAX, GROUP_SETTINGS, GroupSetting,
-    ShareGroupSettings, group_setting, is_consumer_setting, validate_group_id,
+    ShareGroupSettings, group_setting, has_broker_default, is_consumer_setting, validate_group_id,
 };
 pub use maintenance::{
     DELETION_PROTECTION, HEALING_MODE, HealingMode, MAINTENANCE_SETTINGS, MaintenanceSettings,
@@ -41,6 +42,7 @@ pub use replication_factor::{
     can_take_replicas, default_replication_factor, limited_replication_factor,
 };
 pub use schema_validation::{FieldValidation, SchemaValidation, SubjectNameStrategy};
+pub use streams_group::{StreamsGroupSettings, is_streams_setting};
 pub use topic::{
     SettingClass, TOPIC_SETTINGS, TopicSetting, topic_setting, topic_setting_by_cluster_name,
 };
@@ -65,6 +67,6 @@ fn general_name(name: &str) -> &str {
     }
     let of_group = name.strip_prefix("group.");
     of_group
-        .filter(|it| ShareGroupSettings::BROKER_DEFAULTS.contains(it))
+        .filter(|setting| has_broker_default(setting) && !is_consumer_setting(setting))
         .unwrap_or(name)
 }

@@ -32,6 +32,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
     (ValueType::Int, &[
         "broker.heartbeat.interval.ms", "broker.id", "broker.session.timeout.ms",
         "consumer.instance.timeout.ms", "fetch.max.bytes", "group.share.max.share.sessions", "group.share.max.size",
+        "group.streams.max.size",
         "controlled.shutdown.timeout.ms", "group.consumer.heartbeat.interval.ms",
         "group.consumer.session.timeout.ms", "group.initial.rebalance.delay.ms",
         "group.max.session.timeout.ms", "group.max.size", "group.min.session.timeout.ms",

@@ -5,8 +5,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use anyhow::{Result, ensure};
-use kafka_protocol::messages::ApiKey;
 use reqwest::Method;
+use trimaran_kafka_wire::ApiKey;
 use trimaran_security::acl::ResourceType;
 use trimaran_tests::client::{KafkaConnection, Login};
 use trimaran_tests::cluster::{Cluster, NodeName};
@@ -125,7 +125,7 @@ impl fmt::Display for Row {
         match &self.request {
             Request::Http(http) => write!(formatter, "{} {}", http.method, http.target),
             Request::Kafka(kafka) => {
-                let key = ApiKey::try_from(kafka.key).map_err(|()| fmt::Error)?;
+                let key = ApiKey::from_code(kafka.key).ok_or(fmt::Error)?;
                 write!(formatter, "{key:?} {:?}", kafka.versions)
             }
         }

@@ -66,6 +66,8 @@ pub(super) enum Fixture {
     Lease,
     /// The group is a queue with a Kafka member, which has subscribed to the topic.
     ShareMember,
+    /// The group is a streams group whose topology reads the topic.
+    StreamsMember,
     /// The topic is the group's dead-letter topic.
     DeadLetterTopic,
     /// The transactional id has a producer id.
@@ -551,6 +553,7 @@ impl Setup<'_> {
                 });
                 call(admin, 1, request).await.map(drop)
             }
+            Fixture::StreamsMember => super::streams_groups::join(admin, resources).await,
             Fixture::ShareMember => {
                 let settings = json!({ "share.session.timeout.ms": LONG_MS });
                 self.configure_queue(resources, settings).await?;

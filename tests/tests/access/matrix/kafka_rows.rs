@@ -17,6 +17,7 @@ use super::fixtures::Fixture::{
 };
 use super::row::Consequence::DenialWith;
 use super::row::{KafkaRequest, Request, Row};
+use super::streams_groups;
 use crate::access::message::{message, text};
 
 const TIMEOUT_MS: i32 = 15_000;
@@ -29,6 +30,7 @@ pub(super) fn rows() -> Vec<Row> {
         settings(),
         cluster(),
         groups(),
+        streams_groups::rows(),
         share_groups(),
         transactions(),
         security(),

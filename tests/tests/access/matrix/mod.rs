@@ -13,6 +13,7 @@ mod http_rows;
 mod kafka_rows;
 mod row;
 mod state;
+mod streams_groups;
 
 use std::cell::{Cell, RefCell};
 

@@ -24,6 +24,8 @@ pub enum GroupStateV3 {
     PreparingRebalance,
     /// The leader of a classic group is computing the assignment.
     CompletingRebalance,
+    /// A topic of a streams group is missing or has the wrong number of partitions.
+    NotReady,
     /// The group has been deleted.
     Dead,
 }
@@ -36,6 +38,8 @@ pub enum GroupTypeV3 {
     Consumer,
     /// A member computes the assignment, or the group has never had members.
     Classic,
+    /// The coordinator assigns the tasks of a Kafka Streams application (KIP-1071).
+    Streams,
 }
 
 /// The group summary that coordinators exchange to list all groups.

@@ -195,9 +195,7 @@ fn timestamp_difference(_key: &str, value: &str) -> Treatment {
 fn rebalance_protocols(_key: &str, value: &str) -> Treatment {
     let has = |name: &str| value.split(',').any(|it| is_same_value(name, it));
     if has("classic") && has("consumer") {
-        Treatment::Skip(
-            "the classic, consumer and share protocols are always enabled, and no others",
-        )
+        Treatment::Skip("the classic, consumer, share and streams protocols are always enabled")
     } else {
         let advice = "the classic and consumer protocols cannot be disabled; remove this key";
         Treatment::Reject(advice.to_owned())
@@ -241,7 +239,7 @@ fn socket_buffer(key: &str, value: &str) -> Treatment {
 }
 
 /// A value beyond Trimaran's bounds must not keep the node from starting.
-fn share_default(key: &str, value: &str) -> Treatment {
+fn group_default(key: &str, value: &str) -> Treatment {
     match key
         .strip_prefix("group.")
         .and_then(group_setting)
@@ -249,6 +247,15 @@ fn share_default(key: &str, value: &str) -> Treatment {
     {
         Some(Ok(_)) => Treatment::Broker,
         _ => Treatment::Report("the value is outside the bounds of the group's setting"),
+    }
+}
+
+/// Kafka's default is no limit, for which the broker has its own.
+fn streams_group_size(_key: &str, value: &str) -> Treatment {
+    match value.trim().parse() {
+        Ok(1..=10_000) => Treatment::Broker,
+        Ok(i32::MAX) => Treatment::Skip("a streams group can have 10000 members"),
+        _ => Treatment::Report("the value is not from 1 to 10000, so the limit is 10000"),
     }
 }
 

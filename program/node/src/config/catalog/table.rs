@@ -196,7 +196,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms
         group.consumer.max.session.timeout.ms group.consumer.min.assignment.interval.ms
         group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms"),
-    (Convert(super::share_default),
+    (Convert(super::group_default),
         "group.share.delivery.count.limit group.share.heartbeat.interval.ms
         group.share.partition.max.record.locks group.share.record.lock.duration.ms
         group.share.session.timeout.ms"),
@@ -226,18 +226,22 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Convert(super::bounded_limit), "fetch.max.bytes group.share.max.share.sessions group.share.max.size"),
     (ReportUnless("2000", "Trimaran has its own fixed limit"), "max.request.partition.size.limit"),
     (ReportUnless("true", "share groups are always available"), "group.share.enable"),
-    (Skip("the streams group protocol is not supported; Kafka Streams uses the classic protocol"),
+    (Convert(super::group_default),
         "group.streams.acceptable.recovery.lag group.streams.assignment.interval.ms
-        group.streams.assignor.offload.enable group.streams.assignors
         group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms
-        group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms
-        group.streams.max.session.timeout.ms group.streams.max.size
-        group.streams.max.standby.replicas group.streams.max.warmup.replicas
-        group.streams.min.assignment.interval.ms group.streams.min.heartbeat.interval.ms
-        group.streams.min.session.timeout.ms group.streams.min.task.offset.interval.ms
-        group.streams.num.standby.replicas group.streams.num.warmup.replicas
-        group.streams.rack.aware.assignment.tags group.streams.session.timeout.ms
-        group.streams.task.offset.interval.ms group.streams.topology.description.plugin.class"),
+        group.streams.num.standby.replicas group.streams.rack.aware.assignment.tags
+        group.streams.session.timeout.ms group.streams.task.offset.interval.ms"),
+    (Convert(super::streams_group_size), "group.streams.max.size"),
+    (Report("the settings of streams groups have Trimaran's fixed bounds"),
+        "group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms
+        group.streams.max.session.timeout.ms group.streams.max.standby.replicas
+        group.streams.max.warmup.replicas group.streams.min.assignment.interval.ms
+        group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms
+        group.streams.min.task.offset.interval.ms"),
+    (Skip("it tunes Kafka's implementation of streams groups"),
+        "group.streams.assignor.offload.enable group.streams.num.warmup.replicas"),
+    (Report("Trimaran cannot load Java plug-ins; streams groups use the sticky assignor"),
+        "group.streams.assignors group.streams.topology.description.plugin.class"),
     (Skip("tiered storage needs no plug-in or tuning, only remote.log.storage.url"),
         "confluent.tier. follower.fetch.last.tiered.offset.enable remote.fetch.max.wait.ms
         remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
