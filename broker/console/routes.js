@@ -6,6 +6,7 @@ import { AclsPage } from "./pages/acls.js";
 import { ActivityPage } from "./pages/activity.js";
 import { BackupPage } from "./pages/backup.js";
 import { BrokerPage, BrokersPage } from "./pages/brokers.js";
+import { ClientPage, ClientsPage } from "./pages/clients.js";
 import { GroupPage } from "./pages/group.js";
 import { GroupsPage } from "./pages/groups.js";
 import { MetadataLogPage } from "./pages/metadata-log.js";
@@ -32,6 +33,8 @@ import { Empty, Page } from "./ui/layout.js";
 const ROUTES = [
   ["", OverviewPage],
   ["activity", ActivityPage],
+  ["clients", ClientsPage],
+  ["clients/*", ClientPage],
   ["topics", TopicsPage],
   ["topics/*", TopicPage, "partitions"],
   ["topics/*/records", TopicPage, "records"],

@@ -158,7 +158,7 @@ pub(crate) enum Command {
     Quota(QuotaArguments),
     /// Show the principal that this command logs in as.
     Whoami,
-    /// List the connected clients, and whether they use TLS.
+    /// List the connected clients, with their own latency and errors.
     Clients(ClientsArguments),
     /// Create a CA, and TLS certificates for nodes and clients.
     Certs(CertsArguments),

@@ -157,6 +157,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "kafka-import",
         internal: &[
+            "telemetry",
             "types",
             "runtime",
             "records",
@@ -196,6 +197,11 @@ const RULES: &[Rule] = &[
         name: "diagnosis",
         internal: &["types", "metadata", "api"],
         external: ExternalCrates::Only(&["serde", "schemars", "thiserror"]),
+    },
+    Rule {
+        name: "telemetry",
+        internal: &["types", "api"],
+        external: ExternalCrates::Only(&["crc32c", "prost", "regex", "thiserror"]),
     },
     Rule {
         name: "rest-body",
@@ -302,6 +308,7 @@ const RULES: &[Rule] = &[
             "metadata",
             "raft-store",
             "diagnosis",
+            "telemetry",
             "kafka-wire",
             "kafka-admin",
             "api",
@@ -361,6 +368,7 @@ const RULES: &[Rule] = &[
             "kafka-admin",
             "api",
             "diagnosis",
+            "telemetry",
             "rest-body",
             "schemas",
             "config",

@@ -24,6 +24,7 @@ const NAVIGATION = [
     [
       ["Overview", "", "overview"],
       ["Activity", "activity", "gauge"],
+      ["Clients", "clients", "user"],
       ["Topics", "topics", "topics"],
       ["Consumer groups", "groups", "groups"],
       ["Queues", "queues", "queue"],

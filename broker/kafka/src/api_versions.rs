@@ -1,6 +1,7 @@
 //! `ApiVersions` (18): lists the API keys and versions that this broker supports. Clients send it
 //! first.
 
+use trimaran_broker_ops::security::telemetry::ClientSoftware;
 use trimaran_kafka_admin::api_versions::{check_request, unsupported_version_frame};
 use trimaran_kafka_admin::features::advertised_features;
 use trimaran_kafka_wire::ApiKey;
@@ -25,7 +26,13 @@ pub(super) async fn handle(
     let apis = APIS
         .iter()
         .filter(|api| is_mirror || api.key != ApiKey::DescribeSource);
-    match validate(context, &request) {
+    let validated = validate(context, &request);
+    let body = &request.body;
+    if validated.is_ok() && !body.client_software_name.is_empty() {
+        *context.software.lock() =
+            ClientSoftware::new(&body.client_software_name, &body.client_software_version);
+    }
+    match validated {
         Ok(()) => ApiVersionsResponse {
             api_keys: apis.copied().map(advertised_versions).collect(),
             ..advertised_features(level, epoch)

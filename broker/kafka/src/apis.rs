@@ -13,8 +13,8 @@ use trimaran_kafka_wire::{ApiKey, ApiRequest};
 use super::request::{EncodedRequest, Request};
 use super::response::{HandlerOutput, Response};
 use super::{
-    Context, NoResponse, api_versions, cluster, groups, records, sasl, security, settings, topics,
-    transactions,
+    Context, NoResponse, api_versions, cluster, groups, records, sasl, security, settings,
+    telemetry, topics, transactions,
 };
 
 /// A function that decodes a request, calls its API's handler and encodes the result.
@@ -92,6 +92,7 @@ pub(super) static APIS: LazyLock<Vec<&'static Api>> = LazyLock::new(|| {
         records::APIS,
         topics::APIS,
         settings::APIS,
+        telemetry::APIS,
         cluster::APIS,
         groups::APIS,
         transactions::APIS,

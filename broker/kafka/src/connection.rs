@@ -72,6 +72,7 @@ async fn handle_connection(
         address: stream.address(),
         ops,
         app,
+        software: Mutex::default(),
         fetch_session: Mutex::default(),
         batch_pipeline: BatchPipeline::default(),
         share_connection: ShareConnection::default(),

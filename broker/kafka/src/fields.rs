@@ -54,6 +54,7 @@ pub(super) const fn source_id(source: ConfigSource) -> i8 {
         ConfigSource::DynamicDefaultBrokerConfig => 3,
         ConfigSource::StaticBrokerConfig => 4,
         ConfigSource::DefaultConfig => 5,
+        ConfigSource::DynamicClientMetricsConfig => 7,
         ConfigSource::DynamicGroupConfig => 8,
     }
 }

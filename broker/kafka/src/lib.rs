@@ -31,6 +31,7 @@ mod records;
 mod sasl;
 mod security;
 mod settings;
+mod telemetry;
 mod topics;
 mod transactions;
 
@@ -49,5 +50,7 @@ use response::{NoResponse, WithRecords};
 mod api_versions_test;
 #[cfg(test)]
 mod login_test;
+#[cfg(test)]
+mod telemetry_test;
 #[cfg(test)]
 mod test_client;

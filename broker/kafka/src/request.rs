@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use trimaran_broker_ops::queues::ShareConnection;
 use trimaran_broker_ops::records::produce::BatchPipeline;
 use trimaran_broker_ops::security::ListenerSecurity;
+use trimaran_broker_ops::security::telemetry::ClientSoftware;
 use trimaran_broker_ops::{App, AppendOrder, ByteShare, ClientListener, Ops, RequestContext};
 use trimaran_kafka_wire::{ApiRequest, DecodeError, Reader, RequestHeader};
 use trimaran_security::Principal;
@@ -31,6 +32,8 @@ pub(super) struct Context {
     pub(super) listener: Arc<ListenerSecurity>,
     /// The client's identity. It is anonymous until the login is complete.
     pub(super) principal: Principal,
+    /// The library that the client named in `ApiVersions`.
+    pub(super) software: Mutex<ClientSoftware>,
     /// The client's end of the connection. Long polls end when the client disconnects.
     pub(super) peer: Peer,
     /// The client's address.

@@ -37,6 +37,31 @@ pub struct RequestsConfig {
     /// `fetch.zero.copy.enable`: whether verified records are sent to plaintext Kafka consumers with
     /// `sendfile`; default false.
     pub zero_copy: bool,
+    /// The settings of the metrics that clients push.
+    pub telemetry: TelemetryConfig,
+}
+
+/// The settings of client telemetry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TelemetryConfig {
+    /// `telemetry.default.interval.ms`: the interval of the built-in subscription, or `None` for none.
+    pub default_interval_ms: Option<u32>,
+    /// `telemetry.max.bytes`: the limit on a push, before and after decompression.
+    pub push_bytes_max: usize,
+    /// The memory for the series of all clients.
+    pub series_bytes_max: usize,
+}
+
+impl TelemetryConfig {
+    /// The defaults on a machine with enough memory.
+    pub const DEFAULT: Self = Self {
+        default_interval_ms: Some(30_000),
+        push_bytes_max: 1024 * 1024,
+        series_bytes_max: 64 * 1024 * 1024,
+    };
+    /// The highest effective value of `telemetry.max.bytes`. The decoded form of such a push fits into
+    /// the memory of one codec job.
+    pub const PUSH_BYTES_MAX: usize = 4 * 1024 * 1024;
 }
 
 impl RequestsConfig {

@@ -52,7 +52,7 @@ pub mod transactions;
 pub mod undelete;
 
 pub use app::App;
-pub use config::{ReplicaSelector, RequestsConfig, TopicDefaults};
+pub use config::{ReplicaSelector, RequestsConfig, TelemetryConfig, TopicDefaults};
 pub use context::{ClientListener, ForwardedContext, RequestContext, TokenScope};
 pub use error::{OpError, OpResult, Reason};
 pub use memory::MemoryBudgets;

@@ -32,6 +32,7 @@ use crate::mirrors::MirrorOps;
 use crate::queues::{QueueOps, ShareSessions};
 use crate::records::RecordOps;
 use crate::schemas::{RegistryState, SchemaOps};
+use crate::security::telemetry::ClientTelemetry;
 use crate::security::{Authorizer, Security, SecurityOps};
 use crate::settings::SettingsOps;
 use crate::status::StatusOps;
@@ -160,6 +161,7 @@ impl Ops {
             request_timeout: requests.timeout,
             throttles: Arc::default(),
             clients: Arc::default(),
+            telemetry: Arc::new(ClientTelemetry::new(requests.telemetry)),
         });
         let topics = Arc::new(TopicOps {
             metadata: Arc::clone(&metadata),

@@ -63,6 +63,7 @@ const SOURCES: &[(&str, &str)] = embed![
     "pages/acls.js",
     "pages/backup.js",
     "pages/brokers.js",
+    "pages/clients.js",
     "pages/group.js",
     "pages/groups.js",
     "pages/login.js",

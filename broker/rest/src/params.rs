@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use trimaran_api::ApiError;
 use trimaran_api::headers::{IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED};
 use trimaran_broker_ops::Ops;
-use trimaran_types::{KafkaError, PartitionIndex, TopicName};
+use trimaran_types::{ClientInstanceId, KafkaError, PartitionIndex, TopicName};
 
 use super::HttpError;
 
@@ -195,6 +195,12 @@ impl QueryArgs {
                 "invalid value for '{name}': expected true or false"
             ))),
         }
+    }
+
+    /// Returns the id in the parameter `instance`, if there is one.
+    pub(super) fn client_instance(&self) -> Result<Option<ClientInstanceId>, ApiError> {
+        let id = self.text("instance").map(str::parse).transpose();
+        id.map_err(|error| bad_request(format!("'instance' is not a client instance id: {error}")))
     }
 
     /// Parses how long a read may wait for records, in milliseconds.

@@ -188,6 +188,7 @@ const fn source_label(source_label: ConfigSource) -> &'static str {
     match source_label {
         ConfigSource::DynamicTopicConfig => "on the topic",
         ConfigSource::DynamicGroupConfig => "on the group",
+        ConfigSource::DynamicClientMetricsConfig => "on the subscription",
         ConfigSource::DynamicBrokerConfig => "for this broker",
         ConfigSource::DynamicDefaultBrokerConfig => "for the cluster",
         ConfigSource::StaticBrokerConfig => "in its file",

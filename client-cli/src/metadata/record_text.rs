@@ -351,6 +351,9 @@ fn setting(config: &Config) -> String {
         ConfigResourceType::Broker if config.resource_name.is_empty() => "cluster".to_owned(),
         ConfigResourceType::Broker => format!("broker-{}", config.resource_name),
         ConfigResourceType::Group => format!("group {}", config.resource_name.escape_debug()),
+        ConfigResourceType::ClientMetrics => {
+            format!("client metrics {}", config.resource_name.escape_debug())
+        }
     };
     match &config.value {
         Some(value) => format!("{resource}: {}={value}", config.name),

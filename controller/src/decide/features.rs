@@ -188,6 +188,7 @@ fn downgrade_records(
             mirror.name
         )));
     }
+    check_no_subscriptions(view, to)?;
     check_no_bucket(view, to)?;
     check_no_tokens(view, to)?;
     if to < MetadataVersion::V9 && view.schemas.uses_contexts_or_options() {
@@ -286,6 +287,17 @@ fn check_no_tokens(view: &MetadataImage, to: MetadataVersion) -> Result<(), Deci
     Err(update_failed(format!(
         "metadata.version {to} cannot store scoped tokens (trimaran token list); revoke them before the downgrade"
     )))
+}
+
+/// Rejects a downgrade that would drop a client metrics subscription.
+fn check_no_subscriptions(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
+    match view.configs.subscription_names().next() {
+        Some(name) if to < MetadataVersion::V11 => Err(update_failed(format!(
+            "metadata.version {to} cannot store the client metrics subscription '{name:.64}'; delete \
+             all subscriptions before the downgrade"
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Rejects the downgrade while a group has settings.

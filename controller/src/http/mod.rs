@@ -26,6 +26,7 @@ mod router;
 mod schemas;
 mod security;
 mod status;
+mod subscriptions;
 mod support;
 mod topics;
 

@@ -20,7 +20,7 @@ use super::app::App;
 use super::codec::{HttpError, decode_body};
 use super::{
     brokers, can_stop, features, groups, identity, metadata, mirrors, partitions, quorum, raft,
-    remote, schemas, security, status, support, topics,
+    remote, schemas, security, status, subscriptions, support, topics,
 };
 use crate::config::{broker_name, controller_name};
 
@@ -63,6 +63,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
         (paths::BROKER_REMOVE, post(brokers::remove), Change),
         (paths::BROKER_CONFIGS, post(brokers::alter_configs), Change),
         (paths::GROUP_CONFIGS, post(groups::alter_configs), Change),
+        (paths::CLIENT_METRICS_CONFIGS, post(subscriptions::alter_configs), Change),
         (paths::TOPICS, post(topics::create), Change),
         (paths::TOPIC, delete(topics::delete), Change),
         (paths::UNDELETE_TOPIC, post(topics::undelete), Change),

@@ -58,6 +58,7 @@ const ROUTES: &[(&str, &str, &[&str])] = &[
     ("POST", "/v1/brokers/remove", NODES_AND_OPERATOR),
     ("POST", "/v1/broker-configs", NODES_AND_OPERATOR),
     ("POST", "/v1/group-configs", NODES_AND_OPERATOR),
+    ("POST", "/v1/client-metrics-configs", NODES_AND_OPERATOR),
     ("POST", "/v1/topics", NODES_AND_OPERATOR),
     ("DELETE", "/v1/topics/a", NODES_AND_OPERATOR),
     ("POST", "/v1/topics/a/configs", NODES_AND_OPERATOR),

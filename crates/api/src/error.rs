@@ -143,7 +143,8 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         | E::GroupAuthorizationFailed
         | E::TopicAuthorizationFailed
         | E::ClusterAuthorizationFailed => 40301,
-        E::MessageTooLarge | E::RecordListTooLarge => 413,
+        E::MessageTooLarge | E::RecordListTooLarge | E::TelemetryTooLarge => 413,
+        E::UnknownSubscriptionId => 409,
         E::UnsupportedCompressionType => 415,
         #[rustfmt::skip]
         E::OffsetOutOfRange | E::InvalidTopicException | E::InvalidRequiredAcks

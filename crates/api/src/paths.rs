@@ -48,6 +48,8 @@ pub const REBALANCE: &str = "/v1/rebalance";
 pub const BROKER_CONFIGS: &str = "/v1/broker-configs";
 /// `POST` changes the settings of a group. Only controllers serve it.
 pub const GROUP_CONFIGS: &str = "/v1/group-configs";
+/// `POST` changes a client metrics subscription. Only controllers serve it.
+pub const CLIENT_METRICS_CONFIGS: &str = "/v1/client-metrics-configs";
 /// `POST` changes ACLs, users and quotas atomically. Only controllers serve it.
 pub const SECURITY: &str = "/v1/security";
 /// `POST` changes the schema registry. Only controllers serve it, and only to brokers.

@@ -8,11 +8,14 @@ use trimaran_metadata::settings::{
     CORDONED, InvalidValue, REMOTE_STORAGE_ENABLE, SettingScope, broker_setting, group_setting,
     removed_setting, topic_setting, topic_setting_by_cluster_name,
 };
+use trimaran_telemetry::settings as subscription;
 use trimaran_types::BrokerId;
 
 use crate::error::{ImportError, Result};
 use crate::internal_topics::SHARE_STATE_TOPIC;
-use crate::kraft::{BROKER_RESOURCE, GROUP_RESOURCE, KafkaMetadata, TOPIC_RESOURCE};
+use crate::kraft::{
+    BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, KafkaMetadata, TOPIC_RESOURCE,
+};
 use crate::report::ImportReport;
 use crate::source::Volume;
 
@@ -55,6 +58,7 @@ pub(crate) fn convert(
             TOPIC_RESOURCE if topics.contains(resource.as_str()) => of_topic(resource, name, value),
             BROKER_RESOURCE if resource.is_empty() => of_broker(None, name, value),
             BROKER_RESOURCE if *resource == kafka_node => of_broker(Some(node_id), name, value),
+            CLIENT_METRICS_RESOURCE => continue,
             GROUP_RESOURCE if !resource.is_empty() => group_setting(name).map(|it| {
                 (
                     ConfigResourceType::Group,
@@ -88,8 +92,37 @@ pub(crate) fn convert(
                 .push(format!("{setting}: Trimaran has no such dynamic setting")),
         }
     }
+    records.extend(subscriptions(metadata, &mut report.skipped));
     report.settings = records.len();
     Ok(records)
+}
+
+/// Converts the client metrics subscriptions. One with an invalid setting is skipped entirely, because
+/// it would match every client without its patterns.
+fn subscriptions(metadata: &KafkaMetadata, skipped: &mut Vec<String>) -> Vec<MetadataRecord> {
+    let mut configs = Vec::new();
+    let mut invalid = BTreeSet::new();
+    for ((kind, resource, name), value) in &metadata.configs {
+        if *kind != CLIENT_METRICS_RESOURCE {
+            continue;
+        }
+        let validated = subscription::validate_name(resource);
+        match validated.and_then(|()| subscription::normalise(name, value)) {
+            Ok(value) => configs.push(Config {
+                resource_type: ConfigResourceType::ClientMetrics,
+                resource_name: resource.clone(),
+                name: name.clone(),
+                value: Some(value),
+            }),
+            Err(error) => {
+                invalid.insert(resource);
+                let resource = describe(*kind, resource);
+                skipped.push(format!("{resource}: {error}"));
+            }
+        }
+    }
+    configs.retain(|config| !invalid.contains(&config.resource_name));
+    configs.into_iter().map(MetadataRecord::from).collect()
 }
 
 fn tiered_topic(metadata: &KafkaMetadata) -> Option<&str> {
@@ -134,6 +167,25 @@ fn describe(kind: i8, name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn subscription_with_an_unsupported_pattern_is_skipped_entirely() {
+        let mut metadata = KafkaMetadata::default();
+        for (resource, name, value) in [
+            ("kept", "metrics", "*"),
+            ("skipped", "metrics", "*"),
+            ("skipped", "match", "client_id=(?!test).*"),
+        ] {
+            let key = (CLIENT_METRICS_RESOURCE, resource.into(), name.into());
+            metadata.configs.insert(key, value.to_owned());
+        }
+        let mut skipped = Vec::new();
+        let records = subscriptions(&metadata, &mut skipped);
+        assert!(
+            matches!(&records[..], [MetadataRecord::Config(config)] if config.resource_name == "kept")
+        );
+        assert_eq!(skipped.len(), 1);
+    }
 
     #[test]
     fn topic_with_tiered_storage_is_found_in_any_spelling() {

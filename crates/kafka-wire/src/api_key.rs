@@ -268,6 +268,10 @@ apis! {
         groups::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
     ConsumerGroupDescribe = 69 [versions 0..=1] [flexible 0..]
         groups::consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
+    GetTelemetrySubscriptions = 71 [versions 0..=0] [flexible 0..]
+        telemetry::get_telemetry_subscriptions::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
+    PushTelemetry = 72 [versions 0..=0] [flexible 0..]
+        telemetry::push_telemetry::{PushTelemetryRequest, PushTelemetryResponse};
     ListConfigResources = 74 [versions 0..=1] [flexible 0..]
         settings::list_config_resources::{ListConfigResourcesRequest, ListConfigResourcesResponse};
     DescribeTopicPartitions = 75 [versions 0..=0] [flexible 0..]

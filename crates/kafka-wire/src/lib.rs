@@ -26,6 +26,7 @@ pub mod records;
 pub mod security;
 pub mod settings;
 pub mod share;
+pub mod telemetry;
 pub mod topics;
 pub mod transactions;
 

@@ -131,6 +131,15 @@ limits! {
         "/metrics omits some series",
         "delete unused groups, queues and topics, or add brokers; `trimaran group lag` and `trimaran queue \
          describe` show every partition";
+    ClientInstances("client-instances", Isolated):
+        "the metrics of some clients are forgotten early",
+        "make applications reuse their producers and consumers, or add brokers";
+    ClientMetrics("client-metrics", Isolated):
+        "metrics that a client pushes are rejected or omitted",
+        "subscribe to fewer client metrics; if a push is too large, raise telemetry.max.bytes";
+    MetricsSubscriptions("metrics-subscriptions", Isolated):
+        "new client metrics subscriptions are rejected",
+        "delete the subscriptions that are no longer used";
     TopicSize("topic-size", Isolated):
         "topics with too many partitions or replicas are rejected",
         "request fewer partitions or replicas, or use several topics";

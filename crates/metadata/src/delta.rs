@@ -32,6 +32,8 @@ pub struct ImageDelta {
     pub broker_configs: BTreeSet<BrokerId>,
     /// Groups whose settings differ.
     pub group_configs: BTreeSet<String>,
+    /// Whether the client metrics subscriptions differ.
+    pub client_metrics: bool,
     /// Whether the cluster-wide settings differ.
     pub cluster_config: bool,
     /// Whether a feature level differs.
@@ -131,6 +133,7 @@ impl ImageDelta {
         delta.broker_configs = brokers.map(|item| into_key_old_new(item).0).collect();
         let groups = old.configs.groups_map().diff(new.configs.groups_map());
         delta.group_configs = groups.map(|item| into_key_old_new(item).0).collect();
+        delta.client_metrics = !old.configs.has_same_subscriptions(&new.configs);
         delta
     }
 

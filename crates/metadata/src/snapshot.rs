@@ -227,7 +227,7 @@ pub fn record_class(record: &MetadataRecord) -> RecordClass {
         R::Config(config) => match config.resource_type {
             ConfigResourceType::Topic => RecordClass::OfTopic,
             ConfigResourceType::Broker if !config.resource_name.is_empty() => RecordClass::Local,
-            ConfigResourceType::Broker => RecordClass::BackedUp,
+            ConfigResourceType::Broker | ConfigResourceType::ClientMetrics => RecordClass::BackedUp,
             ConfigResourceType::Group => RecordClass::Mirrored,
         },
         R::ReservedSchemaIds(_) => RecordClass::BackedUp,
@@ -367,6 +367,10 @@ fn append_config_records(image: &MetadataImage, records: &mut Vec<MetadataRecord
         .groups_map()
         .iter()
         .map(|(id, values)| (id.clone(), values));
+    let subscriptions = configs
+        .subscriptions_map()
+        .iter()
+        .map(|(name, values)| (ConfigResourceType::ClientMetrics, (name.clone(), values)));
     let resources = topics
         .map(|resource| (ConfigResourceType::Topic, resource))
         .chain(
@@ -374,7 +378,8 @@ fn append_config_records(image: &MetadataImage, records: &mut Vec<MetadataRecord
                 .chain(cluster)
                 .map(|resource| (ConfigResourceType::Broker, resource)),
         )
-        .chain(groups.map(|resource| (ConfigResourceType::Group, resource)));
+        .chain(groups.map(|resource| (ConfigResourceType::Group, resource)))
+        .chain(subscriptions);
     for (resource_type, (resource_name, values)) in resources {
         records.extend(values.iter().map(|(key, value)| {
             MetadataRecord::from(Config {

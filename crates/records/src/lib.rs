@@ -15,7 +15,7 @@ mod validation;
 
 pub use compression::{
     Codec, CompressError, DecompressError, DecompressLimits, PlainRecords, TopicCompression,
-    UnknownCompressionType, compress, decompress, decompression_effort,
+    UnknownCompressionType, compress, decompress, decompress_bytes, decompression_effort,
 };
 pub use partitioner::{murmur2, partition_for_key};
 pub use record_batch::{

@@ -234,6 +234,10 @@ kafka_errors! {
     MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE", false;
     /// The cluster does not describe endpoints of this type.
     UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE", false;
+    /// A client pushed metrics for a subscription that has changed.
+    UnknownSubscriptionId = 117, "UNKNOWN_SUBSCRIPTION_ID", false;
+    /// A client pushed more metrics than the broker accepts.
+    TelemetryTooLarge = 118, "TELEMETRY_TOO_LARGE", false;
     /// The broker registration is invalid.
     InvalidRegistration = 119, "INVALID_REGISTRATION", false;
     /// The transaction cannot continue, so its producer must abort it.

@@ -30,4 +30,6 @@ pub use probation::Probation;
 pub use time::MonotonicTime;
 pub use topic_name::{InvalidTopicName, TopicName};
 pub use topic_partition::{TopicIdPartition, TopicPartition};
-pub use uuid_id::{ClusterId, DirectoryId, IncarnationId, InvalidUuidText, TopicId};
+pub use uuid_id::{
+    ClientInstanceId, ClusterId, DirectoryId, IncarnationId, InvalidUuidText, TopicId,
+};

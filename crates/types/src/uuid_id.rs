@@ -126,6 +126,9 @@ macro_rules! uuid_ids {
 }
 
 uuid_ids! {
+    /// The id of one run of a producer or consumer, which a broker assigns for telemetry (KIP-714).
+    ClientInstanceId;
+
     /// The id of a cluster, chosen once by its bootstrap quorum.
     ///
     /// Every directory and every request between nodes carries it, so that a wrong address never

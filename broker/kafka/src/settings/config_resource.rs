@@ -1,5 +1,5 @@
 //! How requests identify the resources that have settings, and `ListConfigResources` (74), which
-//! lists them. A group is listed if it has settings. Client metrics have none.
+//! lists them. A group is listed if it has settings.
 
 use trimaran_broker_ops::settings::SettingsResource;
 use trimaran_broker_ops::{OpError, Ops, Reason, RequestContext};
@@ -67,10 +67,11 @@ impl ConfigResource<'_> {
                 Err(_) => Err(self.not_found("broker", KafkaError::InvalidRequest)),
             },
             GROUP => Ok(SettingsResource::Group(self.name.to_owned())),
+            CLIENT_METRICS => Ok(SettingsResource::ClientMetrics(self.name.to_owned())),
             kind => {
                 let message = format!(
                     "resource type {kind} is not supported: settings can be set on topics (2), \
-                     brokers (4) and groups (32)"
+                     brokers (4), client metrics (16) and groups (32)"
                 );
                 Err(ResponseError::new(KafkaError::InvalidRequest, message))
             }
@@ -96,7 +97,10 @@ pub(super) async fn list(
     request: Request<ListConfigResourcesRequest>,
 ) -> ListConfigResourcesResponse {
     let mut response = ListConfigResourcesResponse::default();
-    let types = &request.body.resource_types;
+    let types = match request.version {
+        ..ALL_TYPES_FROM => &[CLIENT_METRICS],
+        _ => request.body.resource_types.as_slice(),
+    };
     let resources = match context.ops.settings.list_config_resources(&request.context) {
         Ok(resources) => resources,
         Err(denial) => {
@@ -106,7 +110,7 @@ pub(super) async fn list(
     };
     if !types.iter().all(|kind| KNOWN_TYPES.contains(kind)) {
         response.error_code = KafkaError::UnsupportedVersion.into();
-    } else if request.version >= ALL_TYPES_FROM {
+    } else {
         let resources = resources
             .into_iter()
             .map(to_listed_resource)
@@ -130,6 +134,7 @@ fn to_listed_resource(resource: SettingsResource) -> ListedResource {
         SettingsResource::Broker(id) => (BROKER, id.to_string()),
         SettingsResource::Cluster => (BROKER, String::new()),
         SettingsResource::Group(id) => (GROUP, id),
+        SettingsResource::ClientMetrics(name) => (CLIENT_METRICS, name),
     };
     ListedResource {
         resource_name,

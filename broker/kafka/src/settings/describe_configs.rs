@@ -119,6 +119,9 @@ async fn describe(
         }
         SettingsResource::Cluster => Ok(ops.settings.describe_cluster_defaults(caller)?),
         SettingsResource::Group(id) => Ok(ops.settings.describe_group_settings(caller, &id)?),
+        SettingsResource::ClientMetrics(name) => {
+            Ok(ops.settings.describe_subscription_settings(caller, &name)?)
+        }
     }
 }
 

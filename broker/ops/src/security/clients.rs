@@ -1,6 +1,6 @@
 //! The list of connected clients, which shows who still connects without TLS or without a login.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +12,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 use trimaran_api::paths;
-use trimaran_api::rest::clients::{Client, ClientList};
+use trimaran_api::rest::clients::{Client, ClientInstance, ClientList};
 use trimaran_security::Principal;
 use trimaran_security::acl::{Operation, Resource};
+use trimaran_types::ClientInstanceId;
 
 use super::SecurityOps;
 use crate::{OpResult, RequestContext};
@@ -114,6 +115,18 @@ impl Drop for ListedConnection {
     }
 }
 
+pub(super) fn truncated_client_id(client_id: &str) -> String {
+    client_id[..client_id.floor_char_boundary(CLIENT_ID_BYTES_MAX)].to_owned()
+}
+
+/// Keeps the latest report of an instance that has pushed to several brokers, and sorts by client id.
+fn merge_instances(instances: &mut Vec<ClientInstance>) {
+    instances.sort_by_key(|instance| instance.reported_ms_ago);
+    let mut seen = BTreeSet::new();
+    instances.retain(|instance| seen.insert((instance.instance_id, instance.principal.clone())));
+    instances.sort_by_cached_key(|instance| (instance.client_id.clone(), instance.instance_id));
+}
+
 impl SecurityOps {
     /// Adds the caller's connection to the list. Returns `None` for a request without a connection.
     pub fn list_connection(
@@ -126,7 +139,7 @@ impl SecurityOps {
             is_tls: context.connection.is_tls(),
             address: context.peer_address?.ip().to_canonical(),
             principal: context.principal.clone(),
-            client_id: client_id[..client_id.floor_char_boundary(CLIENT_ID_BYTES_MAX)].to_owned(),
+            client_id: truncated_client_id(client_id),
         };
         let state = &mut *self.clients.state.lock();
         if let Some(connections) = state.clients.get_mut(&key) {
@@ -140,44 +153,57 @@ impl SecurityOps {
         Some(ListedConnection { registry, key })
     }
 
-    /// Lists the clients of all brokers in service.
+    /// Lists the clients of all brokers in service, or only the `selected` instance with its series.
     ///
     /// # Errors
     /// Fails unless the caller may describe the cluster.
-    pub async fn list_clients(&self, context: &RequestContext) -> OpResult<ClientList> {
+    pub async fn list_clients(
+        &self,
+        context: &RequestContext,
+        selected: Option<ClientInstanceId>,
+    ) -> OpResult<ClientList> {
         (self.authorizer.access(context)).require(Operation::Describe, Resource::CLUSTER)?;
         let image = self.metadata.image();
         let others = image.brokers.iter();
         let others = others
             .filter(|broker| broker.is_active() && broker.broker_id != self.metadata.broker_id());
+        let path = &match selected {
+            Some(id) => format!("{}?instance={id}", paths::CLIENTS),
+            None => paths::CLIENTS.to_owned(),
+        };
         let lists = join_all(others.map(|broker| async move {
-            let list = self.peers.query::<ClientList>(broker, paths::CLIENTS).await;
+            let list = self.peers.query::<ClientList>(broker, path).await;
             list.ok_or(broker.broker_id)
         }));
-        let mut all = self.local_clients();
+        let mut all = self.local_clients(selected);
         for list in lists.await {
             match list {
                 Ok(list) => {
                     all.clients.extend(list.clients);
                     all.truncated |= list.truncated;
+                    all.instances.extend(list.instances);
+                    all.instances_truncated |= list.instances_truncated;
                 }
                 Err(broker_id) => all.unreachable_brokers.push(broker_id),
             }
         }
         all.clients.sort_by_key(|client| client.broker_id);
+        merge_instances(&mut all.instances);
         Ok(all)
     }
 
     /// Lists the clients of this broker, for another broker that has checked the permission.
-    pub fn local_clients(&self) -> ClientList {
+    pub fn local_clients(&self, selected: Option<ClientInstanceId>) -> ClientList {
+        let broker_id = self.metadata.broker_id();
+        let (instances, instances_truncated) = self.telemetry.list(broker_id, selected);
         let state = self.clients.state.lock();
         let clients = state.clients.iter().filter_map(|(key, connections)| {
             let closed_for = match connections.open {
                 0 => connections.closed_at.elapsed(),
                 _ => Duration::ZERO,
             };
-            (closed_for < RETENTION).then(|| Client {
-                broker_id: self.metadata.broker_id(),
+            (closed_for < RETENTION && selected.is_none()).then(|| Client {
+                broker_id,
                 listener: key.listener.clone(),
                 address: key.address.to_string(),
                 principal: key.principal.to_string(),
@@ -193,6 +219,8 @@ impl SecurityOps {
             truncated: state
                 .truncated_at
                 .is_some_and(|time| time.elapsed() < RETENTION),
+            instances,
+            instances_truncated,
         }
     }
 }
@@ -214,7 +242,7 @@ mod tests {
         let broker = TestBroker::serving().await;
         let ops = broker.app.ops().unwrap();
         let listed = || {
-            let clients = ops.security.local_clients().clients;
+            let clients = ops.security.local_clients(None).clients;
             Vec::from_iter(clients.iter().map(|it| (it.connections, it.closed_ms_ago)))
         };
         let connections = [connect(ops, "app"), connect(ops, "app")];
@@ -227,6 +255,27 @@ mod tests {
         assert_eq!(listed(), []);
     }
 
+    #[test]
+    fn instance_that_moved_to_another_broker_is_listed_with_its_latest_report() {
+        let report = |broker, principal: &str, reported_ms_ago| ClientInstance {
+            instance_id: ClientInstanceId::from_uuid(uuid::Uuid::from_u128(7)),
+            broker_id: trimaran_types::BrokerId(broker),
+            address: String::new(),
+            principal: principal.to_owned(),
+            client_id: String::new(),
+            software_name: String::new(),
+            software_version: String::new(),
+            reported_ms_ago,
+            terminated: false,
+            summary: Default::default(),
+            metrics: Vec::new(),
+            omitted_metrics: 0,
+        };
+        let mut instances = vec![report(1, "a", 9), report(2, "a", 1), report(3, "b", 5)];
+        merge_instances(&mut instances);
+        assert_eq!(instances, [report(2, "a", 1), report(3, "b", 5)]);
+    }
+
     #[tokio::test]
     async fn changing_client_ids_neither_grow_the_list_nor_displace_open_connections() {
         let broker = TestBroker::serving().await;
@@ -235,7 +284,7 @@ mod tests {
         for number in 0..3 * CLOSED_CLIENTS_MAX {
             connect(ops, &number.to_string());
         }
-        let list = ops.security.local_clients();
+        let list = ops.security.local_clients(None);
         assert!(list.truncated && list.clients.len() <= CLOSED_CLIENTS_MAX + 1);
         assert!(
             list.clients

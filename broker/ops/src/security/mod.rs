@@ -3,6 +3,7 @@
 //! - `authentication` verifies the credentials that a front end receives.
 //! - `access` is the ACL check with which every operation begins, and `granted` caches its results.
 //! - `throttle` enforces the quotas, and `clients` lists who is connected.
+//! - `telemetry` receives the metrics that clients push.
 //! - `audit` records logins, denials and administrative changes.
 //! - `acls`, `users`, `tokens` and `quotas` list and change what their names say, and `bootstrap` creates the
 //!   first administrator.
@@ -15,6 +16,7 @@ pub mod bootstrap;
 mod clients;
 mod granted;
 pub mod quotas;
+pub mod telemetry;
 mod throttle;
 mod tokens;
 pub mod users;
@@ -50,4 +52,6 @@ pub struct SecurityOps {
     pub(crate) throttles: Arc<Throttles>,
     /// The connected clients.
     pub(crate) clients: Arc<ClientRegistry>,
+    /// The metrics that clients have pushed.
+    pub(crate) telemetry: Arc<telemetry::ClientTelemetry>,
 }

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 use trimaran_api::controller::{
-    AlterBrokerConfigsRequest, AlterGroupConfigsRequest, AlterTopicConfigsRequest, BrokerConfigs,
-    ConfigEntry, GroupConfigs, TopicStatus,
+    AlterBrokerConfigsRequest, AlterGroupConfigsRequest, AlterSubscriptionRequest,
+    AlterTopicConfigsRequest, BrokerConfigs, ConfigEntry, GroupConfigs, SubscriptionConfigs,
+    TopicStatus,
 };
 use trimaran_api::paths;
 use trimaran_metadata::MetadataImage;
@@ -19,9 +20,12 @@ use trimaran_metadata::settings::{
     topic_setting_by_cluster_name, value_type,
 };
 use trimaran_security::acl::{Operation, Resource};
+use trimaran_telemetry::settings::is_setting as is_subscription_setting;
 use trimaran_types::KafkaError;
 
-use super::{SettingsOps, SettingsResource, check_group_id, unknown_broker};
+use super::{
+    SettingsOps, SettingsResource, check_group_id, check_subscription_name, unknown_broker,
+};
 use crate::security::audited_settings;
 use crate::{OpError, OpResult, Reason, RequestContext};
 
@@ -103,6 +107,9 @@ impl SettingsOps {
         let mut details = json!({ "settings": audited_settings(&configs) });
         if let SettingsResource::Broker(id) = resource {
             details["broker_id"] = json!(id);
+        }
+        if let SettingsResource::ClientMetrics(name) = resource {
+            details["client_metrics"] = json!(name);
         }
         let result = self.commit_settings(context, resource, configs, validate_only);
         let result = result.await;
@@ -202,8 +209,14 @@ impl SettingsOps {
                 let changed = self
                     .controllers
                     .post_change(context, paths::GROUP_CONFIGS, &request);
-                let changed: GroupConfigs = changed.await.map_err(explain_missing_route)?;
+                let changed: GroupConfigs = changed
+                    .await
+                    .map_err(|error| explain_missing_route(error, "group settings", 6))?;
                 changed.configs
+            }
+            SettingsResource::ClientMetrics(name) => {
+                let committed = self.commit_subscription(context, name, configs, validate_only);
+                committed.await?
             }
             SettingsResource::Broker(_) | SettingsResource::Cluster => {
                 let broker_id = match resource {
@@ -224,14 +237,42 @@ impl SettingsOps {
             }
         };
         if !validate_only {
-            let is_applied = |image: &MetadataImage| {
-                let expected = committed.iter();
-                let expected = expected.map(|(name, value)| (name.as_str(), value.as_str()));
-                resource.overrides(image).into_iter().eq(expected)
-            };
-            self.metadata.wait_until(is_applied).await;
+            self.wait_until_applied(resource, &committed).await;
         }
         Ok(())
+    }
+
+    async fn wait_until_applied(
+        &self,
+        resource: &SettingsResource,
+        committed: &BTreeMap<String, String>,
+    ) {
+        let is_applied = |image: &MetadataImage| {
+            let expected = committed.iter();
+            let expected = expected.map(|(name, value)| (name.as_str(), value.as_str()));
+            resource.overrides(image).into_iter().eq(expected)
+        };
+        self.metadata.wait_until(is_applied).await;
+    }
+
+    /// Returns the settings of the subscription after the change.
+    async fn commit_subscription(
+        &self,
+        context: &RequestContext,
+        name: &str,
+        configs: Vec<ConfigEntry>,
+        validate_only: bool,
+    ) -> OpResult<BTreeMap<String, String>> {
+        let request = AlterSubscriptionRequest {
+            name: name.to_owned(),
+            configs,
+            validate_only,
+        };
+        let path = paths::CLIENT_METRICS_CONFIGS;
+        let changed = self.controllers.post_change(context, path, &request).await;
+        let changed: SubscriptionConfigs = changed
+            .map_err(|error| explain_missing_route(error, "client metrics subscriptions", 11))?;
+        Ok(changed.configs)
     }
 
     /// Replaces all dynamic settings of a resource with `settings`.
@@ -288,6 +329,7 @@ impl SettingsOps {
             }
             SettingsResource::Broker(_) | SettingsResource::Cluster => Ok(()),
             SettingsResource::Group(id) => check_group_id(id),
+            SettingsResource::ClientMetrics(name) => check_subscription_name(name),
         }
     }
 
@@ -314,16 +356,18 @@ impl SettingsOps {
     }
 }
 
-/// Replaces the 404 of a controller of an earlier release, which has no route for group settings.
-fn explain_missing_route(error: OpError) -> OpError {
+/// Replaces the 404 of a controller of an earlier release, which has no route for `feature`.
+fn explain_missing_route(error: OpError, feature: &str, level: u16) -> OpError {
     let Some(Reason::Relayed {
         error_code: 404, ..
     }) = error.reason
     else {
         return error;
     };
-    let message = "group settings need metadata.version 6; once every node has the new release: \
-                   trimaran features upgrade";
+    let message = format!(
+        "{feature} need metadata.version {level}; once every node has the new release: trimaran \
+         features upgrade"
+    );
     OpError::new(KafkaError::UnsupportedVersion, message)
 }
 
@@ -373,6 +417,7 @@ fn is_no_op(resource: &SettingsResource, edit: &SettingEdit) -> bool {
         }
         SettingsResource::Cluster => broker_setting(name).is_some(),
         SettingsResource::Group(_) => group_setting(name).is_some(),
+        SettingsResource::ClientMetrics(_) => is_subscription_setting(name),
     };
     edit.operation == SettingOperation::Delete && !can_be_set
 }

@@ -12,7 +12,9 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, TopicName};
 
 use super::values::{self, TopicInheritance};
-use super::{SettingsOps, SettingsResource, check_group_id, unknown_broker};
+use super::{
+    SettingsOps, SettingsResource, check_group_id, check_subscription_name, unknown_broker,
+};
 use crate::{OpResult, RequestContext};
 
 /// Whose dynamic defaults a topic's description includes.
@@ -25,7 +27,8 @@ pub enum InheritedFrom {
 }
 
 impl SettingsOps {
-    /// Lists the topics, the unfenced brokers and the groups that have settings.
+    /// Lists the topics, the unfenced brokers, the groups that have settings and the client metrics
+    /// subscriptions.
     ///
     /// # Errors
     /// Fails if the caller lacks the permission on the cluster.
@@ -41,7 +44,14 @@ impl SettingsOps {
         let brokers = brokers.map(|broker| SettingsResource::Broker(broker.broker_id));
         let groups = image.configs.group_ids();
         let groups = groups.map(|id| SettingsResource::Group(id.to_owned()));
-        Ok(topics.chain(brokers).chain(groups).collect())
+        let subscriptions = image.configs.subscription_names();
+        let subscriptions =
+            subscriptions.map(|name| SettingsResource::ClientMetrics(name.to_owned()));
+        Ok(topics
+            .chain(brokers)
+            .chain(groups)
+            .chain(subscriptions)
+            .collect())
     }
 
     /// Describes every setting of a topic.
@@ -153,6 +163,20 @@ impl SettingsOps {
         check_group_id(group)?;
         let image = self.metadata.image();
         Ok(values::describe_group(&image, group, &self.file_settings))
+    }
+
+    /// Describes the settings of a client metrics subscription, which need not exist.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks the permission, or if the name is invalid.
+    pub fn describe_subscription_settings(
+        &self,
+        context: &RequestContext,
+        name: &str,
+    ) -> OpResult<Vec<SettingData>> {
+        self.require_describe_configs(context, Resource::CLUSTER)?;
+        check_subscription_name(name)?;
+        Ok(values::describe_subscription(&self.metadata.image(), name))
     }
 
     /// Returns the settings from this broker's configuration file and command line, by name. They are

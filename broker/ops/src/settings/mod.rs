@@ -11,6 +11,7 @@ use trimaran_broker_cluster::peer::PeerClient;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::validate_group_id;
 use trimaran_security::acl::Resource;
+use trimaran_telemetry::settings::validate_name;
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
 use crate::controllers::Controllers;
@@ -45,6 +46,8 @@ pub enum SettingsResource {
     Cluster,
     /// A group, which need not exist. The operations validate its id.
     Group(String),
+    /// A client metrics subscription, which need not exist. The operations validate its name.
+    ClientMetrics(String),
 }
 
 impl SettingsResource {
@@ -52,7 +55,7 @@ impl SettingsResource {
     fn protected_by(&self) -> Resource<'_> {
         match self {
             Self::Topic(name) => Resource::topic(name.as_str()),
-            Self::Broker(_) | Self::Cluster => Resource::CLUSTER,
+            Self::Broker(_) | Self::Cluster | Self::ClientMetrics(_) => Resource::CLUSTER,
             Self::Group(id) => Resource::group(id),
         }
     }
@@ -64,12 +67,17 @@ impl SettingsResource {
             Self::Broker(id) => image.configs.broker(*id).collect(),
             Self::Cluster => image.configs.cluster().collect(),
             Self::Group(id) => image.configs.group(id).collect(),
+            Self::ClientMetrics(name) => image.configs.subscription(name).collect(),
         }
     }
 }
 
 fn check_group_id(group: &str) -> OpResult<()> {
     validate_group_id(group).map_err(|message| OpError::new(KafkaError::InvalidRequest, message))
+}
+
+fn check_subscription_name(name: &str) -> OpResult<()> {
+    validate_name(name).map_err(|error| OpError::new(error.code, error.message))
 }
 
 fn unknown_broker(broker: BrokerId) -> OpError {

@@ -176,6 +176,24 @@ pub(super) fn describe_group(
     described.collect()
 }
 
+/// Describes every setting of a client metrics subscription, sorted by name. As in Kafka, a default is
+/// not among the synonyms.
+pub(super) fn describe_subscription(image: &MetadataImage, subscription: &str) -> Vec<SettingData> {
+    let overrides: BTreeMap<&str, &str> = image.configs.subscription(subscription).collect();
+    let described = trimaran_telemetry::settings::DEFAULTS.map(|(name, default)| {
+        let own = overrides.get(name).copied();
+        let synonyms = own.map(|_| synonym(name, own, ConfigSource::DynamicClientMetricsConfig));
+        let value = own.unwrap_or(default).to_owned();
+        SettingData::new(
+            name.to_owned(),
+            Some(value),
+            false,
+            Vec::from_iter(synonyms),
+        )
+    });
+    described.into()
+}
+
 /// The values of each setting, highest precedence first.
 #[derive(Default)]
 struct SettingValues(BTreeMap<String, Vec<ConfigSynonym>>);

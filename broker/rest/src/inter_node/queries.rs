@@ -19,6 +19,7 @@ use trimaran_transport::Peer;
 use trimaran_types::TopicId;
 
 use super::{JsonBody, NodeResult, StartedOps, msgpack_response, parse_body};
+use crate::params::QueryArgs;
 
 pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
@@ -74,8 +75,12 @@ async fn fenced_brokers(StartedOps(ops): StartedOps) -> Json<FencedBrokers> {
 }
 
 /// Lists this broker's clients.
-async fn clients(StartedOps(ops): StartedOps) -> Json<ClientList> {
-    Json(ops.security.local_clients())
+async fn clients(StartedOps(ops): StartedOps, query: QueryArgs) -> Json<ClientList> {
+    // The requesting broker has validated the id.
+    Json(
+        ops.security
+            .local_clients(query.client_instance().ok().flatten()),
+    )
 }
 
 /// Lists the consumer groups that this broker coordinates.

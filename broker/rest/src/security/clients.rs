@@ -3,10 +3,13 @@
 use axum::Json;
 use trimaran_api::rest::clients::ClientList;
 
+use crate::params::QueryArgs;
 use crate::{Caller, HttpError};
 
-pub(super) async fn list(caller: Caller) -> Result<Json<ClientList>, HttpError> {
+pub(super) async fn list(caller: Caller, query: QueryArgs) -> Result<Json<ClientList>, HttpError> {
+    let selected = query.client_instance()?;
+    let security = &caller.ops.security;
     Ok(Json(
-        caller.ops.security.list_clients(&caller.context).await?,
+        security.list_clients(&caller.context, selected).await?,
     ))
 }

@@ -419,6 +419,8 @@ fn is_known(resource: &SettingsResource, name: &str) -> bool {
             broker_setting(name).is_some() || STATIC_BROKER_SETTINGS.contains(&name)
         }
         SettingsResource::Group(_) => group_setting(name).is_some(),
+        // Only the Kafka protocol changes subscriptions.
+        SettingsResource::ClientMetrics(_) => false,
     }
 }
 

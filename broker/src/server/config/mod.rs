@@ -40,7 +40,7 @@ pub use trimaran_metadata::settings::{descriptions, group_setting};
 use trimaran_broker_cluster::session::SessionConfig;
 use trimaran_broker_coordinators::groups::GroupsConfig;
 use trimaran_broker_coordinators::transactions::TransactionsConfig;
-use trimaran_broker_ops::{RequestsConfig, TopicDefaults};
+use trimaran_broker_ops::{RequestsConfig, TelemetryConfig, TopicDefaults};
 use trimaran_broker_rest::RestCompat;
 
 use crate::server::logging;
@@ -310,6 +310,21 @@ fn requests_config(
             .optional("replica.selector.class")?
             .unwrap_or_default(),
         zero_copy: settings.or("fetch.zero.copy.enable", false)?,
+        telemetry: telemetry(settings, resources)?,
+    })
+}
+
+fn telemetry(settings: &Settings, resources: Resources) -> Result<TelemetryConfig, ConfigError> {
+    let default = TelemetryConfig::DEFAULT;
+    let default_interval_ms = default.default_interval_ms.unwrap_or(0);
+    let key = "telemetry.default.interval.ms";
+    let interval_ms = settings.bounded(key, default_interval_ms, 0, 3_600_000)?;
+    let push_bytes = settings.limit("telemetry.max.bytes", default.push_bytes_max, 1, INT_MAX)?;
+    Ok(TelemetryConfig {
+        // No subscription has an interval below 100 ms.
+        default_interval_ms: (interval_ms > 0).then_some(interval_ms.max(100)),
+        push_bytes_max: push_bytes.min(TelemetryConfig::PUSH_BYTES_MAX),
+        series_bytes_max: resources.budget(default.series_bytes_max, MIB),
     })
 }
 

@@ -56,6 +56,7 @@ const REQUESTS: RequestsConfig = RequestsConfig {
     codec_bytes_max: u64::MAX,
     replica_selector: trimaran_broker_ops::ReplicaSelector::Leader,
     zero_copy: false,
+    telemetry: trimaran_broker_ops::TelemetryConfig::DEFAULT,
 };
 
 const TOPIC_DEFAULTS: TopicDefaults = TopicDefaults {

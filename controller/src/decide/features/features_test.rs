@@ -332,6 +332,24 @@ fn downgrade_from_level_5_forgets_retired_schema_ids() {
 }
 
 #[test]
+fn downgrade_from_level_11_is_rejected_while_a_client_metrics_subscription_exists() {
+    let mut cluster = TestCluster::with_brokers(1);
+    let supported = all_support_latest(&cluster);
+    let request = downgrade_to(MetadataVersion::V10);
+    let metrics = |value: Option<&str>| Config {
+        resource_type: ConfigResourceType::ClientMetrics,
+        resource_name: "s".to_owned(),
+        name: "metrics".to_owned(),
+        value: value.map(str::to_owned),
+    };
+    commit_record(&mut cluster, metrics(Some("*")));
+    let message = error_message(&cluster, &request, &supported);
+    assert!(message.contains("subscription 's'"), "{message}");
+    commit_record(&mut cluster, metrics(None));
+    cluster.commit(update_features(&cluster.image, &request, &supported).unwrap());
+}
+
+#[test]
 fn downgrade_from_level_6_is_rejected_while_a_group_has_settings() {
     let mut cluster = TestCluster::with_brokers(1);
     let supported = all_support_latest(&cluster);

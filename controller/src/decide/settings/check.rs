@@ -126,7 +126,7 @@ fn check_scope(setting: &BrokerSetting, broker: Option<BrokerId>) -> Result<(), 
 }
 
 /// Validates each entry with `validate`, which returns the normalised value.
-fn validate_entries(
+pub(super) fn validate_entries(
     entries: &[ConfigEntry],
     validate: impl Fn(&str, Option<&str>) -> Result<Option<String>, DecisionError>,
 ) -> Result<Vec<Change>, DecisionError> {

@@ -50,3 +50,23 @@ pub struct GroupConfigs {
     /// The values by setting name.
     pub configs: BTreeMap<String, String>,
 }
+
+/// The body of `POST /v1/client-metrics-configs`. The changes apply atomically.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AlterSubscriptionRequest {
+    /// The name of the client metrics subscription, which need not exist.
+    pub name: String,
+    /// The new values. A null value unsets its setting, and settings that are not listed stay
+    /// unchanged.
+    pub configs: Vec<ConfigEntry>,
+    /// Whether to validate the request without applying it.
+    #[serde(default)]
+    pub validate_only: bool,
+}
+
+/// The settings of a client metrics subscription.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubscriptionConfigs {
+    /// The values by setting name.
+    pub configs: BTreeMap<String, String>,
+}

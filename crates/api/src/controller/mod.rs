@@ -32,7 +32,8 @@ pub use brokers::{
 };
 pub use cluster::{CertificateStatus, ClusterStatus};
 pub use configs::{
-    AlterBrokerConfigsRequest, AlterGroupConfigsRequest, BrokerConfigs, GroupConfigs,
+    AlterBrokerConfigsRequest, AlterGroupConfigsRequest, AlterSubscriptionRequest, BrokerConfigs,
+    GroupConfigs, SubscriptionConfigs,
 };
 pub use features::{
     ClockOffset, FeaturesStatus, NodeFeatures, UpdateFeaturesRequest, UpdateFeaturesResponse,

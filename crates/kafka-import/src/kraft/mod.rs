@@ -11,8 +11,8 @@ use trimaran_records::{DecompressLimits, RecordBatch, decompress};
 use trimaran_types::Offset;
 
 pub(crate) use state::{
-    BROKER_RESOURCE, GROUP_RESOURCE, KafkaMetadata, KafkaPartition, KafkaQuotaEntity,
-    TOPIC_RESOURCE,
+    BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, KafkaMetadata, KafkaPartition,
+    KafkaQuotaEntity, TOPIC_RESOURCE,
 };
 
 use crate::entry_names;

@@ -16,6 +16,7 @@ const FRAME_VERSION: usize = 1;
 /// The codes of `ConfigResource.Type`.
 pub(crate) const TOPIC_RESOURCE: i8 = 2;
 pub(crate) const BROKER_RESOURCE: i8 = 4;
+pub(crate) const CLIENT_METRICS_RESOURCE: i8 = 16;
 pub(crate) const GROUP_RESOURCE: i8 = 32;
 /// The directory ids below this one, `MIGRATING` and `UNASSIGNED`, name no directory.
 const FIRST_ASSIGNED_DIRECTORY: u128 = 2;

@@ -23,6 +23,8 @@ pub struct ConfigsImage {
     cluster: Values,
     #[serde(skip_serializing_if = "OrdMap::is_empty")]
     groups: OrdMap<String, Values>,
+    #[serde(skip_serializing_if = "OrdMap::is_empty")]
+    client_metrics: OrdMap<String, Values>,
 }
 
 /// The resource that a setting applies to.
@@ -32,6 +34,7 @@ pub(crate) enum ConfigResource {
     Broker(BrokerId),
     Cluster,
     Group(String),
+    ClientMetrics(String),
 }
 
 /// Returns the name of the broker setting that holds the default of a topic setting.
@@ -69,6 +72,24 @@ impl ConfigsImage {
     /// Returns the number of groups that have settings.
     pub fn group_count(&self) -> usize {
         self.groups.len()
+    }
+
+    /// Iterates over the settings of a client metrics subscription in order of key.
+    pub fn subscription<'a>(
+        &'a self,
+        name: &str,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
+        key_value_pairs(self.client_metrics.get(name))
+    }
+
+    /// Iterates over the names of the client metrics subscriptions, in order.
+    pub fn subscription_names(&self) -> impl Iterator<Item = &str> {
+        self.client_metrics.keys().map(String::as_str)
+    }
+
+    /// Returns whether both images have the same client metrics subscriptions.
+    pub fn has_same_subscriptions(&self, other: &Self) -> bool {
+        self.client_metrics == other.client_metrics
     }
 
     /// Returns the topic's own value, or else the cluster-wide value.
@@ -116,6 +137,10 @@ impl ConfigsImage {
         &self.groups
     }
 
+    pub(crate) const fn subscriptions_map(&self) -> &OrdMap<String, Values> {
+        &self.client_metrics
+    }
+
     pub(crate) const fn cluster_map(&self) -> &Values {
         &self.cluster
     }
@@ -129,6 +154,9 @@ impl ConfigsImage {
             ConfigResource::Broker(id) => set_resource_value(&mut self.brokers, *id, key, value),
             ConfigResource::Group(id) => {
                 set_resource_value(&mut self.groups, id.clone(), key, value);
+            }
+            ConfigResource::ClientMetrics(name) => {
+                set_resource_value(&mut self.client_metrics, name.clone(), key, value);
             }
         }
     }

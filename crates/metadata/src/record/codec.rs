@@ -109,7 +109,7 @@ metadata_records! {
     /// A partition's state changed.
     PartitionChange = 0;
     /// A configuration value was set or removed.
-    Config = 1;
+    Config = 2;
     /// A block of producer ids was allocated.
     ProducerIds = 0;
     /// A feature's level was set.
@@ -219,6 +219,7 @@ impl MetadataRecord {
             Self::RegisterBroker(record) if !record.listeners.is_empty() => 2,
             Self::RegisterBroker(record) if record.kafka_address.is_some() => 1,
             Self::Config(record) if matches!(record.resource_type, ConfigResourceType::Group) => 1,
+            Self::Config(record) if record.resource_type == ConfigResourceType::ClientMetrics => 2,
             Self::FeatureLevel(record) if record.origin.is_some() => 1,
             Self::Partition(record) => (!record.history.is_empty()).into(),
             Self::SoftDeleteTopic(record) => {
@@ -275,6 +276,7 @@ impl MetadataRecord {
             ) => MetadataVersion::V4,
 
             (RecordType::Config, 1) => MetadataVersion::V6,
+            (RecordType::Config, 2) => MetadataVersion::V11,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)
             | (RecordType::Mirror | RecordType::MirrorTopic | RecordType::MirrorPartition, 1)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct Config {
     /// The type of the configured resource.
     pub resource_type: ConfigResourceType,
-    /// The topic name, broker id or group id. An empty name selects the default for all brokers.
+    /// The topic name, broker id, group id or subscription name. An empty name selects the default for all brokers.
     pub resource_name: String,
     /// The configuration key.
     pub name: String,
@@ -26,4 +26,6 @@ pub enum ConfigResourceType {
     Broker,
     /// One group. This type needs version 1 of the record, and `metadata.version` 6.
     Group,
+    /// One client metrics subscription. This type needs version 2 of the record, and `metadata.version` 11.
+    ClientMetrics,
 }

@@ -302,6 +302,10 @@ fn group_config() -> MetadataRecord {
     config(ConfigResourceType::Group, "workers", Some("1000"))
 }
 
+fn subscription_config() -> MetadataRecord {
+    config(ConfigResourceType::ClientMetrics, "workers", Some("1000"))
+}
+
 fn maintenance_samples() -> Vec<(&'static str, MetadataRecord)> {
     let topic_id = topic_id();
     let deletion = SoftDeleteTopic {
@@ -587,7 +591,10 @@ fn scoped_token() -> MetadataRecord {
 }
 
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
-    let groups = vec![("config-group", group_config())];
+    let groups = vec![
+        ("config-group", group_config()),
+        ("config-client-metrics", subscription_config()),
+    ];
     [
         earlier_samples(),
         security_samples(),
@@ -801,6 +808,14 @@ fn schema_records_and_acls_on_subjects_require_metadata_version_5() {
 #[test]
 fn group_settings_require_metadata_version_6() {
     assert_eq!(group_config().metadata_version(), MetadataVersion::V6);
+}
+
+#[test]
+fn client_metrics_subscriptions_require_metadata_version_11() {
+    assert_eq!(
+        subscription_config().metadata_version(),
+        MetadataVersion::V11
+    );
 }
 
 #[test]

@@ -45,6 +45,10 @@ fn resource(image: &MetadataImage, record: &Config) -> Option<ConfigResource> {
             .map(|id| ConfigResource::Broker(BrokerId(id))),
         ConfigResourceType::Group if record.resource_name.is_empty() => None,
         ConfigResourceType::Group => Some(ConfigResource::Group(record.resource_name.clone())),
+        ConfigResourceType::ClientMetrics if record.resource_name.is_empty() => None,
+        ConfigResourceType::ClientMetrics => {
+            Some(ConfigResource::ClientMetrics(record.resource_name.clone()))
+        }
     }
 }
 

@@ -201,6 +201,8 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "replica.straggler.detection.enable",
     "request.timeout.ms",
     "rest.compat",
+    "telemetry.default.interval.ms",
+    "telemetry.max.bytes",
     "transaction.max.timeout.ms",
     "transaction.state.log.min.isr",
     "transaction.state.log.num.partitions",

@@ -14,6 +14,10 @@ pub fn description(name: &str) -> Option<&'static str> {
 
 #[rustfmt::skip]
 const DESCRIPTIONS: &[(&str, &str)] = &[
+    // Client metrics subscriptions.
+    ("interval.ms", "How often the matching clients push their metrics."),
+    ("match", "Patterns that a client must all match, each as attribute=pattern."),
+    ("metrics", "Prefixes of the metrics that the matching clients push, or * for all."),
     // Dynamic broker settings.
     ("cordoned.log.dirs", "Log directories that are not assigned new replicas."),
     ("default.replication.factor", "Replication factor of a new topic, if none is specified."),
@@ -119,6 +123,8 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("replica.straggler.detection.enable", "Whether slow and silent replicas leave the ISR within seconds."),
     ("request.timeout.ms", "Maximum time that a produce or admin request waits."),
     ("rest.compat", "The REST proxy implementation that the v2 API is compatible with."),
+    ("telemetry.default.interval.ms", "How often clients push their latency and errors without a subscription; 0 for never."),
+    ("telemetry.max.bytes", "Maximum size of the metrics that a client pushes, before and after decompression."),
     ("transaction.max.timeout.ms", "Maximum transaction.timeout.ms that a producer may request."),
     ("transaction.state.log.num.partitions", "Number of partitions with which __transaction_state is created."),
     ("transaction.state.log.replication.factor", "Replication factor of __transaction_state; if the topic has fewer replicas, more are \

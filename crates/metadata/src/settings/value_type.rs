@@ -21,7 +21,7 @@ pub enum ValueType {
     List,
 }
 
-/// The types of the read-only settings. Those that are not listed are strings.
+/// The types of the read-only settings, and of those of client metrics subscriptions. Those that are not listed are strings.
 #[rustfmt::skip]
 const READ_ONLY: &[(ValueType, &[&str])] = &[
     (ValueType::Boolean, &[
@@ -38,6 +38,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "initial.broker.registration.timeout.ms",
         "log.retention.hours", "log.retention.minutes", "log.roll.hours", "log.roll.jitter.hours",
         "log.cache.files", "replica.fetch.shards",
+        "interval.ms", "telemetry.default.interval.ms", "telemetry.max.bytes",
         "log.dir.min.free.percent", "node.id", "num.network.threads",
         "offset.metadata.max.bytes", "offsets.retention.minutes", "offsets.topic.num.partitions",
         "offsets.topic.segment.bytes", "replica.fetch.wait.max.ms", "request.timeout.ms", "transaction.max.timeout.ms",
@@ -57,6 +58,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "connections.max.idle.ms", "connections.max.reauth.ms", "sasl.oauthbearer.jwks.endpoint.refresh.ms",
     ]),
     (ValueType::List, &[
+        "match", "metrics",
         "advertised.listeners", "controller.quorum.bootstrap.servers", "listeners", "log.dirs", "process.roles",
         "http.authentication", "sasl.enabled.mechanisms", "sasl.oauthbearer.expected.audience", "ssl.enabled.protocols",
         "ssl.cipher.suites",

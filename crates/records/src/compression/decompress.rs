@@ -31,24 +31,28 @@ pub fn decompress(
         let bytes = block;
         return Ok(PlainRecords { header, bytes });
     }
-    let bytes_max = limits.bytes_max;
+    let bytes = decompress_bytes(codec, &block, limits.bytes_max)?;
+    Ok(PlainRecords { header, bytes })
+}
+
+/// Decompresses one block in Kafka's framing. An uncompressed block is neither copied nor limited.
+///
+/// # Errors
+/// Fails if the output exceeds `bytes_max` or the block is malformed.
+pub fn decompress_bytes(
+    codec: Compression,
+    block: &Bytes,
+    bytes_max: usize,
+) -> Result<Bytes, DecompressError> {
     let plain = match codec {
-        Compression::None => {
-            return Ok(PlainRecords {
-                header,
-                bytes: block,
-            });
-        }
-        Compression::Gzip => gzip::decompress(&block, bytes_max),
-        Compression::Snappy => snappy::decompress(&block, bytes_max),
-        Compression::Lz4 => lz4::decompress(&block, bytes_max),
-        Compression::Zstd => zstd::decompress(&block, bytes_max),
+        Compression::None => return Ok(block.clone()),
+        Compression::Gzip => gzip::decompress(block, bytes_max),
+        Compression::Snappy => snappy::decompress(block, bytes_max),
+        Compression::Lz4 => lz4::decompress(block, bytes_max),
+        Compression::Zstd => zstd::decompress(block, bytes_max),
     };
     let plain = plain.map_err(|fault| fault.into_error(codec, block.len(), bytes_max))?;
-    Ok(PlainRecords {
-        header,
-        bytes: Bytes::from(plain),
-    })
+    Ok(Bytes::from(plain))
 }
 
 impl PlainRecords {

@@ -29,7 +29,7 @@ mod zstd;
 mod compression_test;
 
 pub use codec::Codec;
-pub use decompress::{PlainRecords, decompress};
+pub use decompress::{PlainRecords, decompress, decompress_bytes};
 pub use effort::decompression_effort;
 pub use error::{CompressError, DecompressError};
 pub use limits::DecompressLimits;

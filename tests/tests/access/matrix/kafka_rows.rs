@@ -1,7 +1,7 @@
 //! The rows for the Kafka APIs, with the permissions that Apache Kafka requires.
 //!
 //! A row without needs requires only a login. The numbers in the requests are Kafka's codes: resource
-//! type 2 is a topic, and in the settings APIs 4 is a broker and 32 a group.
+//! type 2 is a topic, and in the settings APIs 4 is a broker, 16 a client metrics subscription and 32 a group.
 
 use std::ops::RangeInclusive;
 
@@ -125,6 +125,12 @@ fn settings() -> Vec<Row> {
         kafka!(DescribeConfigsRequest, 1..=4, |_| { resources: [{ resource_type: 4, resource_name: text("1") }] }).needs("DescribeConfigs C"),
         kafka!(DescribeConfigsRequest, 1..=4, |_| { resources: [{ resource_type: 4 }] }).needs("DescribeConfigs C"),
         kafka!(ListConfigResourcesRequest, 0..=1, |_| {}).needs("DescribeConfigs C"),
+        kafka!(DescribeConfigsRequest, 1..=4, |_| { resources: [{ resource_type: 16, resource_name: text("s") }] }).needs("DescribeConfigs C"),
+        kafka!(IncrementalAlterConfigsRequest, 0..=1, |_| { resources: [{ resource_type: 16, resource_name: text("s"), configs: [{ name: text("metrics"), value: Some(text("a")) }] }] })
+            .needs("AlterConfigs C").audits("alter_configs"),
+        kafka!(GetTelemetrySubscriptionsRequest, 0..=0, |_| {}),
+        // Without an instance id, the request fails with INVALID_REQUEST.
+        kafka!(PushTelemetryRequest, 0..=0, |_| {}).fails_with(42),
         kafka!(AlterConfigsRequest, 0..=2, |r| { resources: [{ resource_type: 2, resource_name: r.topic() }] })
             .needs("AlterConfigs T").audits("alter_configs"),
         kafka!(AlterConfigsRequest, 0..=2, |_| { resources: [{ resource_type: 4, resource_name: text("1"), configs: [{ name: text("log.retention.ms"), value: Some(text("86400000")) }] }] })

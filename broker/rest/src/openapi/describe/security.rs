@@ -114,6 +114,11 @@ fn permission_operations() -> Vec<Operation> {
             "The clients that are connected, or were within the last hour",
         )
         .text("Needs Describe on the cluster.")
+        .query(
+            "instance",
+            text_schema(),
+            "The id of a client instance. Only that instance is listed, with the metrics that it pushed.",
+        )
         .response::<trimaran_api::rest::clients::ClientList>(200),
         get(paths::WHOAMI, "The caller's principal").response::<WhoAmI>(200),
         get(

@@ -15,6 +15,8 @@ pub enum ConfigSource {
     DynamicTopicConfig,
     /// Set on the group.
     DynamicGroupConfig,
+    /// Set on the client metrics subscription.
+    DynamicClientMetricsConfig,
     /// Set for one broker while it runs.
     DynamicBrokerConfig,
     /// Set for the whole cluster.

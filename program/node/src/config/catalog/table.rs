@@ -39,6 +39,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         listeners.kafka max.connections max.connections.per.ip max.connections.per.ip.overrides
         num.network.threads producer.state.max.bytes queued.append.max.bytes queued.max.request.bytes
         queued.max.response.bytes request.timeout.ms rest.compat
+        telemetry.default.interval.ms telemetry.max.bytes
         connections.max.idle.ms"),
     // Membership, replication and logs.
     (Broker,
@@ -158,8 +159,10 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         confluent.reporters. confluent.support. confluent.telemetry.
         controller.performance.always.log.threshold.ms controller.performance.sample.period.ms
         kafka.csv.metrics. kafka.metrics.polling.interval.secs kafka.metrics.reporters
-        metric.reporters metrics.context. metrics.jmx. metrics.num.samples metrics.recording.level
-        metrics.sample.window.ms telemetry.max.bytes"),
+        metrics.context. metrics.jmx. metrics.num.samples metrics.recording.level
+        metrics.sample.window.ms"),
+    (Skip("Java plug-ins cannot be loaded; metrics are in Prometheus format at /metrics, and \
+        `trimaran clients` shows those that clients push"), "metric.reporters"),
     (Skip("it only affects how Kafka stores committed offsets"), "offsets.topic.compression.codec"),
     (Skip("it selects a part of the JVM's TLS implementation"),
         "ssl.keymanager.algorithm ssl.secure.random.implementation ssl.trustmanager.algorithm"),
