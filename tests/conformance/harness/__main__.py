@@ -88,7 +88,9 @@ class Runner:
         self.clusters = (kafka, trimaran)
         self.differences = differences
         self.options = options
-        self.kafka_versions = theirs = kafka.api_versions()
+        # Kafka serves the telemetry APIs, but advertises them only if it has a plug-in for the metrics.
+        unadvertised = dict.fromkeys(["GetTelemetrySubscriptions", "PushTelemetry"], range(1))
+        self.kafka_versions = theirs = unadvertised | kafka.api_versions()
         self.served = {
             api: range(max(ours.start, theirs[api].start), min(ours.stop, theirs[api].stop))
             for api, ours in trimaran.api_versions().items()

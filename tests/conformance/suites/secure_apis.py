@@ -31,6 +31,7 @@ from .security_setup import (
     upsertion,
 )
 from .share_clients import EPOCHS, FETCH_LIMITS, ShareGroup, ShareMember, fetch_view, start_offsets
+from .telemetry import OWN_CHOICES
 from .transactions import RETRY_PRODUCE
 
 T, G, C, X = Resource.TOPIC, Resource.GROUP, Resource.CLUSTER, Resource.TRANSACTIONAL_ID
@@ -414,6 +415,16 @@ def alter_configs_with_invalid_input(f: Fixture, names: list[str]) -> Fields:
     resources += config_resources(TOPIC, names[1:2], Configs=[{"Name": "retention.ms", "Value": None}])
     resources += config_resources(TOPIC, names[2:3] * 2) + config_resources(BROKER, ["x"]) + config_resources(99, ["x"])
     return {"Resources": resources, "ValidateOnly": True}
+
+
+@needs("GetTelemetrySubscriptions", (DESCRIBE, C))
+def get_telemetry_subscriptions(f: Fixture, names: list[str]) -> Fields:
+    return {"ignore": OWN_CHOICES}
+
+
+@needs("PushTelemetry", (DESCRIBE, C))
+def push_telemetry(f: Fixture, names: list[str]) -> Fields:
+    return {"ClientInstanceId": uuid.uuid4(), "Metrics": b""}
 
 
 @needs("ListConfigResources", (DESCRIBE_CONFIGS, C))
