@@ -68,6 +68,7 @@ async fn handle_connection(
     let mut context = Context {
         listener,
         principal: Principal::anonymous(),
+        uses_delegation_token: false.into(),
         peer: stream.peer(),
         address: stream.address(),
         ops,

@@ -7,6 +7,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -55,8 +56,8 @@ pub(super) struct Session {
     /// `None` if the session never expires. Such a session cannot be renewed.
     expiry: Option<Expiry>,
     renewed_at: Option<Instant>,
-    /// Closes the connection if the user is deleted.
-    _user_connection: Option<UserConnection>,
+    /// Closes the connection if the user or the delegation token is deleted.
+    user_connection: Option<UserConnection>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -81,16 +82,24 @@ impl Session {
             return Self::from_certificate(context).await;
         }
         let (login, expiry) = SaslLogin::new(stream, inbox, context).run(None).await?;
-        Some(Self {
+        let mut session = Self {
             principal: login.principal.clone(),
-            expiry,
-            renewed_at: None,
-            _user_connection: listener.close_on_deletion(
-                &context.app.logins,
-                &login,
-                &context.peer,
-            ),
-        })
+            ..Self::default()
+        };
+        session.apply_login(context, &login, expiry);
+        Some(session)
+    }
+
+    /// Binds the session to the credential of its first login or of a renewal, which may use another one.
+    fn apply_login(&mut self, context: &Context, login: &Login, expiry: Option<Expiry>) {
+        self.expiry = expiry;
+        self.user_connection =
+            context
+                .listener
+                .close_on_deletion(&context.app.logins, login, &context.peer);
+        context
+            .uses_delegation_token
+            .store(login.uses_delegation_token(), Ordering::Relaxed);
     }
 
     async fn from_certificate(context: &Context) -> Option<Self> {
@@ -156,10 +165,10 @@ impl Session {
         self.renewed_at = Some(Instant::now());
         let mut login = SaslLogin::new(stream, inbox, context);
         login.previous = (self.expiry).map(|expiry| (expiry.mechanism, self.principal.clone()));
-        let Some((_, expiry)) = login.run(Some(handshake)).await else {
+        let Some((login, expiry)) = login.run(Some(handshake)).await else {
             return false;
         };
-        self.expiry = expiry;
+        self.apply_login(context, &login, expiry);
         true
     }
 }

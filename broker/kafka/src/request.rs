@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -31,6 +32,8 @@ pub(super) struct Context {
     pub(super) listener: Arc<ListenerSecurity>,
     /// The client's identity. It is anonymous until the login is complete.
     pub(super) principal: Principal,
+    /// Whether the latest login used a delegation token. A renewal of the session can change that.
+    pub(super) uses_delegation_token: AtomicBool,
     /// The client's end of the connection. Long polls end when the client disconnects.
     pub(super) peer: Peer,
     /// The client's address.
@@ -165,6 +168,7 @@ pub(super) fn request_context(context: &Context, header: RequestHeader) -> Reque
     let timeout = context.ops.request_timeout;
     RequestContext {
         principal: context.principal.clone(),
+        uses_delegation_token: context.uses_delegation_token.load(Ordering::Relaxed),
         listener_name: Some(Arc::clone(&context.listener.name)),
         client_id: header.client_id,
         ..RequestContext::new(ClientListener::Kafka, context.peer.clone(), timeout)

@@ -42,6 +42,8 @@ pub struct RequestContext {
     pub is_quota_strict: bool,
     /// The scoped token that limits the caller. The front end admits its holder only to the operations that check it.
     pub token: Option<Arc<TokenScope>>,
+    /// Whether the caller has logged in with a delegation token. It is not forwarded to other brokers.
+    pub uses_delegation_token: bool,
 }
 
 /// A token that a caller has presented.
@@ -64,6 +66,7 @@ impl RequestContext {
             connection,
             is_quota_strict: true,
             token: None,
+            uses_delegation_token: false,
         }
     }
 
@@ -134,6 +137,7 @@ impl ForwardedContext {
             connection,
             is_quota_strict: true,
             token: None,
+            uses_delegation_token: false,
         }
     }
 }

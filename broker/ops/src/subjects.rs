@@ -158,6 +158,7 @@ impl Ops {
             peers: parts.peers.clone(),
             codecs: parts.codecs.clone(),
             request_timeout: requests.timeout,
+            delegation_token_index: Arc::default(),
             throttles: Arc::default(),
             clients: Arc::default(),
         });

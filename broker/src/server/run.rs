@@ -273,7 +273,7 @@ async fn start(
     })
 }
 
-/// Starts the background work of queues, transactions, mirrors and backups.
+/// Starts the background work of queues, transactions, delegation tokens, mirrors and backups.
 fn start_operation_tasks(
     config: &BrokerConfig,
     ops: &Ops,
@@ -290,6 +290,11 @@ fn start_operation_tasks(
         "hanging transactions",
         stop,
         TransactionOps::clone(&ops.transactions).watch_hanging_transactions(),
+    );
+    tasks.run_forever(
+        "delegation tokens",
+        stop,
+        SecurityOps::clone(&ops.security).remove_expired_delegation_tokens(),
     );
     tasks.run_forever(
         "producer ids",

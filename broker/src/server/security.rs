@@ -121,6 +121,7 @@ pub(super) fn open_authorizer(config: &BrokerConfig) -> Result<Security, Fatal> 
         is_cluster_open: OnceLock::new(),
         policy: settings.policy.clone(),
         bootstrap_admin: admin.map(|admin| admin.user.clone()),
+        delegation_tokens: settings.delegation_tokens.clone(),
         audit: audit.map_err(|cause| Fatal::AuditLog {
             destination: settings.audit_log.to_string(),
             cause,

@@ -56,6 +56,7 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
             None => format!("quota of {}: {} removed", quota.entity, quota.kind),
         },
         MetadataRecord::ScopedToken(token) => scoped_token(token),
+        MetadataRecord::DelegationToken(record) => delegation_token(record),
         MetadataRecord::Schema(created) => schema(created),
         MetadataRecord::SubjectVersion(added) => subject_version(added),
         MetadataRecord::DeleteSubjectVersions(deleted) => deleted_versions(deleted),
@@ -360,6 +361,13 @@ fn setting(config: &Config) -> String {
 
 fn leader(leader: Option<BrokerId>) -> String {
     leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string())
+}
+
+fn delegation_token(record: &trimaran_metadata::record::DelegationToken) -> String {
+    match &record.token {
+        Some(token) => format!("delegation token {} of {:?}", record.id, token.owner),
+        None => format!("delegation token {} removed", record.id),
+    }
 }
 
 fn scoped_token(token: &trimaran_metadata::record::ScopedToken) -> String {

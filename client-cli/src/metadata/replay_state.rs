@@ -107,6 +107,7 @@ impl ReplayState {
             | MetadataRecord::RemoveUserScramCredential(_)
             | MetadataRecord::ClientQuota(_)
             | MetadataRecord::ScopedToken(_)
+            | MetadataRecord::DelegationToken(_)
             | MetadataRecord::DeleteSubjectVersions(_)
             | MetadataRecord::RetiredSchemaId(_)
             | MetadataRecord::Schema(_)

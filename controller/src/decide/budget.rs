@@ -123,6 +123,7 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         }
         MetadataRecord::RemoveUserScramCredential(record) => (0, 0, record.name.len()),
         MetadataRecord::ScopedToken(record) => (0, 0, token_text_bytes(record)),
+        MetadataRecord::DelegationToken(record) => (0, 0, delegation_token_text_bytes(record)),
         MetadataRecord::ClientQuota(record) => (0, 0, entity_name_bytes(&record.entity)),
         MetadataRecord::Schema(record) => (
             0,
@@ -267,6 +268,12 @@ fn change_bytes_max(change: &PartitionChange) -> usize {
     .sum();
     let directories = change.directories.as_ref().map_or(0, Vec::len);
     FIXED_BYTES_MAX + brokers * BROKER_BYTES_MAX + directories * ID_BYTES_MAX
+}
+
+fn delegation_token_text_bytes(record: &trimaran_metadata::record::DelegationToken) -> usize {
+    let principals = record.token.iter().flat_map(|token| token.principals());
+    let lengths = principals.map(|principal| LENGTH_BYTES_MAX + principal.as_str().len());
+    record.id.len() + lengths.sum::<usize>()
 }
 
 fn token_text_bytes(record: &trimaran_metadata::record::ScopedToken) -> usize {

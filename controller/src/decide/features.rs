@@ -278,8 +278,14 @@ fn check_no_protection(view: &MetadataImage, to: MetadataVersion) -> Result<(), 
     })
 }
 
-/// Rejects a downgrade that would drop scoped tokens.
+/// Rejects a downgrade that would drop scoped tokens or delegation tokens.
 fn check_no_tokens(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
+    if to < MetadataVersion::V11 && !view.delegation_tokens.is_empty() {
+        return Err(update_failed(format!(
+            "metadata.version {to} cannot store delegation tokens; expire them with \
+             kafka-delegation-tokens before the downgrade"
+        )));
+    }
     if to >= MetadataVersion::V11 || view.tokens.is_empty() {
         return Ok(());
     }

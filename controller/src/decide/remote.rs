@@ -118,7 +118,12 @@ fn restore_records(view: &MetadataImage, records: &[MetadataRecord]) -> Records 
     let conflict = |message: String| DecisionError::new(KafkaError::InvalidRequest, message);
     let mut existing = trimaran_metadata::portable_records(view);
     // There can be many tokens, and adding one again changes nothing.
-    existing.retain(|record| !matches!(record, MetadataRecord::ScopedToken(_)));
+    existing.retain(|record| {
+        !matches!(
+            record,
+            MetadataRecord::ScopedToken(_) | MetadataRecord::DelegationToken(_)
+        )
+    });
     let mut added = Vec::new();
     for record in records {
         if !is_portable(record) {

@@ -1,7 +1,9 @@
-//! [`change_security`]: creates and deletes ACLs, SCRAM credentials, client quotas and scoped tokens.
+//! [`change_security`]: creates and deletes ACLs, SCRAM credentials, client quotas and tokens.
 //!
 //! A request is applied completely or not at all. A part that the image already reflects yields no
 //! record, so a caller may repeat a request whose outcome is unknown.
+
+mod delegation_tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,6 +43,9 @@ struct SecurityLimits {
     acls: usize,
     users: usize,
     quota_entities: usize,
+    delegation_tokens: usize,
+    /// The delegation tokens that one principal owns or has requested.
+    delegation_tokens_of_principal: usize,
     /// How often one request may compare an ACL with a filter. Heartbeats wait for the decision.
     filter_comparisons: usize,
 }
@@ -49,6 +54,8 @@ const LIMITS: SecurityLimits = SecurityLimits {
     acls: 500_000,
     users: 200_000,
     quota_entities: 200_000,
+    delegation_tokens: 20_000,
+    delegation_tokens_of_principal: 5_000,
     filter_comparisons: 10_000_000,
 };
 
@@ -89,6 +96,9 @@ fn change_security_within(
     draft.change_quotas(&changes.quotas)?;
     if let Some(change) = &changes.token {
         draft.change_token(change)?;
+    }
+    if let Some(change) = &changes.delegation_token {
+        draft.change_delegation_token(change, limits)?;
     }
     check_growth(view, &draft.image, limits)?;
     Ok(Decision {
@@ -379,5 +389,7 @@ fn duplicate(item: String) -> DecisionError {
     DecisionError::new(KafkaError::DuplicateResource, message)
 }
 
+#[cfg(test)]
+mod delegation_tokens_test;
 #[cfg(test)]
 mod security_test;

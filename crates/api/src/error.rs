@@ -142,6 +142,9 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         E::TransactionalIdAuthorizationFailed
         | E::GroupAuthorizationFailed
         | E::TopicAuthorizationFailed
+        | E::DelegationTokenAuthorizationFailed
+        | E::DelegationTokenOwnerMismatch
+        | E::DelegationTokenRequestNotAllowed
         | E::ClusterAuthorizationFailed => 40301,
         E::MessageTooLarge | E::RecordListTooLarge => 413,
         E::UnsupportedCompressionType => 415,
@@ -154,6 +157,8 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         | E::InvalidSessionTimeout | E::UnsupportedAssignor | E::InvalidRegularExpression
         | E::UnsupportedVersion | E::UnsupportedEndpointType | E::MismatchedEndpointType
         | E::FetchSessionTopicIdError | E::SecurityDisabled | E::InvalidTransactionTimeout
+        | E::DelegationTokenAuthDisabled | E::DelegationTokenNotFound | E::DelegationTokenExpired
+        | E::InvalidPrincipalType
         | E::IllegalSaslState | E::UnsupportedSaslMechanism | E::DuplicateResource
         | E::UnacceptableCredential | E::InvalidVoterKey | E::CorruptMessage => 40002,
         #[rustfmt::skip]

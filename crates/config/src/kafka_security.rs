@@ -19,9 +19,10 @@ const ADVICE: &[(&str, &str)] = &[
     ("authorizer.mode", BROKER_ONLY),
     ("connections.max.reauth.ms", BROKER_ONLY),
     (
-        "delegation.token.",
-        "delegation tokens are not supported; use SCRAM users or OAUTHBEARER",
+        "delegation.token.master.key",
+        "Kafka has renamed this setting to delegation.token.secret.key",
     ),
+    ("delegation.token.secret.key", BROKER_ONLY),
     ("listener.security.protocol.map", BROKER_ONLY),
     (
         "principal.builder.class",

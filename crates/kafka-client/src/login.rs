@@ -26,6 +26,8 @@ pub(crate) enum Login {
         scram: Option<ScramMechanism>,
         user: String,
         password: String,
+        /// Whether `user` and `password` are the id and the HMAC of a delegation token.
+        is_token: bool,
     },
     Bearer {
         tokens: TokenSource,
@@ -63,6 +65,10 @@ impl Login {
             scram,
             user: option("username")?,
             password: option("password")?,
+            is_token: options
+                .0
+                .get("tokenauth")
+                .is_some_and(|value| value.eq_ignore_ascii_case("true")),
         })
     }
 
@@ -76,6 +82,7 @@ impl Login {
                 scram: None,
                 user,
                 password,
+                ..
             } => {
                 handshake(connection, SaslMechanism::Plain).await?;
                 authenticate(connection, format!("\0{user}\0{password}")).await?
@@ -84,7 +91,8 @@ impl Login {
                 scram: Some(mechanism),
                 user,
                 password,
-            } => run_scram(connection, *mechanism, user, password).await?,
+                is_token,
+            } => run_scram(connection, *mechanism, user, password, *is_token).await?,
             Self::Bearer { tokens, extensions } => {
                 let token = tokens.token().await?;
                 handshake(connection, SaslMechanism::OAuthBearer).await?;
@@ -124,10 +132,14 @@ async fn run_scram(
     mechanism: ScramMechanism,
     user: &str,
     password: &str,
+    is_token: bool,
 ) -> Result<SaslAuthenticateResponse, ClientError> {
     let failed = |cause: &str| ClientError::Login(cause.to_owned());
     handshake(connection, SaslMechanism::Scram(mechanism)).await?;
-    let scram = ScramLogin::new(mechanism, user, format!("{:032x}", rand::random::<u128>()));
+    let mut scram = ScramLogin::new(mechanism, user, format!("{:032x}", rand::random::<u128>()));
+    if is_token {
+        scram = scram.with_delegation_token();
+    }
     let challenge = authenticate(connection, scram.first_message()).await?;
     let proof = scram.respond(&challenge.auth_bytes, &Secret::new(password));
     let (message, signature) = proof.map_err(|error| failed(&error.to_string()))?;

@@ -53,9 +53,9 @@ pub(crate) fn convert(metadata: &KafkaMetadata, report: &mut ImportReport) -> Ve
     }
     if !metadata.delegation_tokens.is_empty() {
         let count = metadata.delegation_tokens.len();
-        report
-            .skipped
-            .push(format!("delegation tokens ({count}): Trimaran has none"));
+        report.skipped.push(format!(
+            "delegation tokens ({count}): create new ones after the import"
+        ));
     }
     records
 }

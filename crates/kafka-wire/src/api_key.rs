@@ -230,6 +230,14 @@ apis! {
         connection::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
     CreatePartitions = 37 [versions 0..=3] [flexible 2..]
         topics::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
+    CreateDelegationToken = 38 [versions 1..=3] [flexible 2..]
+        security::create_delegation_token::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
+    RenewDelegationToken = 39 [versions 1..=2] [flexible 2..]
+        security::renew_delegation_token::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
+    ExpireDelegationToken = 40 [versions 1..=2] [flexible 2..]
+        security::expire_delegation_token::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
+    DescribeDelegationToken = 41 [versions 1..=3] [flexible 2..]
+        security::describe_delegation_token::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
     DeleteGroups = 42 [versions 0..=3] [flexible 2..]
         groups::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
     ElectLeaders = 43 [versions 0..=2] [flexible 2..]

@@ -52,7 +52,7 @@ const UNSHARED_FIELDS: &[(&str, &[&str])] = &[
 ];
 
 /// The fields whose values our `Debug` output hides. Only their names and encodings are compared.
-const SECRET_FIELDS: &[&str] = &["auth_bytes", "salt", "salted_password"];
+const SECRET_FIELDS: &[&str] = &["auth_bytes", "hmac", "salt", "salted_password"];
 
 pub(crate) fn request_header(api_key: ApiKey, api_version: i16) -> RequestHeader {
     RequestHeader {

@@ -11,9 +11,9 @@ use crate::MetadataVersion;
 use crate::entry::{EntryError, decode_formatted, require_supported_records};
 use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRef, TopicImage};
 use crate::record::{
-    AccessControlEntry, ClientQuota, Config, ConfigResourceType, DecodedRecord, FeatureLevel,
-    LogDirectories, MetadataRecord, Partition, ProducerIds, PurgeBackup, RegisterBroker,
-    RemotePartition, ScopedToken, Topic, UserScramCredential,
+    AccessControlEntry, ClientQuota, Config, ConfigResourceType, DecodedRecord, DelegationToken,
+    FeatureLevel, LogDirectories, MetadataRecord, Partition, ProducerIds, PurgeBackup,
+    RegisterBroker, RemotePartition, ScopedToken, Topic, UserScramCredential,
 };
 use crate::replay::InvalidRecord;
 use crate::snapshot_replay::SnapshotReplay;
@@ -195,6 +195,7 @@ pub fn has_same_catalog(left: &MetadataImage, right: &MetadataImage) -> bool {
         && left.users == right.users
         && left.quotas == right.quotas
         && left.tokens == right.tokens
+        && left.delegation_tokens == right.delegation_tokens
         && left.schemas == right.schemas
         && left.configs.groups_map() == right.configs.groups_map()
 }
@@ -235,6 +236,7 @@ pub fn record_class(record: &MetadataRecord) -> RecordClass {
         | R::UserScramCredential(_)
         | R::ClientQuota(_)
         | R::ScopedToken(_)
+        | R::DelegationToken(_)
         | R::Schema(_)
         | R::RetiredSchemaId(_)
         | R::SchemaOptions(_)
@@ -403,6 +405,12 @@ fn append_security_records(image: &MetadataImage, records: &mut Vec<MetadataReco
         MetadataRecord::from(ScopedToken {
             id: id.clone(),
             grant: Some(grant.clone()),
+        })
+    }));
+    records.extend(image.delegation_tokens.iter().map(|(id, token)| {
+        MetadataRecord::from(DelegationToken {
+            id: id.clone(),
+            token: Some(token.clone()),
         })
     }));
     for (entity, values) in image.quotas.iter() {

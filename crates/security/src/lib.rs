@@ -8,10 +8,12 @@
 //! - [`scram_login`] is the client's side of SCRAM, and [`NodeTrust`] says which users are nodes.
 //! - [`acl`] decides what a principal may do, with Kafka's semantics.
 //! - [`tokens`] holds the scoped tokens, with which a principal delegates a part of that.
+//! - [`delegation`] holds Kafka's delegation tokens, which are temporary SCRAM credentials.
 //! - [`quota`] finds the limits of a client, and measures its rates against them.
 //! - [`LiteralJson`] deserialises untrusted JSON of any shape.
 
 pub mod acl;
+pub mod delegation;
 pub mod jwt;
 mod jwt_keys;
 mod literal_json;

@@ -51,13 +51,15 @@ pub struct ClientFirst {
     nonce: String,
     /// The message without its GS2 header.
     bare: String,
+    /// Whether `user` is the id of a delegation token, as the extension `tokenauth=true` states.
+    is_token: bool,
 }
 
 impl ClientFirst {
     /// Parses `n,,n=user,r=nonce`. As in Kafka, unknown extensions are ignored.
     ///
     /// # Errors
-    /// Fails if the message is malformed, or asks for a delegation token or another user's identity.
+    /// Fails if the message is malformed, or asks for another user's identity.
     pub fn parse(message: &[u8]) -> Result<Self, MessageError> {
         let malformed = MessageError::Malformed("SCRAM must start with n,,n=USER,r=NONCE");
         if message.len() > FIRST_MESSAGE_BYTES_MAX {
@@ -76,13 +78,10 @@ impl ClientFirst {
         if !nonce.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(malformed);
         }
+        let mut is_token = false;
         for extension in attributes {
             let (key, value) = extension.ok_or(malformed)?;
-            if key == "tokenauth" && value.eq_ignore_ascii_case("true") {
-                return Err(MessageError::Malformed(
-                    "delegation tokens are not supported: remove `tokenauth`",
-                ));
-            }
+            is_token |= key == "tokenauth" && value.eq_ignore_ascii_case("true");
         }
         let user = decode_name(user)?;
         if authorization_id.is_some_and(|id| id != user) {
@@ -92,12 +91,24 @@ impl ClientFirst {
             user,
             nonce: nonce.to_owned(),
             bare: bare.to_owned(),
+            is_token,
         })
     }
 
     /// Returns the name of the user that the client claims to be.
     pub fn user(&self) -> &str {
         &self.user
+    }
+
+    /// Returns the user's credential. The id of a delegation token never names a user.
+    fn credential<'a>(
+        &self,
+        users: &'a UserSet,
+        mechanism: ScramMechanism,
+    ) -> Option<&'a ScramCredential> {
+        users
+            .credential(&self.user, mechanism)
+            .filter(|_| !self.is_token)
     }
 }
 
@@ -124,7 +135,7 @@ impl ScramExchange {
         decoy_key: &[u8],
     ) -> Self {
         let decoy = decoy_credential(mechanism, &client_first.user, decoy_key);
-        let credential = users.credential(&client_first.user, mechanism);
+        let credential = client_first.credential(users, mechanism);
         let credential = credential.unwrap_or(&decoy);
         let nonce = format!("{}{server_nonce}", client_first.nonce);
         let salt = STANDARD.encode(&credential.salt);
@@ -142,31 +153,59 @@ impl ScramExchange {
         &self.server_first
     }
 
+    /// Returns the mechanism.
+    pub const fn mechanism(&self) -> ScramMechanism {
+        self.mechanism
+    }
+
+    /// Returns whether the client logs in with a delegation token, which only [`Self::finish_with`] accepts.
+    pub const fn uses_token(&self) -> bool {
+        self.client_first.is_token
+    }
+
+    /// Returns the salt in the challenge for a delegation token, which has [`ITERATIONS_DEFAULT`].
+    pub fn token_salt(&self) -> &[u8] {
+        &self.decoy.salt
+    }
+
     /// Verifies the client's final message, and returns the server's. The proof must match the
     /// user's current credential, which may have changed since the start.
     ///
     /// # Errors
     /// Fails if the message is malformed, belongs to another exchange or has a wrong proof.
     pub fn finish(&self, message: &[u8], users: &UserSet) -> Result<String, ScramError> {
+        let stored = self.client_first.credential(users, self.mechanism);
+        let result = self.finish_with(message, stored.unwrap_or(&self.decoy));
+        match stored {
+            Some(_) => result,
+            None if matches!(result, Err(ScramError::Message(_))) => result,
+            None if users.get(&self.client_first.user).is_some() && !self.uses_token() => {
+                Err(CredentialError::NoCredential(self.mechanism).into())
+            }
+            None => Err(CredentialError::UnknownUser.into()),
+        }
+    }
+
+    /// Verifies the client's final message against `credential`, and returns the server's.
+    ///
+    /// # Errors
+    /// Fails as [`Self::finish`] does.
+    pub fn finish_with(
+        &self,
+        message: &[u8],
+        credential: &ScramCredential,
+    ) -> Result<String, ScramError> {
         let (without_proof, proof) = self.parse_final(message)?;
-        let (mechanism, user) = (self.mechanism, &self.client_first.user);
-        let stored = users.credential(user, mechanism);
-        let credential = stored.unwrap_or(&self.decoy);
+        let mechanism = self.mechanism;
         let signed = [&self.client_first.bare, &self.server_first, without_proof].join(",");
         let signature = mechanism.hmac(&credential.stored_key, signed.as_bytes());
         let client_key: Vec<u8> = proof.iter().zip(&signature).map(|(a, b)| a ^ b).collect();
         let is_key = mechanism.hash(&client_key).ct_eq(&credential.stored_key);
-        match stored {
-            Some(_) if bool::from(is_key) && proof.len() == signature.len() => {
-                let signature = mechanism.hmac(&credential.server_key, signed.as_bytes());
-                Ok(format!("v={}", STANDARD.encode(signature)))
-            }
-            Some(_) => Err(CredentialError::WrongPassword.into()),
-            None if users.get(user).is_some() => {
-                Err(CredentialError::NoCredential(mechanism).into())
-            }
-            None => Err(CredentialError::UnknownUser.into()),
+        if !bool::from(is_key) || proof.len() != signature.len() {
+            return Err(CredentialError::WrongPassword.into());
         }
+        let signature = mechanism.hmac(&credential.server_key, signed.as_bytes());
+        Ok(format!("v={}", STANDARD.encode(signature)))
     }
 
     /// Splits `c=binding,r=nonce,p=proof` into the signed part and the proof, and checks the nonce.

@@ -31,6 +31,13 @@ impl ScramLogin {
         }
     }
 
+    /// States that the user name is the id of a delegation token.
+    #[must_use]
+    pub fn with_delegation_token(mut self) -> Self {
+        self.bare.push_str(",tokenauth=true");
+        self
+    }
+
     /// Returns the client's first message.
     pub fn first_message(&self) -> String {
         format!("n,,{}", self.bare)

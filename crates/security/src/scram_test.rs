@@ -142,6 +142,26 @@ fn first_message_has_escaped_names_and_ignored_extensions() {
 }
 
 #[test]
+fn delegation_token_is_never_taken_for_the_user_of_that_name() {
+    let users = users(&[(Sha256, "pencil")]);
+    let login = crate::scram_login::ScramLogin::new(Sha256, "user", CLIENT_NONCE.to_owned())
+        .with_delegation_token();
+    let first = ClientFirst::parse(login.first_message().as_bytes()).unwrap();
+    let exchange = ScramExchange::start(Sha256, first, &users, SERVER_NONCE, b"key");
+    assert!(exchange.uses_token());
+    let password = crate::Secret::new("pencil");
+    let (last, signature) = login
+        .respond(exchange.challenge().as_bytes(), &password)
+        .unwrap();
+    let as_user = exchange.finish(last.as_bytes(), &users);
+    assert_eq!(as_user, Err(CredentialError::UnknownUser.into()));
+    let salt = exchange.token_salt().to_vec();
+    let credential = ScramCredential::from_password(Sha256, b"pencil", salt, 4096);
+    let as_token = exchange.finish_with(last.as_bytes(), &credential);
+    assert!(signature.matches(as_token.unwrap().as_bytes()));
+}
+
+#[test]
 fn malformed_messages_are_rejected() {
     let oversized = format!("n,,n=a,r={}", "x".repeat(5000));
     for message in [
@@ -153,7 +173,6 @@ fn malformed_messages_are_rejected() {
         "n,,n=zoë,r=x",
         "n,,n=a,r=x y",
         "n,,n=a,r=x,",
-        "n,,n=a,r=x,tokenauth=true",
         "y,,n=a,r=x",
         "p=tls-unique,,n=a,r=x",
         &oversized,

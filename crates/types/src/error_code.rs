@@ -149,6 +149,20 @@ kafka_errors! {
     SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED", false;
     /// The partition is already being reassigned.
     ReassignmentInProgress = 60, "REASSIGNMENT_IN_PROGRESS", false;
+    /// The broker has no `delegation.token.secret.key`.
+    DelegationTokenAuthDisabled = 61, "DELEGATION_TOKEN_AUTH_DISABLED", false;
+    /// No delegation token has this HMAC.
+    DelegationTokenNotFound = 62, "DELEGATION_TOKEN_NOT_FOUND", false;
+    /// The caller is neither the owner nor a renewer of the delegation token.
+    DelegationTokenOwnerMismatch = 63, "DELEGATION_TOKEN_OWNER_MISMATCH", false;
+    /// The caller is anonymous, or has logged in with a delegation token.
+    DelegationTokenRequestNotAllowed = 64, "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", false;
+    /// The caller may not create delegation tokens for this owner.
+    DelegationTokenAuthorizationFailed = 65, "DELEGATION_TOKEN_AUTHORIZATION_FAILED", false;
+    /// The delegation token has expired.
+    DelegationTokenExpired = 66, "DELEGATION_TOKEN_EXPIRED", false;
+    /// A principal does not have the type `User`.
+    InvalidPrincipalType = 67, "INVALID_PRINCIPAL_TYPE", false;
     /// The group still has members.
     NonEmptyGroup = 68, "NON_EMPTY_GROUP", false;
     /// The group does not exist.

@@ -1,6 +1,7 @@
-//! Handlers that manage ACLs, users and quotas.
+//! Handlers that manage ACLs, users, delegation tokens and quotas.
 
 mod acls;
+mod delegation_tokens;
 mod quotas;
 mod users;
 
@@ -16,10 +17,14 @@ use trimaran_kafka_wire::ErrorCode;
 use trimaran_kafka_wire::security::alter_client_quotas::AlterClientQuotasRequest;
 use trimaran_kafka_wire::security::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
 use trimaran_kafka_wire::security::create_acls::CreateAclsRequest;
+use trimaran_kafka_wire::security::create_delegation_token::CreateDelegationTokenRequest;
 use trimaran_kafka_wire::security::delete_acls::DeleteAclsRequest;
 use trimaran_kafka_wire::security::describe_acls::DescribeAclsRequest;
 use trimaran_kafka_wire::security::describe_client_quotas::DescribeClientQuotasRequest;
+use trimaran_kafka_wire::security::describe_delegation_token::DescribeDelegationTokenRequest;
 use trimaran_kafka_wire::security::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
+use trimaran_kafka_wire::security::expire_delegation_token::ExpireDelegationTokenRequest;
+use trimaran_kafka_wire::security::renew_delegation_token::RenewDelegationTokenRequest;
 
 use crate::ResponseError;
 use crate::apis::{Api, api};
@@ -34,6 +39,10 @@ pub(super) static APIS: &[Api] = &[
     api!(AlterClientQuotasRequest, quotas::alter),
     api!(DescribeUserScramCredentialsRequest, users::describe),
     api!(AlterUserScramCredentialsRequest, users::alter),
+    api!(CreateDelegationTokenRequest, delegation_tokens::create),
+    api!(RenewDelegationTokenRequest, delegation_tokens::renew),
+    api!(ExpireDelegationTokenRequest, delegation_tokens::expire),
+    api!(DescribeDelegationTokenRequest, delegation_tokens::describe),
 ];
 
 /// Splits a result into its value and the fields `error_code` and `error_message`.

@@ -16,6 +16,7 @@ use trimaran_security::acl::{
 };
 use trimaran_types::TopicName;
 
+use super::delegation_tokens::DelegationTokenConfig;
 use super::granted::Granted;
 use crate::metadata::BrokerMetadata;
 use crate::{OpError, OpResult, RequestContext};
@@ -68,6 +69,8 @@ pub struct Security {
     pub policy: AclPolicy,
     /// `bootstrap.admin.user`: the name of the first administrator.
     pub bootstrap_admin: Option<String>,
+    /// The settings of delegation tokens.
+    pub delegation_tokens: DelegationTokenConfig,
     /// The audit log.
     pub audit: AuditLog,
     /// Whether `mode` is only Trimaran's default, in a Kafka configuration that names no authoriser.

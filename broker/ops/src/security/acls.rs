@@ -244,7 +244,7 @@ impl SecurityOps {
         if !is_own {
             self.metadata.reject_on_standby(
                 context,
-                if changes.token.is_some() {
+                if changes.token.is_some() || changes.delegation_token.is_some() {
                     "tokens"
                 } else {
                     "users, ACLs and quotas"

@@ -4,8 +4,8 @@
 //! - `access` is the ACL check with which every operation begins, and `granted` caches its results.
 //! - `throttle` enforces the quotas, and `clients` lists who is connected.
 //! - `audit` records logins, denials and administrative changes.
-//! - `acls`, `users`, `tokens` and `quotas` list and change what their names say, and `bootstrap` creates the
-//!   first administrator.
+//! - `acls`, `users`, `tokens`, `delegation_tokens` and `quotas` list and change what their names say, and
+//!   `bootstrap` creates the first administrator.
 
 mod access;
 pub mod acls;
@@ -13,6 +13,7 @@ mod audit;
 pub mod authentication;
 pub mod bootstrap;
 mod clients;
+pub mod delegation_tokens;
 mod granted;
 pub mod quotas;
 mod throttle;
@@ -22,8 +23,10 @@ pub mod users;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use trimaran_broker_cluster::peer::PeerClient;
 use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_security::delegation::HmacIndex;
 
 use crate::controllers::Controllers;
 use crate::metadata::BrokerMetadata;
@@ -46,6 +49,7 @@ pub struct SecurityOps {
     pub(crate) peers: PeerClient,
     pub(crate) codecs: CodecWork,
     pub(crate) request_timeout: Duration,
+    pub(crate) delegation_token_index: Arc<Mutex<HmacIndex>>,
     /// What clients have used of their quotas.
     pub(crate) throttles: Arc<Throttles>,
     /// The connected clients.

@@ -1,12 +1,15 @@
-//! [`AuthorizationConfig`]: the settings of the authoriser, the first administrator and the audit log.
+//! [`AuthorizationConfig`]: the settings of the authoriser, the first administrator, delegation tokens and
+//! the audit log.
 
 use std::collections::BTreeSet;
 
 use trimaran_broker_ops::security::AuthorizerMode;
 use trimaran_broker_ops::security::bootstrap::BootstrapAdmin;
+use trimaran_broker_ops::security::delegation_tokens::DelegationTokenConfig;
 use trimaran_config::{ConfigError, Settings};
 use trimaran_logging::AuditDestination;
 use trimaran_security::acl::AclPolicy;
+use trimaran_security::delegation::DelegationKey;
 use trimaran_security::{Principal, Secret};
 
 use super::{ListenersConfig, UnusedSettings};
@@ -33,6 +36,8 @@ pub struct AuthorizationConfig {
     pub policy: AclPolicy,
     /// `bootstrap.admin.*`: the first administrator.
     pub bootstrap_admin: Option<BootstrapAdmin>,
+    /// `delegation.token.*`: the key and the lifetimes of delegation tokens.
+    pub delegation_tokens: DelegationTokenConfig,
     /// `audit.log`: the default is `stdout` if the broker authenticates or authorises anything, and
     /// `off` otherwise.
     pub audit_log: AuditDestination,
@@ -88,9 +93,30 @@ impl AuthorizationConfig {
             follows_cluster: false,
             policy,
             bootstrap_admin,
+            delegation_tokens: delegation_tokens(settings)?,
             audit_log: settings.or("audit.log", audit_default)?,
         })
     }
+}
+
+fn delegation_tokens(settings: &Settings) -> Result<DelegationTokenConfig, ConfigError> {
+    let defaults = DelegationTokenConfig::default();
+    let millis = |key, default| settings.bounded(key, default, 1, i64::MAX.unsigned_abs());
+    // Kafka ignores the whitespace around the key.
+    let key = settings.secret("delegation.token.secret.key");
+    let key = key.as_deref().map(str::trim).filter(|key| !key.is_empty());
+    Ok(DelegationTokenConfig {
+        key: key.map(|key| DelegationKey(Secret::new(key))),
+        lifetime_ms_max: millis("delegation.token.max.lifetime.ms", defaults.lifetime_ms_max)?,
+        renew_period_ms_max: millis(
+            "delegation.token.expiry.time.ms",
+            defaults.renew_period_ms_max,
+        )?,
+        check_interval_ms: millis(
+            "delegation.token.expiry.check.interval.ms",
+            defaults.check_interval_ms,
+        )?,
+    })
 }
 
 fn authorizer_mode(

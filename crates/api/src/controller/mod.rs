@@ -59,7 +59,9 @@ pub use schemas::{
     RegisterSchema, RegistryConfig, SchemaChange, SchemaChanged, SchemaOutcome, SchemaRejection,
     SchemaRejectionKind,
 };
-pub use security::{QuotaChange, SecurityChanged, SecurityChanges, TokenChange, UserChange};
+pub use security::{
+    DelegationTokenChange, QuotaChange, SecurityChanged, SecurityChanges, TokenChange, UserChange,
+};
 pub use snapshot_stream::{
     SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_PART_BYTES, SNAPSHOT_RECORDS_MAX, SNAPSHOT_STREAM,
     SnapshotFrame, SnapshotFrames, SnapshotHeader, SnapshotReader, SnapshotStreamError,

@@ -2,9 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 use trimaran_security::acl::{Acl, AclFilter};
+use trimaran_security::delegation::TokenInformation;
 use trimaran_security::quota::{QuotaEntity, QuotaKind, QuotaValue};
 use trimaran_security::tokens::{TokenGrant, TokenId};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
+use trimaran_types::Timestamp;
 
 /// Body of `POST /v1/security`. All changes are committed in one entry, or none is.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +23,43 @@ pub struct SecurityChanges {
     /// A change to a scoped token. Earlier releases reject the field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<TokenChange>,
+    /// A change to the delegation tokens. Earlier releases reject the field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delegation_token: Option<DelegationTokenChange>,
+}
+
+/// A change to the delegation tokens. It holds no secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DelegationTokenChange {
+    /// Adds a token, and removes some that have expired.
+    Create {
+        /// The token's id.
+        id: String,
+        /// Its principals and times.
+        token: TokenInformation,
+        /// Those of its owner and its requester that have a password, and so must still be users.
+        users: Vec<String>,
+    },
+    /// Moves the expiry of a token that has not expired, within its maximum lifetime.
+    SetExpiry {
+        /// The token's id.
+        id: String,
+        /// The broker's time.
+        now: Timestamp,
+        /// The time from `now` until the new expiry.
+        period_ms: u64,
+    },
+    /// Removes a token. An absent one is not an error.
+    Remove {
+        /// The token's id.
+        id: String,
+    },
+    /// Removes the tokens that have expired, or the earliest of them if there are many.
+    RemoveExpired {
+        /// The broker's time.
+        now: Timestamp,
+    },
 }
 
 /// A change to one scoped token.

@@ -23,6 +23,7 @@ mod validate;
 use imbl::OrdMap;
 use serde::Serialize;
 use trimaran_security::acl::AclSet;
+use trimaran_security::delegation::DelegationTokenSet;
 use trimaran_security::quota::QuotaSet;
 use trimaran_security::tokens::TokenSet;
 use trimaran_security::users::UserSet;
@@ -77,6 +78,9 @@ pub struct MetadataImage {
     /// The scoped tokens.
     #[serde(skip_serializing_if = "TokenSet::is_empty")]
     pub tokens: TokenSet,
+    /// The delegation tokens.
+    #[serde(skip_serializing_if = "DelegationTokenSet::is_empty")]
+    pub delegation_tokens: DelegationTokenSet,
     /// The schema registry. The tree omits it while it is empty.
     #[serde(skip_serializing_if = "SchemasImage::is_empty")]
     pub schemas: SchemasImage,

@@ -13,8 +13,8 @@ use trimaran_types::schemas::SubjectName;
 
 use super::{
     AccessControlEntry, Annotation, BrokerRegistrationChange, ClientQuota, Config,
-    ConfigResourceType, DeferredMarker, DeleteSubjectVersions, FailoverPoint, FeatureLevel,
-    LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorTopic, NoOp, Partition,
+    ConfigResourceType, DeferredMarker, DelegationToken, DeleteSubjectVersions, FailoverPoint,
+    FeatureLevel, LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorTopic, NoOp, Partition,
     PartitionChange, ProducerIds, PurgeBackup, RegisterBroker, RemotePartition,
     RemoveAccessControlEntry, RemoveMirror, RemoveTopic, RemoveUserScramCredential,
     ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode,
@@ -170,6 +170,8 @@ metadata_records! {
     FailoverPoint = 0;
     /// A scoped token was issued or removed.
     ScopedToken = 0;
+    /// A delegation token was created, renewed or removed.
+    DelegationToken = 0;
 }
 
 impl MetadataRecord {
@@ -278,6 +280,7 @@ impl MetadataRecord {
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)
             | (RecordType::Mirror | RecordType::MirrorTopic | RecordType::MirrorPartition, 1)
+            | (RecordType::DelegationToken, _)
             | (RecordType::PurgeBackup | RecordType::FailoverPoint | RecordType::ScopedToken, _) => {
                 MetadataVersion::V11
             }

@@ -586,6 +586,23 @@ fn scoped_token() -> MetadataRecord {
     .into()
 }
 
+fn delegation_token() -> MetadataRecord {
+    let user = trimaran_security::Principal::user;
+    let token = trimaran_security::delegation::TokenInformation {
+        owner: user("alice"),
+        requester: user("bob"),
+        renewers: vec![user("carol")],
+        issued_at: Timestamp(1),
+        expires_at: Timestamp(2),
+        expires_at_max: Timestamp(3),
+    };
+    crate::record::DelegationToken {
+        id: "ab".to_owned(),
+        token: Some(token.into()),
+    }
+    .into()
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
     let groups = vec![("config-group", group_config())];
     [
@@ -602,6 +619,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
             ("partition-history", partition_with_history()),
             ("purged-namesake", deletion_with_purged_namesake()),
             ("scoped-token", scoped_token()),
+            ("delegation-token", delegation_token()),
             (
                 "purge-backup",
                 crate::record::PurgeBackup {

@@ -229,10 +229,8 @@ impl MetadataImage {
             MetadataRecord::RemoveUserScramCredential(record) => {
                 security::remove_credential(self, record)
             }
-            MetadataRecord::ScopedToken(record) => {
-                self.tokens.set(&record.id, record.grant.clone());
-                Ok(())
-            }
+            MetadataRecord::ScopedToken(record) => security::set_scoped_token(self, record),
+            MetadataRecord::DelegationToken(record) => security::set_delegation_token(self, record),
             MetadataRecord::ClientQuota(record) => {
                 self.quotas.set(&record.entity, record.kind, record.value);
                 Ok(())

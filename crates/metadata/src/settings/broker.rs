@@ -215,6 +215,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
 const OTHER_FILE_SETTINGS: &[&str] = &[
     "advertised.listeners", "allow.everyone.if.no.acl.found", "authorizer.class.name", "broker.id",
     "connections.max.idle.ms", "connections.max.reauth.ms", "controller.listener.names",
+    "delegation.token.",
     "inter.broker.listener.name", "listener.name.", "listener.security.protocol.map", "listeners",
     "log.dir", "process.roles", "replica.socket.receive.buffer.bytes", "sasl.",
     "security.inter.broker.protocol", "socket.", "ssl.", "super.users",

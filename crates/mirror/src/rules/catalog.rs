@@ -329,6 +329,10 @@ fn setting_of(record: &MetadataRecord) -> Option<(String, MetadataRecord)> {
             token.grant = None;
             format!("token {}", token.id)
         }
+        MetadataRecord::DelegationToken(record) => {
+            record.token = None;
+            format!("delegation token {}", record.id)
+        }
         MetadataRecord::ClientQuota(quota) => {
             quota.value = None;
             format!("{} of {}", quota.kind, quota.entity)

@@ -96,9 +96,9 @@ acl_element! {
         AlterConfigs = 11, "ALTER_CONFIGS";
         /// Obtaining a producer id.
         IdempotentWrite = 12, "IDEMPOTENT_WRITE";
-        /// Creating delegation tokens. No request of Trimaran needs it.
+        /// Creating delegation tokens for another user.
         CreateTokens = 13, "CREATE_TOKENS";
-        /// Describing delegation tokens. No request of Trimaran needs it.
+        /// Describing the delegation tokens of another user.
         DescribeTokens = 14, "DESCRIBE_TOKENS";
         /// Taking part in a two-phase commit.
         TwoPhaseCommit = 15, "TWO_PHASE_COMMIT";
@@ -116,7 +116,7 @@ acl_element! {
         Cluster = 4, "CLUSTER";
         /// A transactional id.
         TransactionalId = 5, "TRANSACTIONAL_ID";
-        /// A delegation token. Its ACLs are stored, but Trimaran has no such tokens.
+        /// A delegation token, named by its id.
         DelegationToken = 6, "DELEGATION_TOKEN";
         /// A user.
         User = 7, "USER";
@@ -215,9 +215,8 @@ impl ResourceType {
             Self::Topic => KafkaError::TopicAuthorizationFailed,
             Self::Group => KafkaError::GroupAuthorizationFailed,
             Self::TransactionalId => KafkaError::TransactionalIdAuthorizationFailed,
-            Self::Cluster | Self::DelegationToken | Self::User | Self::Subject => {
-                KafkaError::ClusterAuthorizationFailed
-            }
+            Self::DelegationToken | Self::User => KafkaError::DelegationTokenAuthorizationFailed,
+            Self::Cluster | Self::Subject => KafkaError::ClusterAuthorizationFailed,
         }
     }
 }

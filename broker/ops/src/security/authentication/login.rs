@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use trimaran_broker_cluster::wall_clock;
 use trimaran_security::Principal;
+use trimaran_security::delegation::TokenInformation;
 use trimaran_security::jwt::{KeySet, TokenError, VerifiedToken};
 use trimaran_security::sasl::MessageError;
 use trimaran_security::scram::{CredentialError, ScramError};
 use trimaran_security::users::{ScramCredential, ScramMechanism, UserSet};
+use trimaran_types::Timestamp;
 
 use crate::OpError;
 
@@ -29,9 +31,19 @@ pub struct Login {
 enum Evidence {
     Password(ScramMechanism, ScramCredential),
     Token(VerifiedToken, Arc<KeySet>),
+    DelegationToken(DelegationEvidence),
     Certificate,
     /// A password in the listener's configuration, which only a restart changes.
     ConfiguredPassword,
+}
+
+/// The delegation token of a login.
+#[derive(Debug)]
+pub(super) struct DelegationEvidence {
+    pub(super) id: String,
+    /// The expiry at the time of the login.
+    pub(super) expires_at: Timestamp,
+    pub(super) credential: ScramCredential,
 }
 
 impl Login {
@@ -67,6 +79,33 @@ impl Login {
         }
     }
 
+    pub(super) fn with_delegation_token(
+        id: String,
+        token: &TokenInformation,
+        credential: ScramCredential,
+    ) -> Self {
+        Self {
+            principal: token.owner.clone(),
+            evidence: Evidence::DelegationToken(DelegationEvidence {
+                id,
+                expires_at: token.expires_at,
+                credential,
+            }),
+        }
+    }
+
+    pub(super) const fn delegation_token(&self) -> Option<&DelegationEvidence> {
+        match &self.evidence {
+            Evidence::DelegationToken(token) => Some(token),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the client has logged in with a delegation token.
+    pub const fn uses_delegation_token(&self) -> bool {
+        self.delegation_token().is_some()
+    }
+
     pub(super) const fn uses_password(&self) -> bool {
         matches!(self.evidence, Evidence::Password(..))
     }
@@ -94,13 +133,12 @@ impl Login {
     /// Returns the time until the token expires, or `None` for other credentials. A token that is
     /// accepted only because of the clock skew has the rest of that tolerance.
     pub fn lifetime(&self) -> Option<Duration> {
-        let Evidence::Token(token, _) = &self.evidence else {
-            return None;
-        };
         let now = wall_clock::now();
-        let end = match now < token.expires_at {
-            true => token.expires_at,
-            false => token.rejected_from,
+        let end = match &self.evidence {
+            Evidence::Token(token, _) if now < token.expires_at => token.expires_at,
+            Evidence::Token(token, _) => token.rejected_from,
+            Evidence::DelegationToken(token) => token.expires_at,
+            _ => return None,
         };
         let remaining_ms = u64::try_from(end.0.saturating_sub(now.0)).unwrap_or(0);
         Some(Duration::from_millis(remaining_ms).min(LIFETIME_MAX))

@@ -5,12 +5,13 @@
 //! delay another.
 //!
 //! - `config` holds the settings, and `login` the result of a verification.
-//! - `sasl` runs the exchange of each SASL mechanism.
+//! - `sasl` runs the exchange of each SASL mechanism, and `delegation` verifies delegation tokens.
 //! - `verifier` bounds the cost of verification, and caches its successes.
 //! - `key_source` fetches the identity provider's keys.
-//! - `user_connections` closes the connections of a deleted user.
+//! - `user_connections` closes the connections of a deleted user or a revoked delegation token.
 
 mod config;
+mod delegation;
 mod key_source;
 mod login;
 mod sasl;
@@ -38,7 +39,7 @@ pub use user_connections::UserConnection;
 
 use key_source::KeySource;
 use trimaran_broker_cluster::wall_clock;
-use user_connections::UserConnections;
+use user_connections::{StoredCredential, UserConnections};
 use verifier::Verifier;
 
 use super::{LoginAttempt, Security};
@@ -253,17 +254,25 @@ impl ListenerSecurity {
         }
     }
 
-    /// Closes `connection` if the user who logged in with a password is deleted before the result
-    /// is dropped. Tokens and certificates do not depend on the cluster's users.
+    /// Closes `connection` if the login's user or delegation token is deleted before the result is
+    /// dropped. Other credentials do not depend on the cluster's metadata.
     pub fn close_on_deletion(
         &self,
         logins: &LoginContext,
         login: &Login,
         connection: &Peer,
     ) -> Option<UserConnection> {
-        let metadata = logins.metadata.get().filter(|_| login.uses_password())?;
-        let user = login.principal.name();
-        Some(self.user_connections.register(metadata, user, connection))
+        let credential = match login.delegation_token() {
+            Some(token) => StoredCredential::DelegationToken(token.id.clone(), token.expires_at),
+            None if login.uses_password() => {
+                StoredCredential::User(login.principal.name().to_owned())
+            }
+            None => return None,
+        };
+        Some(
+            self.user_connections
+                .register(logins.metadata.get()?, credential, connection),
+        )
     }
 
     /// Reports a login to the audit log and the metrics, and a failure also to the broker's log.

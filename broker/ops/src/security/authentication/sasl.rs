@@ -62,6 +62,12 @@ impl SaslExchange {
     ) -> Result<SaslStep, LoginError> {
         let login = match self.mechanism {
             SaslMechanism::Scram(mechanism) => {
+                let token_exchange = self.scram.take_if(|exchange| exchange.uses_token());
+                if let (Some(exchange), Some(id)) = (token_exchange, &self.user) {
+                    return listener
+                        .verify_delegation_token(logins, id, &exchange, message)
+                        .await;
+                }
                 let metadata = logins.metadata.get().ok_or_else(|| not_ready(logins))?;
                 return self.scram_step(mechanism, metadata, message);
             }

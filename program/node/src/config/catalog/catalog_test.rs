@@ -183,7 +183,7 @@ fn unsupported_behaviour_is_rejected_with_a_remedy_and_without_the_value() {
             "a.Handler",
             "built in",
         ),
-        ("delegation.token.secret.key", "hunter2", "remove"),
+        ("delegation.token.master.key", "hunter2", "secret.key"),
     ] {
         let Treatment::Reject(advice) = classify(key, value) else {
             panic!("{key}={value} is not rejected");

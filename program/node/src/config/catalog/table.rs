@@ -85,6 +85,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Broker,
         "allow.everyone.if.no.acl.found authorizer.class.name authorizer.mode
         bootstrap.admin.password bootstrap.admin.password.file bootstrap.admin.user
+        delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
+        delegation.token.max.lifetime.ms delegation.token.secret.key
         connection.failed.authentication.delay.ms connections.max.reauth.ms http.authentication
         sasl.enabled.mechanisms sasl.oauthbearer.clock.skew.seconds
         sasl.oauthbearer.expected.audience sasl.oauthbearer.expected.issuer
@@ -189,9 +191,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin
         sasl.kerberos.principal.to.local.rules sasl.kerberos.service.name
         sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor"),
-    (Skip("delegation tokens are not supported"),
-        "delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
-        delegation.token.max.lifetime.ms"),
     (Report("the settings of consumer groups have Trimaran's fixed bounds"),
         "group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms
         group.consumer.max.session.timeout.ms group.consumer.min.assignment.interval.ms
@@ -334,5 +333,5 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "cordoned.log.dirs"),
     (Reject("this setting is stored in the cluster; remove this key and use 'trimaran config set'"),
         "follower.replication.throttled.rate leader.replication.throttled.rate"),
-    (RejectWithSecurityAdvice, "delegation.token.master.key delegation.token.secret.key"),
+    (RejectWithSecurityAdvice, "delegation.token.master.key"),
 ];
