@@ -25,6 +25,7 @@ COMMON_SETTINGS = {
     "listener.name.expiring.sasl.enabled.mechanisms": "SCRAM-SHA-256",
     "connection.failed.authentication.delay.ms": 0,
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "delegation.token.secret.key": "conformance",
     "group.initial.rebalance.delay.ms": 0,
     "offsets.topic.num.partitions": 1,
     "offsets.topic.replication.factor": 1,

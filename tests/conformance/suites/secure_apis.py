@@ -708,6 +708,29 @@ def alter_user_scram_credentials(f: Fixture, names: list[str]) -> Fields:
     return {"Upsertions": [upsertion(Login(f.s.name("bystander")))], "Deletions": deletions}
 
 
+# Delegation tokens have random contents, so these requests fail or list nothing. `secure_tokens` covers the other outcomes.
+
+
+@needs("CreateDelegationToken")
+def create_delegation_token(f: Fixture, names: list[str]) -> Fields:
+    return {"Renewers": [{"PrincipalType": "Group", "PrincipalName": names[0]}]}
+
+
+@needs("RenewDelegationToken")
+def renew_delegation_token(f: Fixture, names: list[str]) -> Fields:
+    return {"Hmac": b"unknown"}
+
+
+@needs("ExpireDelegationToken")
+def expire_delegation_token(f: Fixture, names: list[str]) -> Fields:
+    return {"Hmac": b"unknown"}
+
+
+@needs("DescribeDelegationToken")
+def describe_delegation_token(f: Fixture, names: list[str]) -> Fields:
+    return {"Owners": [{"PrincipalType": "User", "PrincipalName": names[0]}]}
+
+
 @case(secure=True)
 def every_api_has_a_request(s: Session) -> None:
     """Fails when Trimaran serves an API that this suite does not know. The suite about logins covers the two SASL APIs."""

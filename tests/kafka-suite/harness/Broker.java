@@ -20,6 +20,7 @@ import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.AbstractResponse;
+import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.coordinator.group.GroupCoordinator;
 import org.apache.kafka.metadata.BrokerState;
@@ -88,7 +89,7 @@ public final class Broker {
     private Admin admin() {
         return Admin.create(Map.of(
             "bootstrap.servers", "localhost:" + Ports.of(id, settings.inspectedListener),
-            "security.protocol", settings.hasAuthorizer() ? "SASL_PLAINTEXT" : "PLAINTEXT",
+            "security.protocol", settings.needsLogin() ? "SASL_PLAINTEXT" : "PLAINTEXT",
             "sasl.mechanism", "PLAIN",
             "sasl.jaas.config", "org.apache.kafka.common.security.plain.PlainLoginModule required username=\""
                 + Settings.HARNESS_USER + "\" password=\"" + Connection.PASSWORD + "\";"));
@@ -129,7 +130,7 @@ public final class Broker {
                 connection.close();
             }
         }
-        connection = new Connection(Ports.of(id, settings.inspectedListener), settings.hasAuthorizer() ? Settings.HARNESS_USER : null);
+        connection = new Connection(Ports.of(id, settings.inspectedListener), settings.needsLogin() ? Settings.HARNESS_USER : null);
         return response.cast(connection.send(request));
     }
 
@@ -162,6 +163,10 @@ public final class Broker {
 
     public Option<Plugin<Authorizer>> authorizerPlugin() {
         return AuthorizerView.plugin(server.config(), () -> isShutdown() ? Cluster.anyBroker() : this);
+    }
+
+    public DelegationTokenCache tokenCache() {
+        return CredentialView.tokenCache(this);
     }
 
     public KafkaApis dataPlaneRequestProcessor() {

@@ -56,7 +56,7 @@ public final class Rewriter {
         String broker = "kafka.server.BrokerServer";
         delegate(broker, "harness.Cluster.broker($0)", "startup", "shutdown", "awaitShutdown", "isShutdown",
             "brokerState", "socketServer", "metadataCache", "logManager", "replicaManager", "authorizerPlugin",
-            "dataPlaneRequestProcessor", "groupCoordinator");
+            "dataPlaneRequestProcessor", "groupCoordinator", "tokenCache");
         replace(broker, "boundPort", "return harness.Cluster.broker($0).boundPort($1);");
         String controller = "kafka.server.ControllerServer";
         delegate(controller, "harness.Cluster.controller($0)", "startup", "shutdown", "awaitShutdown", "socketServer",
@@ -82,6 +82,9 @@ public final class Rewriter {
         replace(sockets, "swapPortsForListener", "harness.Ports.swap($1, $2, $3);");
         prepend(TEST_KIT + "KafkaClusterTestKit", "close", "harness.Cluster.kill();");
         prepend("kafka.integration.KafkaServerTestHarness", "tearDown", "harness.Cluster.kill();");
+        replace("kafka.integration.KafkaServerTestHarness", "waitForUserScramCredentialToAppearOnAllBrokers",
+            "for (int index = 0; index < brokers().size(); index++) harness.CredentialView.awaitScramCredential("
+                + "harness.Cluster.broker((kafka.server.BrokerServer) brokers().apply(index)), $1, $2);");
         replace(TEST_KIT + "KafkaClusterTestKit", "formatNode", "");
         replaceCalls(TEST_KIT + "junit.ClusterTestExtensions", "processClusterTestInternal", "types",
             "$_ = harness.Rewriter.distinctTypes($proceed());");

@@ -96,6 +96,11 @@ final class Settings {
         return !values.getOrDefault("authorizer.class.name", "").isEmpty();
     }
 
+    /** Returns whether the harness logs in, which it must also do to list delegation tokens. */
+    boolean needsLogin() {
+        return hasAuthorizer() || !values.getOrDefault("delegation.token.secret.key", "").isEmpty();
+    }
+
     /** Returns the name under which {@link Ports} knows the port behind a listener's relay. */
     static String behindRelay(String listener) {
         return listener + " behind its relay";
@@ -121,9 +126,11 @@ final class Settings {
             values.remove(BUILDER);
         }
         if (hasAuthorizer()) {
+            values.merge("super.users", "User:" + HARNESS_USER, (others, own) -> others + ";" + own);
+        }
+        if (needsLogin()) {
             inspectedListener = HARNESS_LISTENER;
             declareLogin(HARNESS_LISTENER, HARNESS_LISTENER, HARNESS_USER);
-            values.merge("super.users", "User:" + HARNESS_USER, (others, own) -> others + ";" + own);
         } else if (inspectedListener == null) {
             inspectedListener = HARNESS_LISTENER;
             declare(HARNESS_LISTENER, HARNESS_LISTENER, "PLAINTEXT");

@@ -3,9 +3,11 @@
 //! - `matrix` tries every HTTP route and Kafka API with and without a login and its permissions.
 //! - `streams` removes permissions while streams are open.
 //! - `scoped_tokens` uses the tokens of the native HTTP API within and beyond their scope.
+//! - `delegation_tokens` creates, uses, renews and revokes Kafka's delegation tokens.
 //! - `inter_node` calls a broker's inter-node listener with each kind of certificate.
 //! - `secrets` searches everything that a cluster outputs for its secrets.
 
+mod delegation_tokens;
 mod inter_node;
 mod matrix;
 mod message;

@@ -80,7 +80,7 @@ fn is_recorded(client: &Client<'_>, case: &Case<'_>, events: &[Value], mode: Mod
         Role::Lacking(need) => need.alternatives.iter().any(|(operation, resource_type)| {
             event["operation"] == operation.name()
                 && event["resource_type"] == resource_type.name()
-                && (event["resource_name"] == case.resources.name(*resource_type)
+                && (event["resource_name"] == case.resources.acl_name(*resource_type)
                     || event["resource_name"] == "*")
         }),
     };

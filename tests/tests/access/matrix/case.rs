@@ -58,6 +58,14 @@ impl Resources {
         }
     }
 
+    /// Returns the name of a resource in ACLs, where that of a user is their principal.
+    pub(super) fn acl_name(&self, resource_type: ResourceType) -> String {
+        match resource_type {
+            ResourceType::User => format!("User:{}", self.name(resource_type)),
+            _ => self.name(resource_type),
+        }
+    }
+
     pub(super) fn topic<T: From<StrBytes>>(&self) -> T {
         text(&self.name(ResourceType::Topic))
     }
@@ -191,7 +199,7 @@ impl Case<'_> {
                 &user,
                 effect,
                 permission,
-                &self.resources.name(permission.1),
+                &self.resources.acl_name(permission.1),
             )
         };
         match self.role {

@@ -103,6 +103,7 @@ impl Outcome {
             ResourceType::Topic => 29,
             ResourceType::Group => 30,
             ResourceType::TransactionalId => 53,
+            ResourceType::User => 65,
             _ => 31,
         };
         match (need.otherwise, self) {

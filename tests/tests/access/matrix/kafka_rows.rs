@@ -294,5 +294,12 @@ fn security() -> Vec<Row> {
         kafka!(DescribeUserScramCredentialsRequest, 0..=0, |r| { users: Some([{ name: r.user() }]) }).needs("Describe C").given(&[User]),
         kafka!(AlterUserScramCredentialsRequest, 0..=0, |r| { upsertions: [{ name: r.user(), mechanism: 1, iterations: 4_096, salt: Bytes::from("salt"), salted_password: vec![1; 32].into() }] })
             .needs("Alter C").audits("alter_credential"),
+        kafka!(CreateDelegationTokenRequest, 1..=3, |_| {}).audits("create_delegation_token"),
+        kafka!(CreateDelegationTokenRequest, 3..=3, |r| { owner_principal_type: Some(text("User")), owner_principal_name: Some(r.user()) })
+            .needs("CreateTokens U").audits("create_delegation_token"),
+        // No token has the empty HMAC. `access::delegation_tokens` tests who may change and see existing ones.
+        kafka!(RenewDelegationTokenRequest, 1..=2, |_| {}).fails_with(62),
+        kafka!(ExpireDelegationTokenRequest, 1..=2, |_| {}).fails_with(62),
+        kafka!(DescribeDelegationTokenRequest, 1..=3, |_| { owners: None }),
     ]
 }

@@ -65,6 +65,7 @@ fn run(mode: Mode) -> Result<()> {
         .broker_setting("broker.session.timeout.ms", 20_000)
         .controller_setting("auto.leader.rebalance.enable", false)
         .broker_setting("authorizer.mode", format!("{mode:?}").to_lowercase())
+        .broker_setting(super::delegation_tokens::KEY_SETTING, "key")
         .broker_setting("transaction.state.log.num.partitions", 1)
         .broker_setting("transaction.state.log.replication.factor", 1)
         .broker_setting("group.consumer.session.timeout.ms", 600_000);

@@ -112,7 +112,7 @@ impl Row {
     }
 
     /// Adds needs such as `Read G, Create C | Create T`, in which a comma means "and" and a bar "or".
-    /// T is the topic, G the group, X the transactional id, S the subject and C the cluster.
+    /// T is the topic, G the group, X the transactional id, S the subject, U the user and C the cluster.
     pub(super) fn needs(self, needs: &str) -> Self {
         self.needs_or(needs, Consequence::Denial)
     }
@@ -203,6 +203,7 @@ fn parse_permission(text: &str) -> Permission {
         "G" => ResourceType::Group,
         "X" => ResourceType::TransactionalId,
         "S" => ResourceType::Subject,
+        "U" => ResourceType::User,
         "C" => ResourceType::Cluster,
         _ => panic!("unknown resource in {text:?}"),
     };

@@ -7,6 +7,7 @@
 
 mod bundle;
 mod clients;
+mod delegation_tokens;
 mod programs;
 mod scoped_tokens;
 pub(crate) mod search;
@@ -126,6 +127,10 @@ fn no_output_of_a_run_contains_a_secret() -> Result<()> {
     let spec = issuer
         .cluster_spec(2)
         .broker_setting("logging.level", "debug")
+        .broker_setting(
+            super::delegation_tokens::KEY_SETTING,
+            delegation_tokens::KEY,
+        )
         // Controllers take their log level only from the environment.
         .environment("RUST_LOG", "debug");
     scenario(&spec, async |cluster| {
@@ -140,6 +145,7 @@ fn no_output_of_a_run_contains_a_secret() -> Result<()> {
         cluster.restart_all().await?;
 
         clients::use_secrets(cluster, &issuer, &mut run).await?;
+        delegation_tokens::use_token(cluster, &mut run).await?;
         scoped_tokens::use_tokens(cluster, &mut run).await?;
         programs::run_command_line(cluster, &issuer, &mut run).await?;
         damage_keystore(cluster).await?;
