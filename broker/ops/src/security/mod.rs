@@ -5,8 +5,8 @@
 //! - `throttle` enforces the quotas, and `clients` lists who is connected.
 //! - `telemetry` receives the metrics that clients push.
 //! - `audit` records logins, denials and administrative changes.
-//! - `acls`, `users`, `tokens` and `quotas` list and change what their names say, and `bootstrap` creates the
-//!   first administrator.
+//! - `acls`, `users`, `tokens`, `delegation_tokens` and `quotas` list and change what their names say, and
+//!   `bootstrap` creates the first administrator.
 
 mod access;
 pub mod acls;
@@ -14,6 +14,7 @@ mod audit;
 pub mod authentication;
 pub mod bootstrap;
 mod clients;
+pub mod delegation_tokens;
 mod granted;
 pub mod quotas;
 pub mod telemetry;
@@ -24,8 +25,10 @@ pub mod users;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use trimaran_broker_cluster::peer::PeerClient;
 use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_security::delegation::HmacIndex;
 
 use crate::controllers::Controllers;
 use crate::metadata::BrokerMetadata;
@@ -48,6 +51,7 @@ pub struct SecurityOps {
     pub(crate) peers: PeerClient,
     pub(crate) codecs: CodecWork,
     pub(crate) request_timeout: Duration,
+    pub(crate) delegation_token_index: Arc<Mutex<HmacIndex>>,
     /// What clients have used of their quotas.
     pub(crate) throttles: Arc<Throttles>,
     /// The connected clients.
