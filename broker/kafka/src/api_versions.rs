@@ -23,15 +23,21 @@ pub(super) async fn handle(
     let (level, epoch) = context.ops.cluster.metadata_version();
     // Kafka's tools would list Trimaran's own API as unknown.
     let is_mirror = request.body.client_software_name == MIRROR_SOFTWARE_NAME;
-    let apis = APIS
-        .iter()
-        .filter(|api| is_mirror || api.key != ApiKey::DescribeSource);
     let validated = validate(context, &request);
     let body = &request.body;
     if validated.is_ok() && !body.client_software_name.is_empty() {
         *context.software.lock() =
             ClientSoftware::new(&body.client_software_name, &body.client_software_version);
     }
+    let has_telemetry = context
+        .ops
+        .security
+        .offers_telemetry(&context.software.lock());
+    let apis = APIS.iter().filter(|api| match api.key {
+        ApiKey::DescribeSource => is_mirror,
+        ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry => has_telemetry,
+        _ => true,
+    });
     match validated {
         Ok(()) => ApiVersionsResponse {
             api_keys: apis.copied().map(advertised_versions).collect(),

@@ -134,6 +134,24 @@ async fn changed_subscription_reaches_the_clients_whose_software_matches() {
 }
 
 #[tokio::test]
+async fn release_with_a_defect_learns_of_telemetry_only_if_a_subscription_exists() {
+    let mut client = Client::connected().await;
+    let count_apis = async |client: &mut Client, version: &str| {
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name(text("apache-kafka-java"))
+            .with_client_software_version(text(version));
+        let apis = client.call(3, &request).await.api_keys;
+        apis.iter()
+            .filter(|api| matches!(api.api_key, 71 | 72))
+            .count()
+    };
+    assert_eq!(count_apis(&mut client, "3.9.0").await, 2);
+    assert_eq!(count_apis(&mut client, "3.8.0").await, 0);
+    configure(&client, &[("metrics", "a")]);
+    assert_eq!(count_apis(&mut client, "3.8.0").await, 2);
+}
+
+#[tokio::test]
 async fn subscription_is_listed_and_described_as_a_config_resource() {
     let mut client = Client::connected().await;
     configure(&client, &[("metrics", "a,b")]);

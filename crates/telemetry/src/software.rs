@@ -35,7 +35,7 @@ impl ClientSoftware {
     /// - Java consumers of 3.7 and 3.8 can block in `close` until its timeout (KAFKA-17731). Confluent
     ///   Platform numbers these releases 7.7 and 7.8.
     /// - Before 2.10.1, librdkafka reads beyond the end of the requested names (its pull request 5105).
-    pub(crate) fn has_telemetry_defect(&self) -> bool {
+    pub fn has_telemetry_defect(&self) -> bool {
         if self.name == "apache-kafka-java" {
             return matches!(numbers(&self.version), [3 | 7, ..9, _]);
         }
