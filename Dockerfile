@@ -34,7 +34,7 @@ FROM ${PREBUILT:+prebuilt-}programs AS selected-programs
 
 # Root certificates verify an OAuth provider or a store. The health checks of many Compose files use curl, nc, ps or wget.
 FROM ${BASE}
-RUN set -- ca-certificates curl netcat-openbsd procps wget \
+RUN set -- ca-certificates curl libgssapi-krb5-2 netcat-openbsd procps wget \
     && if ! dpkg --status "$@" >/dev/null 2>&1; then \
         apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "$@"; \
     fi \
@@ -79,8 +79,9 @@ LABEL org.opencontainers.image.title="Trimaran" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
 
-# /dev/shm is writable even if the root file system is read-only.
+# /dev/shm is writable even if the root file system is read-only. KRB5RCACHEDIR holds the replay cache of Kerberos.
 ENV TRIMARAN_CONTAINER=true \
+    KRB5RCACHEDIR=/dev/shm \
     TRIMARAN_HEALTH_SOCKET=/dev/shm/trimaran-health.sock
 USER 1000:1000
 WORKDIR /var/lib/kafka

@@ -248,8 +248,20 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::AnyExcept(&["openraft", "rocksdb", "tokio", "hyper"]),
     },
     Rule {
+        name: "kerberos",
+        internal: &[],
+        external: ExternalCrates::Only(&["libloading"]),
+    },
+    Rule {
         name: "transport",
-        internal: &["limits", "runtime", "security", "certificates", "config"],
+        internal: &[
+            "limits",
+            "runtime",
+            "security",
+            "kerberos",
+            "certificates",
+            "config",
+        ],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
@@ -352,6 +364,7 @@ const RULES: &[Rule] = &[
             "kafka-wire",
             "metadata",
             "security",
+            "kerberos",
             "commit-log",
             "kafka-client",
             "mirror",
@@ -413,6 +426,7 @@ const RULES: &[Rule] = &[
             "types",
             "metadata",
             "security",
+            "kerberos",
             "commit-log",
             "remote-log",
             "data-plane",
@@ -460,6 +474,7 @@ const RULES: &[Rule] = &[
         name: "node",
         internal: &[
             "security",
+            "kerberos",
             "config",
             "logging",
             "kafka-import",

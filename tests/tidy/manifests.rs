@@ -11,8 +11,9 @@ fn every_crate_inherits_workspace_lints_and_is_unpublished() {
         let opted = lines
             .windows(2)
             .any(|pair| pair == ["[lints]", "workspace = true"]);
-        // The simulator replaces system calls and switches stacks, but the workspace forbids unsafe code.
-        let has_own_lints = short_name(package) == "simulation";
+        // The workspace forbids unsafe code. The simulator needs it to replace system calls and to switch
+        // stacks, and the Kerberos crate to call a C library.
+        let has_own_lints = matches!(short_name(package), "simulation" | "kerberos");
         assert!(
             opted || has_own_lints,
             "{} does not inherit the workspace lints",

@@ -286,7 +286,10 @@ impl<'a> SaslLogin<'a> {
                     let lifetime_max = self.context.listener.config.session_lifetime_max;
                     let lifetime = login.lifetime().into_iter().chain(lifetime_max).min();
                     let time = lifetime.map(|lifetime| Instant::now() + lifetime);
-                    self.send_message(header, last_message, lifetime).await?;
+                    // GSSAPI has no final message, so only a request with a header gets a response.
+                    if header.is_some() || mechanism != SaslMechanism::Gssapi {
+                        self.send_message(header, last_message, lifetime).await?;
+                    }
                     return Ok((login, time.map(|time| Expiry { time, mechanism })));
                 }
                 Err(error) => return Err(self.reject(header, error).await),
@@ -405,6 +408,7 @@ impl<'a> SaslLogin<'a> {
         match error {
             // Clients give up after an error response, but retry if the connection just closes.
             LoginError::Overloaded | LoginError::NotReady(_) => header = None,
+            LoginError::Kerberos(_) if error.is_kerberos_replay() => header = None,
             // RFC 7628 reports a bad token in a challenge, which the client must acknowledge.
             LoginError::Token(_) | LoginError::KeysUnavailable => {
                 self.report_failure(&error).await;
@@ -418,7 +422,7 @@ impl<'a> SaslLogin<'a> {
                     Err(failure) => return failure,
                 }
             }
-            LoginError::Credential(_) | LoginError::Invalid(_) => {}
+            LoginError::Credential(_) | LoginError::Kerberos(_) | LoginError::Invalid(_) => {}
         }
         let response = SaslAuthenticateResponse {
             error_code: KafkaError::SaslAuthenticationFailed.into(),

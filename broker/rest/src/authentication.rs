@@ -329,9 +329,10 @@ impl Authenticator<'_> {
         let message = format!("authentication failed: {}", error.client_message());
         let is_bad_token = matches!(error, LoginError::Token(_));
         let error = match error {
-            LoginError::Credential(_) | LoginError::Token(_) | LoginError::Invalid(_) => {
-                ApiError::new(UNAUTHORIZED, message)
-            }
+            LoginError::Credential(_)
+            | LoginError::Token(_)
+            | LoginError::Kerberos(_)
+            | LoginError::Invalid(_) => ApiError::new(UNAUTHORIZED, message),
             // The credentials may be right, and another broker may be able to verify them.
             LoginError::KeysUnavailable | LoginError::Overloaded => {
                 ApiError::new(UNAVAILABLE, message).retriable()

@@ -8,6 +8,7 @@ use trimaran_broker_cluster::session::SessionError;
 use trimaran_commit_log::LogDirError;
 use trimaran_config::{UnusableDirectory, directory_advice};
 use trimaran_data_plane::replicas::OpenAllError;
+use trimaran_kerberos::KerberosError;
 use trimaran_transport::{BindError, TlsError};
 
 /// An error that ends the broker process.
@@ -41,6 +42,14 @@ pub enum Fatal {
         listener: String,
         /// The cause and the remedy.
         error: TlsError,
+    },
+    /// The keytab of a client listener, or the Kerberos library, cannot be used.
+    #[error("the listener {listener} cannot use GSSAPI: {error}")]
+    Kerberos {
+        /// The listener's name.
+        listener: String,
+        /// The cause and the remedy.
+        error: KerberosError,
     },
     /// The certificates for the connections between nodes cannot be used.
     #[error(
@@ -162,7 +171,7 @@ impl Fatal {
             Self::Bind { error, .. } => error.needs_operator(),
             Self::UnusableDirectory(_) | Self::Metadata(_) | Self::Session(_) => true,
             Self::Insecure { .. } | Self::Tls { .. } | Self::NodeTls(_) => true,
-            Self::Setting(_) => true,
+            Self::Setting(_) | Self::Kerberos { .. } => true,
             Self::AuditLog { cause, .. } => cause.kind() != io::ErrorKind::StorageFull,
             Self::Directory(error) => is_foreign(error),
             Self::Logs(OpenAllError::DuplicateLog { .. }) => true,

@@ -13,7 +13,7 @@ use trimaran_broker_rest::inter_node::NodeLinks;
 use trimaran_logging::AuditLog;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_security::SecurityProtocol;
-use trimaran_transport::{NodeName, NodeSecurity, Tls};
+use trimaran_transport::{NodeName, NodeSecurity, Tls, keytab};
 
 use super::Fatal;
 use super::config::{BrokerConfig, ClientListenerConfig, INTER_NODE};
@@ -35,7 +35,7 @@ pub(super) struct ClientGuard {
     pub(super) security: Arc<ListenerSecurity>,
 }
 
-/// Checks that the certificate files in `config` can be used.
+/// Checks that the certificate files and the keytabs in `config` can be used.
 ///
 /// # Errors
 /// Returns the error with which the broker would fail to start.
@@ -50,6 +50,12 @@ impl ListenerGuards {
             let (name, security) = (&listener.name, &listener.security);
             let tls = security.tls.as_ref().map(Tls::load).transpose();
             let authentication = security.authentication.clone();
+            if let Some(kerberos) = &authentication.kerberos {
+                keytab(kerberos).check().map_err(|error| Fatal::Kerberos {
+                    listener: name.clone(),
+                    error,
+                })?;
+            }
             Ok(ClientGuard {
                 tls: tls.map_err(|error| Fatal::Tls {
                     listener: name.clone(),

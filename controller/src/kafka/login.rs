@@ -1,5 +1,5 @@
 //! `SaslHandshake` (17) and `SaslAuthenticate` (36): logs a client in as one of the users that may
-//! act as a node. The HTTP routes accept the same users and passwords.
+//! act as a node. The HTTP routes accept the same credentials.
 
 use bytes::Bytes;
 use trimaran_kafka_wire::connection::sasl_authenticate::{
@@ -9,17 +9,10 @@ use trimaran_kafka_wire::connection::sasl_handshake::{
     SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use trimaran_security::sasl::SaslMechanism;
-use trimaran_security::users::ScramMechanism;
 use trimaran_transport::LoginStep;
 use trimaran_types::KafkaError;
 
 use super::context::Context;
-
-const MECHANISMS: [SaslMechanism; 3] = [
-    SaslMechanism::Plain,
-    SaslMechanism::Scram(ScramMechanism::Sha256),
-    SaslMechanism::Scram(ScramMechanism::Sha512),
-];
 
 /// The progress of a connection's only login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,17 +30,18 @@ impl SaslState {
         context: &Context,
         request: &SaslHandshakeRequest,
     ) -> SaslHandshakeResponse {
-        if *self != Self::Initial || context.app.access().nodes().login.is_none() {
+        let (Self::Initial, Some(login)) = (*self, &context.app.access().nodes().login) else {
             return SaslHandshakeResponse {
                 error_code: KafkaError::IllegalSaslState.into(),
                 mechanisms: Vec::new(),
             };
-        }
-        let mechanism = (MECHANISMS.into_iter()).find(|it| it.name() == request.mechanism);
+        };
+        let enabled = login.mechanisms().iter().copied();
+        let mechanism = enabled.clone().find(|it| it.name() == request.mechanism);
         *self = mechanism.map_or(Self::Failed, Self::Authenticating);
         SaslHandshakeResponse {
             error_code: (&mechanism.ok_or(KafkaError::UnsupportedSaslMechanism)).into(),
-            mechanisms: MECHANISMS.map(|it| it.name().to_owned()).into(),
+            mechanisms: enabled.map(|it| it.name().to_owned()).collect(),
         }
     }
 
@@ -72,7 +66,8 @@ impl SaslState {
             None => {
                 *self = Self::Failed;
                 let message = "Authentication failed: invalid credentials; a controller accepts \
-                               only the nodes and super users whose passwords its configuration has";
+                               only the nodes and super users whose passwords its configuration has, \
+                               or who have a Kerberos ticket";
                 return error_response(KafkaError::SaslAuthenticationFailed, message);
             }
         };

@@ -1,4 +1,4 @@
-//! Reads the users and passwords of Java's JAAS configuration. No error repeats the text, which has passwords.
+//! Reads the users, passwords and keytabs of Java's JAAS configuration. No error repeats the text, which has passwords.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +33,9 @@ pub fn sections(text: &str) -> Result<BTreeMap<String, &str>, &'static str> {
 /// # Errors
 /// Fails if the entries are malformed, or name a login module that is not built in.
 pub fn plain_users(input: &str) -> Result<BTreeMap<String, String>, &'static str> {
-    let entries = entries(input)?.into_iter().filter(|it| it.is_plain);
+    let entries = entries(input)?
+        .into_iter()
+        .filter(|it| it.module == Module::Plain);
     let users = entries
         .flat_map(|it| it.options)
         .filter_map(|(option, value)| {
@@ -59,13 +61,25 @@ pub fn own_credentials(input: &str) -> Result<Option<(String, String)>, &'static
     Ok(None)
 }
 
-/// Returns the options of the first entry, with which a client logs in.
+/// Returns the options of the first `Krb5LoginModule`, which are empty if there is none.
 ///
 /// # Errors
-/// Fails as [`plain_users`] does, or if there is no entry.
+/// Fails as [`plain_users`] does.
+pub fn kerberos_options(input: &str) -> Result<BTreeMap<String, String>, &'static str> {
+    let mut entries = entries(input)?.into_iter();
+    let first = entries.find(|entry| entry.module == Module::Kerberos);
+    Ok(first.map(|entry| entry.options).unwrap_or_default())
+}
+
+/// Returns the options of the first entry that is not for Kerberos, with which a client logs in.
+///
+/// # Errors
+/// Fails as [`plain_users`] does, or if there is no such entry.
 pub fn client_options(input: &str) -> Result<BTreeMap<String, String>, &'static str> {
-    let first = entries(input)?.into_iter().next();
-    first.map(|it| it.options).ok_or("there is no login module")
+    let mut entries = entries(input)?.into_iter();
+    let first = entries.find(|entry| entry.module != Module::Kerberos);
+    let options = first.map(|entry| entry.options);
+    options.ok_or("there is no login module for PLAIN, SCRAM or OAUTHBEARER")
 }
 
 /// The name of a property must not become the password.
@@ -78,30 +92,35 @@ fn check_password(value: String) -> Result<String, &'static str> {
 
 /// The options of one login module.
 struct Entry {
-    is_plain: bool,
+    module: Module,
     options: BTreeMap<String, String>,
+}
+
+#[derive(PartialEq, Eq)]
+enum Module {
+    Plain,
+    ScramOrOAuthBearer,
+    Kerberos,
 }
 
 fn entries(mut input: &str) -> Result<Vec<Entry>, &'static str> {
     const MALFORMED: &str = "expected entries such as MODULE required user_alice=\"password\";";
-    let (mut entries, mut has_kerberos) = (Vec::new(), false);
+    let mut entries = Vec::new();
     loop {
         let module = match (token(&mut input)?, token(&mut input)?) {
-            (Token::End, _) if has_kerberos && entries.is_empty() => {
-                return Err("Kerberos is not supported, and there is no other login module");
-            }
             (Token::End, _) => return Ok(entries),
             (Token::Text(module), Token::Text(_flag)) => module,
             _ => return Err(MALFORMED),
         };
-        let is_kerberos = module.ends_with(".Krb5LoginModule");
-        let is_plain = match module.strip_prefix(MODULE_PACKAGE) {
-            Some("plain.PlainLoginModule") => true,
-            Some("scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule") => false,
-            _ if is_kerberos => false,
+        let module = match module.strip_prefix(MODULE_PACKAGE) {
+            Some("plain.PlainLoginModule") => Module::Plain,
+            Some("scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule") => {
+                Module::ScramOrOAuthBearer
+            }
+            _ if module.ends_with(".Krb5LoginModule") => Module::Kerberos,
             _ => {
                 return Err(
-                    "Java classes cannot be loaded; only Kafka's login modules for PLAIN, SCRAM and OAUTHBEARER are built in",
+                    "Java classes cannot be loaded; only the login modules for PLAIN, SCRAM, OAUTHBEARER and Kerberos are built in",
                 );
             }
         };
@@ -118,10 +137,7 @@ fn entries(mut input: &str) -> Result<Vec<Entry>, &'static str> {
             };
             options.insert(option, value);
         }
-        has_kerberos |= is_kerberos;
-        if !is_kerberos {
-            entries.push(Entry { is_plain, options });
-        }
+        entries.push(Entry { module, options });
     }
 }
 
@@ -199,11 +215,19 @@ mod tests {
     }
 
     #[test]
-    fn kerberos_module_is_skipped_only_beside_another_one() {
-        let kerberos = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;";
+    fn kerberos_options_are_separate_from_those_of_other_modules() {
+        let kerberos = "com.sun.security.auth.module.Krb5LoginModule required keyTab=k;";
         let both = format!("{kerberos} {MODULE_PACKAGE}plain.PlainLoginModule required user_a=b;");
         assert_eq!(plain_users(&both), Ok([("a".into(), "b".into())].into()));
-        assert!(plain_users(kerberos).unwrap_err().contains("Kerberos"));
+        assert_eq!(
+            kerberos_options(&both),
+            Ok([("keyTab".into(), "k".into())].into())
+        );
+        assert_eq!(
+            client_options(&both),
+            Ok([("user_a".into(), "b".into())].into())
+        );
+        assert!(client_options(kerberos).is_err());
     }
 
     #[test]

@@ -3,8 +3,8 @@
 use crate::LISTENER_PREFIX;
 
 const BROKER_ONLY: &str = "this setting belongs in the broker configuration";
-const BUILT_IN_MECHANISMS: &str = "Java classes cannot be loaded; PLAIN, SCRAM and OAUTHBEARER are \
-     built in, and sasl.enabled.mechanisms selects them";
+const BUILT_IN_MECHANISMS: &str = "Java classes cannot be loaded; PLAIN, SCRAM, OAUTHBEARER and \
+     GSSAPI are built in, and sasl.enabled.mechanisms selects them";
 const NODE_CERTIFICATES: &str = "nodes authenticate each other with certificates instead of SASL; \
      'trimaran certs create-node' creates one for ssl.keystore.location";
 const CLIENT_SETTING: &str = "this setting belongs in a client's configuration";
@@ -33,7 +33,8 @@ const ADVICE: &[(&str, &str)] = &[
     ("sasl.jaas.config", BROKER_ONLY),
     (
         "sasl.kerberos.",
-        "Kerberos (GSSAPI) is not supported; use SCRAM, OAUTHBEARER or client certificates",
+        "Kerberos needs only sasl.kerberos.keytab, sasl.kerberos.principal and optionally \
+         sasl.kerberos.principal.to.local.rules, in the broker configuration",
     ),
     ("sasl.login.", BUILT_IN_MECHANISMS),
     ("sasl.mechanism", CLIENT_SETTING),

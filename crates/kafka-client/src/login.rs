@@ -41,11 +41,17 @@ impl Login {
     ) -> Result<Self, ConfigError> {
         let mechanism = properties.get(MECHANISM).unwrap_or("GSSAPI").parse();
         let mechanism = mechanism.map_err(|error| ConfigError::new(MECHANISM, error))?;
-        let options = module_options(properties, jaas_file)?;
+        let options = module_options(properties, jaas_file);
         let scram = match mechanism {
             SaslMechanism::Plain => None,
             SaslMechanism::Scram(scram) => Some(scram),
+            SaslMechanism::Gssapi => {
+                let cause = "this client cannot log in with GSSAPI, which is the default; use PLAIN, \
+                             SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";
+                return Err(ConfigError::new(MECHANISM, cause));
+            }
             SaslMechanism::OAuthBearer => {
+                let options = options?;
                 let extensions = options.0.iter().filter_map(|(key, value)| {
                     Some(format!("{}={value}\x01", key.strip_prefix("extension_")?))
                 });
@@ -55,6 +61,7 @@ impl Login {
                 });
             }
         };
+        let options = options?;
         let option = |name| {
             let value = options.0.get(name).cloned();
             value.ok_or_else(|| ConfigError::new(JAAS, format!("the option {name} is missing")))

@@ -4,7 +4,7 @@
 //!
 //! - [`Principal`] identifies a caller, and [`users`] holds the credentials of those with a password.
 //! - [`sasl`], [`scram`] and [`jwt`] verify what a client sends to log in, and [`PrincipalMapping`] names
-//!   the owner of a certificate.
+//!   the owner of a certificate. [`kerberos`] names the owner of a ticket.
 //! - [`scram_login`] is the client's side of SCRAM, and [`NodeTrust`] says which users are nodes.
 //! - [`acl`] decides what a principal may do, with Kafka's semantics.
 //! - [`tokens`] holds the scoped tokens, with which a principal delegates a part of that.
@@ -14,6 +14,7 @@
 pub mod acl;
 pub mod jwt;
 mod jwt_keys;
+pub mod kerberos;
 mod literal_json;
 mod node_trust;
 mod principal;

@@ -1,7 +1,9 @@
 //! [`NodeTrust`]: how nodes recognise each other under a configuration that was written for Kafka.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use crate::kerberos::KerberosConfig;
 use crate::{Principal, PrincipalMapping, Secret};
 
 /// The rules for nodes whose credentials do not name a node. A caller that satisfies them may act as any node.
@@ -15,8 +17,10 @@ pub struct NodeTrust {
     pub mapping: PrincipalMapping,
     /// Whether `ssl.endpoint.identification.algorithm` is empty, which turns off the check of host names.
     pub skips_host_check: bool,
-    /// The passwords, if nodes log in to each other.
+    /// The passwords, if nodes log in to each other with one.
     pub login: Option<NodeLogin>,
+    /// The node's keytab, if nodes log in to each other with Kerberos instead.
+    pub kerberos: Option<Arc<KerberosConfig>>,
 }
 
 /// The credentials of SASL between nodes. None of them comes from the metadata log, which a node can
@@ -32,6 +36,25 @@ pub struct NodeLogin {
 }
 
 impl NodeTrust {
+    /// Returns whether nodes log in to each other.
+    pub const fn logs_in(&self) -> bool {
+        self.login.is_some() || self.kerberos.is_some()
+    }
+
+    /// Returns whether `user`, which the rules have derived from a ticket, may act as a node.
+    pub fn admits_kerberos_user(&self, user: &Principal, default_realm: Option<&str>) -> bool {
+        let is_own = |config: &KerberosConfig| {
+            let own = match default_realm.filter(|_| !config.principal.contains('@')) {
+                Some(realm) => format!("{}@{realm}", config.principal),
+                None => config.principal.clone(),
+            };
+            config.rules.user(&own, default_realm).as_ref() == Ok(user)
+        };
+        self.admits_everyone
+            || self.super_users.contains(user)
+            || self.kerberos.as_deref().is_some_and(is_own)
+    }
+
     /// Returns whether the holder of a trusted certificate for `subject` may act as a node.
     pub fn admits_subject(&self, subject: &str) -> bool {
         self.admits_everyone || self.is_super_user(subject)
@@ -60,6 +83,23 @@ impl NodeTrust {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn kerberos_user_is_a_node_if_it_is_the_own_user_or_a_super_user() {
+        for principal in ["kafka/a", "kafka/a@CORP"] {
+            let trust = NodeTrust {
+                super_users: [Principal::user("admin")].into(),
+                kerberos: Some(Arc::new(KerberosConfig {
+                    keytab: String::new(),
+                    principal: principal.to_owned(),
+                    rules: "DEFAULT".parse().unwrap(),
+                })),
+                ..NodeTrust::default()
+            };
+            let admits = |name| trust.admits_kerberos_user(&Principal::user(name), Some("CORP"));
+            assert_eq!(["kafka", "admin", "alice"].map(admits), [true, true, false]);
+        }
+    }
 
     #[test]
     fn only_super_users_and_the_own_user_are_nodes_unless_everyone_is_admitted() {

@@ -166,7 +166,7 @@ impl Replacement {
 
 /// Expands a template in Java's syntax: `$1` and `${name}` insert a group, and a backslash escapes
 /// the next character. As in Kafka, a reference to a group that does not exist stays literal.
-fn expand(template: &str, groups: &Captures<'_>) -> String {
+pub(crate) fn expand(template: &str, groups: &Captures<'_>) -> String {
     let mut name = String::new();
     let mut letters = template.chars();
     while let Some(letter) = letters.next() {

@@ -25,15 +25,18 @@ pub enum SaslMechanism {
     Scram(ScramMechanism),
     /// The client sends a JSON web token.
     OAuthBearer,
+    /// The client sends a Kerberos ticket.
+    Gssapi,
 }
 
 impl SaslMechanism {
     /// All supported mechanisms.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::Plain,
         Self::Scram(ScramMechanism::Sha256),
         Self::Scram(ScramMechanism::Sha512),
         Self::OAuthBearer,
+        Self::Gssapi,
     ];
 
     /// Returns the name in the protocol and in `sasl.enabled.mechanisms`.
@@ -43,6 +46,7 @@ impl SaslMechanism {
             Self::Scram(ScramMechanism::Sha256) => "SCRAM-SHA-256",
             Self::Scram(ScramMechanism::Sha512) => "SCRAM-SHA-512",
             Self::OAuthBearer => "OAUTHBEARER",
+            Self::Gssapi => "GSSAPI",
         }
     }
 }
@@ -55,7 +59,7 @@ impl fmt::Display for SaslMechanism {
 
 /// The error for a name that is not a supported mechanism.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the supported mechanisms are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER")]
+#[error("the supported mechanisms are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI")]
 pub struct UnknownMechanism;
 
 impl FromStr for SaslMechanism {
@@ -226,7 +230,7 @@ mod tests {
             assert_eq!(mechanism.to_string().parse(), Ok(mechanism));
         }
         assert_eq!("plain".parse(), Ok(SaslMechanism::Plain));
-        assert_eq!("GSSAPI".parse::<SaslMechanism>(), Err(UnknownMechanism));
+        assert_eq!("NTLM".parse::<SaslMechanism>(), Err(UnknownMechanism));
     }
 
     #[test]

@@ -1,7 +1,8 @@
-//! [`Login`]: SCRAM between nodes, before the first request of a connection.
+//! [`Login`]: SASL between nodes, before the first request of a connection.
 //!
-//! The exchange is two HTTP requests with the headers of RFC 7804. It uses SCRAM-SHA-256 whichever
-//! mechanism the configuration names, so no password is sent, and both nodes prove that they have it.
+//! Each message is an HTTP request with the headers of RFC 7804. Nodes with passwords use SCRAM-SHA-256
+//! whichever mechanism the configuration names, so no password is sent, and both nodes prove that they
+//! have it. Nodes with keytabs use GSSAPI, with mutual authentication.
 //! Kafka's tools log in to a controller as the same users, with [`Login::authenticate`].
 
 use std::collections::HashMap;
@@ -17,22 +18,30 @@ use http::{HeaderMap, StatusCode, header};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use trimaran_certificates::NodeRole;
+use trimaran_kerberos::{KerberosError, SaslServer, ServerStep};
 use trimaran_security::sasl::{PlainMessage, SaslMechanism, quoted};
 use trimaran_security::scram::{ClientFirst, CredentialError, ScramError, ScramExchange};
 use trimaran_security::scram_login::ScramLogin;
 use trimaran_security::users::{ITERATIONS_DEFAULT, ScramCredential, ScramMechanism, UserSet};
 use trimaran_security::{NodeTrust, Secret, secrets_equal};
 
+use crate::kerberos::KerberosLogin;
 use crate::{Peer, RejectionObserver, Stream};
 
 /// The path of both requests of an exchange.
 pub(crate) const LOGIN_PATH: &str = "/v1/node-login";
 
 const MECHANISM: ScramMechanism = ScramMechanism::Sha256;
-const SCHEME: &str = "SCRAM-SHA-256 data=";
+const PASSWORD_MECHANISMS: [SaslMechanism; 3] = [
+    SaslMechanism::Plain,
+    SaslMechanism::Scram(ScramMechanism::Sha256),
+    SaslMechanism::Scram(ScramMechanism::Sha512),
+];
 const AUTHENTICATION_INFO: &str = "authentication-info";
 /// The header of a rejection that has the role of the node.
 const ROLE: &str = "x-trimaran-role";
+const NO_LOGIN: &str = "the peer accepts no login with this mechanism; check \
+                        listener.security.protocol.map and the JAAS entries on both nodes";
 /// The longest response head that the dialer reads.
 const HEAD_BYTES_MAX: usize = 8 * 1024;
 /// The delay before a rejection, which slows down the guessing of passwords.
@@ -49,21 +58,24 @@ pub struct Login {
     broker_users: Mutex<HashMap<String, usize>>,
     node_users: UserSet,
     decoy_key: Secret,
+    /// If this is set, there are no passwords.
+    kerberos: Option<KerberosLogin>,
 }
 
 /// The server's message in response to one of the client's.
 #[derive(Debug)]
 pub enum LoginStep {
     /// The client must respond to this message.
-    Challenge(String),
+    Challenge(Vec<u8>),
     /// The client has logged in.
-    Complete(String),
+    Complete(Vec<u8>),
 }
 
 /// The progress of the login on one accepted connection.
 #[derive(Default)]
 struct ConnectionLogin {
     exchange: Mutex<Option<(String, ScramExchange)>>,
+    kerberos: Mutex<SaslServer>,
     user: OnceLock<String>,
 }
 
@@ -76,7 +88,9 @@ pub(crate) fn logged_in_user(peer: &Peer) -> Option<&str> {
 impl Login {
     /// Returns `None` if the nodes do not log in. It takes milliseconds for each user.
     pub(crate) fn new(trust: &NodeTrust, role: NodeRole) -> Option<Self> {
-        trust.login.as_ref()?;
+        if !trust.logs_in() {
+            return None;
+        }
         let mut node_users = UserSet::default();
         let mechanisms = match role {
             NodeRole::Controller => &ScramMechanism::ALL[..],
@@ -101,26 +115,44 @@ impl Login {
             broker_users: Mutex::default(),
             node_users,
             decoy_key: Secret::new(nonce()),
+            kerberos: KerberosLogin::new(trust),
         })
+    }
+
+    /// Returns the mechanisms that [`Self::authenticate`] accepts.
+    pub const fn mechanisms(&self) -> &'static [SaslMechanism] {
+        match self.kerberos {
+            Some(_) => &[SaslMechanism::Gssapi],
+            None => &PASSWORD_MECHANISMS,
+        }
+    }
+
+    const fn node_mechanism(&self) -> SaslMechanism {
+        match self.kerberos {
+            Some(_) => SaslMechanism::Gssapi,
+            None => SaslMechanism::Scram(MECHANISM),
+        }
     }
 
     /// Logs in on a new connection to `address`.
     ///
     /// # Errors
-    /// Fails if the other node rejects the password, or does not prove that it has it.
+    /// Fails if the other node rejects the credentials, or does not prove its own.
     pub(crate) async fn log_in(&self, stream: &mut Stream, address: &str) -> io::Result<()> {
-        let denied = |cause: &str| io::Error::new(ErrorKind::PermissionDenied, cause);
+        if let Some(kerberos) = &self.kerberos {
+            return log_in_with_ticket(kerberos, stream, address).await;
+        }
+        let mechanism = self.node_mechanism();
+        let decode = |value: &str| decode(mechanism, value);
         let index = self.broker_users.lock().get(address).copied().unwrap_or(0);
         let (user, password) = &self.passwords[index];
         let login = ScramLogin::new(MECHANISM, user, nonce());
-        let head = exchange(stream, &login.first_message()).await?;
+        let head = exchange(stream, mechanism, login.first_message().as_bytes()).await?;
         let challenge = field(&head, header::WWW_AUTHENTICATE.as_str()).and_then(decode);
-        let challenge = challenge.ok_or_else(|| {
-            denied("the peer accepts no login; check listener.security.protocol.map on both nodes")
-        })?;
+        let challenge = challenge.ok_or_else(|| denied(NO_LOGIN))?;
         let response = login.respond(&challenge, password);
         let (proof, signature) = response.map_err(|error| denied(&error.to_string()))?;
-        let head = exchange(stream, &proof).await?;
+        let head = exchange(stream, mechanism, proof.as_bytes()).await?;
         if field(&head, ROLE) == Some(&NodeRole::Broker.to_string()) {
             let next = (index + 1) % self.passwords.len();
             self.broker_users.lock().insert(address.to_owned(), next);
@@ -143,18 +175,19 @@ impl Login {
         observer: Option<&RejectionObserver>,
     ) -> Response {
         let message = headers.get(header::AUTHORIZATION);
-        let message = message.and_then(|it| decode(it.to_str().ok()?));
-        let (mechanism, message) = (SaslMechanism::Scram(MECHANISM), message.unwrap_or_default());
+        let mechanism = self.node_mechanism();
+        let message = message.and_then(|it| decode(mechanism, it.to_str().ok()?));
+        let message = message.unwrap_or_default();
         let notify = |address, cause: &str| {
             observer.inspect(|it| it.notify(address, cause));
         };
         match self.authenticate(peer, mechanism, &message, notify).await {
             Some(LoginStep::Challenge(challenge)) => {
-                let headers = [(header::WWW_AUTHENTICATE, encode(&challenge))];
+                let headers = [(header::WWW_AUTHENTICATE, encode(mechanism, &challenge))];
                 (StatusCode::UNAUTHORIZED, headers).into_response()
             }
             Some(LoginStep::Complete(signature)) => {
-                let headers = [(AUTHENTICATION_INFO, encode(&signature))];
+                let headers = [(AUTHENTICATION_INFO, encode(mechanism, &signature))];
                 (StatusCode::NO_CONTENT, headers).into_response()
             }
             None => {
@@ -165,7 +198,7 @@ impl Login {
         }
     }
 
-    /// Processes one message of a login with PLAIN or SCRAM. After the last one, `peer` is logged in.
+    /// Processes one message of a login. After the last one, `peer` is logged in.
     ///
     /// A failure is logged, passed to `on_rejected`, and returned as `None` after a delay. The caller
     /// must then close the connection.
@@ -176,7 +209,7 @@ impl Login {
         message: &[u8],
         on_rejected: impl FnOnce(SocketAddr, &str),
     ) -> Option<LoginStep> {
-        let cause = match self.advance(peer, mechanism, message) {
+        let cause = match self.advance(peer, mechanism, message).await {
             Ok(step) => return Some(step),
             Err(cause) => cause,
         };
@@ -189,7 +222,7 @@ impl Login {
         None
     }
 
-    fn advance(
+    async fn advance(
         &self,
         peer: &Peer,
         mechanism: SaslMechanism,
@@ -202,9 +235,10 @@ impl Login {
             SaslMechanism::Plain => {
                 let user = self.verify_plain(message)?;
                 state.user.get_or_init(|| user);
-                return Ok(LoginStep::Complete(String::new()));
+                return Ok(LoginStep::Complete(Vec::new()));
             }
             SaslMechanism::OAuthBearer => return Err("nodes accept no tokens".to_owned()),
+            SaslMechanism::Gssapi => return self.verify_ticket(state, message).await,
         };
         let mut pending = state.exchange.lock();
         if let Some((user, exchange)) = pending.take() {
@@ -212,15 +246,35 @@ impl Login {
             let signature = exchange.finish(message, &self.node_users);
             let signature = signature.map_err(describe)?;
             state.user.get_or_init(|| user);
-            return Ok(LoginStep::Complete(signature));
+            return Ok(LoginStep::Complete(signature.into_bytes()));
         }
         let first = ClientFirst::parse(message).map_err(|error| error.to_string())?;
         let (user, decoy_key) = (first.user().to_owned(), self.decoy_key.expose().as_bytes());
         let exchange =
             ScramExchange::start(mechanism, first, &self.node_users, &nonce(), decoy_key);
-        let challenge = exchange.challenge().to_owned();
+        let challenge = exchange.challenge().into();
         *pending = Some((user, exchange));
         Ok(LoginStep::Challenge(challenge))
+    }
+
+    async fn verify_ticket(
+        &self,
+        state: &ConnectionLogin,
+        message: &[u8],
+    ) -> Result<LoginStep, String> {
+        let kerberos = self.kerberos.as_ref().ok_or("the node has no keytab")?;
+        let server = std::mem::take(&mut *state.kerberos.lock());
+        match kerberos.step(server, message).await? {
+            ServerStep::Challenge(server, challenge) => {
+                *state.kerberos.lock() = server;
+                Ok(LoginStep::Challenge(challenge))
+            }
+            ServerStep::Complete(client) => {
+                let user = kerberos.admit(&client)?;
+                state.user.get_or_init(|| user);
+                Ok(LoginStep::Complete(Vec::new()))
+            }
+        }
     }
 
     /// Returns the user of a PLAIN message that has the right password.
@@ -240,12 +294,49 @@ impl Login {
     }
 }
 
+async fn log_in_with_ticket(
+    kerberos: &KerberosLogin,
+    stream: &mut Stream,
+    address: &str,
+) -> io::Result<()> {
+    let mechanism = SaslMechanism::Gssapi;
+    let challenge = |head: &str| decode(mechanism, field(head, header::WWW_AUTHENTICATE.as_str())?);
+    let invalid = |error: KerberosError| denied(&error.to_string());
+    let started = kerberos.start(address).await;
+    let (mut client, ticket) = started.map_err(|cause| denied(&cause))?;
+    let mut head = exchange(stream, mechanism, &ticket).await?;
+    if let Some(proof) = challenge(&head) {
+        // The remaining steps only compute, so they need no other thread.
+        client.verify_server(&proof).map_err(invalid)?;
+        head = exchange(stream, mechanism, &[]).await?;
+        if let Some(offer) = challenge(&head) {
+            let selection = client.select_layer(&offer).map_err(invalid)?;
+            head = exchange(stream, mechanism, &selection).await?;
+            if field(&head, AUTHENTICATION_INFO).is_some() {
+                return Ok(());
+            }
+        }
+    }
+    match field(&head, ROLE) {
+        Some(_) => Err(denied(&kerberos.handle_rejection(address).await)),
+        None => Err(denied(NO_LOGIN)),
+    }
+}
+
+fn denied(cause: &str) -> io::Error {
+    io::Error::new(ErrorKind::PermissionDenied, cause)
+}
+
 /// Sends `message`, and returns the head of the response. A response that continues the exchange has no
 /// body, so the connection can then carry the next request.
-async fn exchange(stream: &mut Stream, message: &str) -> io::Result<String> {
+async fn exchange(
+    stream: &mut Stream,
+    mechanism: SaslMechanism,
+    message: &[u8],
+) -> io::Result<String> {
     let request = format!(
         "GET {LOGIN_PATH} HTTP/1.1\r\nhost: localhost\r\nauthorization: {}\r\n\r\n",
-        encode(message)
+        encode(mechanism, message)
     );
     stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;
@@ -265,12 +356,13 @@ fn field<'a>(head: &'a str, name: &str) -> Option<&'a str> {
     Some(value.trim())
 }
 
-fn encode(message: &str) -> String {
-    format!("{SCHEME}{}", STANDARD.encode(message))
+fn encode(mechanism: SaslMechanism, message: &[u8]) -> String {
+    format!("{mechanism} data={}", STANDARD.encode(message))
 }
 
-fn decode(value: &str) -> Option<Vec<u8>> {
-    STANDARD.decode(value.strip_prefix(SCHEME)?).ok()
+fn decode(mechanism: SaslMechanism, value: &str) -> Option<Vec<u8>> {
+    let parameter = value.strip_prefix(mechanism.name())?;
+    STANDARD.decode(parameter.strip_prefix(" data=")?).ok()
 }
 
 fn nonce() -> String {

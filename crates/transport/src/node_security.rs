@@ -1,7 +1,8 @@
 //! [`NodeSecurity`]: the protection of the connections between nodes, in both directions.
 //!
 //! A certificate from `trimaran certs` proves which node its holder is. The credentials of a Kafka
-//! configuration, an ordinary certificate or a password, prove only that their holder is some node.
+//! configuration, an ordinary certificate, a password or a Kerberos ticket, prove only that their holder
+//! is some node.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::{Limits, Peer, Tls, TlsError, TlsSettings};
 pub struct NodeSecurity {
     /// The node's certificates, if the connections use TLS.
     pub tls: Option<Tls>,
-    /// The passwords, if nodes log in.
+    /// The passwords or the keytab, if nodes log in.
     pub login: Option<Arc<Login>>,
 }
 

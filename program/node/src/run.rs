@@ -30,7 +30,7 @@ const BROKER_STACK_BYTES: usize = 8 * 1024 * 1024;
 /// The controller's worker threads in a process that also runs a broker.
 const COMBINED_CONTROLLER_THREADS: usize = 2;
 
-/// Checks that the certificate files of each role can be used.
+/// Checks that the certificate files and the keytabs of each role can be used.
 ///
 /// # Errors
 /// Returns the error with which the node would fail to start.
@@ -41,6 +41,7 @@ pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
     if let Some(config) = &config.broker {
         broker::check_certificates(config)?;
     }
+    config.check_node_keytab()?;
     Ok(())
 }
 

@@ -1,12 +1,15 @@
-//! What the tests of several packages share: the programs, reserved ports, and the report of a skipped test.
+//! What the tests of several packages share: the programs, reserved ports, a Kerberos realm, and the report
+//! of a skipped test.
 
 mod binaries;
+mod kdc;
 mod ports;
 
 use std::fmt::Display;
 use std::io::Write as _;
 
 pub use binaries::{BIN_DIR, bin_dir, disk_tmp_dir, find_binary};
+pub use kdc::Kdc;
 pub use ports::{PortBlock, free_port};
 
 /// Reports that the calling test, or a part of it, cannot run on this machine. `.ci/test-report`

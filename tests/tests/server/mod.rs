@@ -12,6 +12,7 @@ mod directories;
 mod dynamic_quorum;
 mod file_defaults;
 mod kafka_import;
+mod kerberos;
 mod lost_controller;
 mod memory;
 mod node_credentials;

@@ -14,7 +14,13 @@ use crate::server::support::{TIMEOUT, assert_contains};
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
 /// Returns a node whose listeners for other nodes have these protocols, and are not on loopback only.
-fn node(id: u32, roles: &str, voters: &str, controller: &str, inside: &str) -> Result<Server> {
+pub(super) fn node(
+    id: u32,
+    roles: &str,
+    voters: &str,
+    controller: &str,
+    inside: &str,
+) -> Result<Server> {
     let mut listeners = Vec::new();
     if roles.contains("broker") {
         listeners.push(format!(
@@ -51,14 +57,18 @@ fn set_certificate(server: &mut Server, authority: &Authority, name: &str) -> Re
     Ok(())
 }
 
-async fn anonymous_status(port: u16, path: &str) -> Result<u16> {
+pub(super) async fn anonymous_status(port: u16, path: &str) -> Result<u16> {
     let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n");
     let response = exchange(&format!("localhost:{port}"), &[request.as_bytes()]).await?;
     response.status.context("no response")
 }
 
 /// Replicates a record, and waits until the controller has asked every node for its features.
-async fn expect_working_cluster(broker: &Server, replicas: i16, nodes: usize) -> Result<()> {
+pub(super) async fn expect_working_cluster(
+    broker: &Server,
+    replicas: i16,
+    nodes: usize,
+) -> Result<()> {
     create_topic(SERVERS, "orders", replicas).await?;
     produce(SERVERS, "orders", "first").await?;
     expect_records(SERVERS, "orders", &["first"]).await?;

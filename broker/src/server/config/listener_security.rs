@@ -12,11 +12,13 @@ use trimaran_broker_ops::security::authentication::{
 };
 use trimaran_config::{ConfigError, LISTENER_PREFIX, Settings, jaas, listener_prefix};
 use trimaran_security::jwt::TokenRules;
+use trimaran_security::kerberos::KerberosConfig;
 use trimaran_security::sasl::SaslMechanism;
 use trimaran_security::users::ScramMechanism;
 use trimaran_security::{NodeTrust, PrincipalMapping, Secret, SecurityProtocol};
 use trimaran_transport::{ClientAuth, TlsSettings};
 
+use super::kerberos::{self, KerberosSettings};
 use super::listener_names::{CONTROLLER, INTER_NODE, PROTOCOL_MAP, ProtocolMap};
 use super::{
     ClientListenerConfig, DAY_MS, ListenersConfig, MIB, NEVER_MS, UnusedSettings, duration_setting,
@@ -37,7 +39,7 @@ const JWKS_REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
 const JWKS_CA: &str = "sasl.oauthbearer.jwks.endpoint.ca.location";
 const JWKS_CA_PASSWORD: &str = "sasl.oauthbearer.jwks.endpoint.ca.password";
 const JWKS_TOKEN: &str = "sasl.oauthbearer.jwks.endpoint.token.location";
-const JAAS: &str = "sasl.jaas.config";
+pub(super) const JAAS: &str = "sasl.jaas.config";
 const IDLE_TIMEOUT: &str = "connections.max.idle.ms";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
@@ -72,6 +74,7 @@ impl ClientSecurityConfig {
         }
         if protocol.uses_sasl() {
             config.sasl_mechanisms = reader.sasl_mechanisms(protocol)?;
+            config.kerberos = reader.kerberos(&config.sasl_mechanisms)?;
             let key = reader.key(JAAS);
             let users = jaas::plain_users(&settings.secret(&key).unwrap_or_default())
                 .map_err(|cause| unusable(key, cause))?;
@@ -210,7 +213,7 @@ impl NodeSecurityConfig {
     }
 
     fn logs_in(&self) -> bool {
-        self.trust.as_ref().is_some_and(|it| it.login.is_some())
+        self.trust.as_ref().is_some_and(NodeTrust::logs_in)
     }
 
     /// Returns why the inter-node listener is not safe beyond loopback, with the remedy, or `None` if
@@ -333,7 +336,35 @@ impl ListenerSettings<'_> {
         // PLAIN sends the password itself.
         mechanisms.extend(protocol.uses_tls().then_some(SaslMechanism::Plain));
         mechanisms.extend(self.is_set(JWKS_URL).then_some(SaslMechanism::OAuthBearer));
+        let has_keytab = self.with_kerberos_settings(|settings| settings.has_keytab());
+        mechanisms.extend(has_keytab.then_some(SaslMechanism::Gssapi));
         Ok(mechanisms)
+    }
+
+    fn kerberos(
+        &self,
+        mechanisms: &[SaslMechanism],
+    ) -> Result<Option<KerberosConfig>, ConfigError> {
+        // Kafka's defaults include the rules, so they count as used even without the mechanism.
+        self.key(kerberos::RULES);
+        if !mechanisms.contains(&SaslMechanism::Gssapi) {
+            return Ok(None);
+        }
+        self.key(kerberos::KEYTAB);
+        self.key(kerberos::PRINCIPAL);
+        self.with_kerberos_settings(|settings| settings.read().map(Some))
+    }
+
+    /// The lookups of `read` count no key as used.
+    fn with_kerberos_settings<T>(&self, read: impl FnOnce(KerberosSettings<'_>) -> T) -> T {
+        let get = |key: &str| {
+            let value = self.settings.peek(key).filter(|value| !value.is_empty());
+            value.map(str::to_owned)
+        };
+        read(KerberosSettings {
+            listener: self.name,
+            get: &get,
+        })
     }
 
     fn http_schemes(&self, protocol: SecurityProtocol) -> Result<Vec<HttpScheme>, ConfigError> {
@@ -379,7 +410,13 @@ impl ListenerSettings<'_> {
 /// The settings that only some listeners use, each group with a description of those listeners.
 const CONDITIONAL_SETTINGS: &[(&[&str], &str)] = &[
     (
-        &[MECHANISMS, SASL_FRAME, REAUTHENTICATION, JAAS],
+        &[
+            MECHANISMS,
+            SASL_FRAME,
+            REAUTHENTICATION,
+            JAAS,
+            kerberos::RULES,
+        ],
         "with the protocol SASL_SSL or SASL_PLAINTEXT",
     ),
     (
@@ -396,6 +433,10 @@ const CONDITIONAL_SETTINGS: &[(&[&str], &str)] = &[
         ],
         "that accept OAuth tokens (OAUTHBEARER in sasl.enabled.mechanisms, or bearer in \
          http.authentication)",
+    ),
+    (
+        &[kerberos::KEYTAB, kerberos::PRINCIPAL],
+        "with GSSAPI in sasl.enabled.mechanisms",
     ),
     (&[FAILURE_DELAY], "with SASL or http.authentication"),
     (&[HTTP_AUTHENTICATION], "with the protocol HTTP or HTTPS"),

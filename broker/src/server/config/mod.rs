@@ -12,6 +12,7 @@ mod addresses;
 mod authorization;
 mod coordinators;
 mod kafka;
+mod kerberos;
 mod listener_names;
 mod listener_security;
 mod logs;
@@ -31,6 +32,7 @@ pub use addresses::{
     AddressLimitsConfig, ClientListenerConfig, ListenerAddresses, ListenersConfig,
 };
 pub use authorization::AuthorizationConfig;
+pub use kerberos::KerberosSettings;
 pub use listener_names::INTER_NODE;
 pub use listener_security::{ClientSecurityConfig, NodeSecurityConfig};
 pub use logs::LogsConfig;

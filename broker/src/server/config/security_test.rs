@@ -348,8 +348,16 @@ fn incomplete_security_settings_are_rejected() {
         secure_config,
         &[
             (
+                "sasl.enabled.mechanisms = 'NTLM'",
+                "'sasl.enabled.mechanisms' = 'NTLM'",
+            ),
+            (
                 "sasl.enabled.mechanisms = 'GSSAPI'",
-                "'sasl.enabled.mechanisms' = 'GSSAPI'",
+                "kerberos.keytab' is missing",
+            ),
+            (
+                "sasl.kerberos.keytab = 'k'",
+                "kerberos.principal' is missing",
             ),
             (
                 "http.authentication = 'digest'",

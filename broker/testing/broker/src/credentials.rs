@@ -46,11 +46,14 @@ impl LoginFixture {
             .expect("the staged file exists");
     }
 
-    /// Returns settings that enable every mechanism, without a delay after failures or a clock skew.
+    /// Returns settings that enable every mechanism except GSSAPI, without a delay after failures or a
+    /// clock skew.
     pub fn config(&self) -> AuthenticationConfig {
         let url = format!("file:{}/keys.json", self.directory.path().display());
+        let mut sasl_mechanisms = SaslMechanism::ALL.to_vec();
+        sasl_mechanisms.retain(|mechanism| *mechanism != SaslMechanism::Gssapi);
         AuthenticationConfig {
-            sasl_mechanisms: SaslMechanism::ALL.to_vec(),
+            sasl_mechanisms,
             http_schemes: vec![HttpScheme::Basic, HttpScheme::Bearer],
             tokens: Some(TokenConfig {
                 ca_file: None,

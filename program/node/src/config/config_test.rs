@@ -672,3 +672,66 @@ fn settings_without_an_effect_are_reported_and_toml_stays_strict() {
     };
     assert!(NodeConfig::load_on(&sources, &FakeHost(&[])).is_err());
 }
+
+#[test]
+fn keytab_comes_from_the_most_specific_jaas_entry_or_setting() {
+    let entry = |keytab: &str| {
+        format!(
+            "com.sun.security.auth.module.Krb5LoginModule required keyTab=\"{keytab}\" principal=kafka;"
+        )
+    };
+    let variables = SINGLE_NODE.replace(":PLAINTEXT", ":SASL_PLAINTEXT");
+    let file = format!(
+        "sasl.enabled.mechanisms=GSSAPI,PLAIN\nsasl.jaas.config={}\n\
+         listener.name.outside.gssapi.sasl.jaas.config={}\n\
+         listener.name.outside.gssapi.sasl.kerberos.principal.to.local.rules=RULE:[1:$1]\n\
+         listener.name.controller.sasl.kerberos.keytab=/nodes\nsasl.kerberos.service.name=kafka",
+        entry("/general"),
+        entry("file:/outside")
+    );
+    let config = load_file(
+        &file,
+        &format!("{IN_CONTAINER} {variables} {THREE_VOTERS}"),
+        "",
+    );
+    let broker = config.broker.unwrap();
+    assert_eq!(broker.ignored_settings, [""; 0]);
+    for (name, keytab, rules) in [
+        ("OUTSIDE", "/outside", "RULE:[1:$1]"),
+        ("INSIDE", "/general", "DEFAULT"),
+    ] {
+        let listener = broker
+            .listeners
+            .clients()
+            .find(|it| it.name == name)
+            .unwrap();
+        let kerberos = listener.security.authentication.kerberos.as_ref().unwrap();
+        assert_eq!(
+            (&*kerberos.keytab, &*kerberos.rules.to_string()),
+            (keytab, rules)
+        );
+    }
+    let trust = config.controller.unwrap().security.trust.unwrap();
+    assert_eq!(
+        (&*trust.kerberos.unwrap().keytab, trust.login),
+        ("/nodes", None)
+    );
+}
+
+#[test]
+fn gssapi_without_a_keytab_is_off_beside_other_mechanisms_and_otherwise_rejected() {
+    let node = SINGLE_NODE.replace("OUTSIDE:PLAINTEXT", "OUTSIDE:SASL_PLAINTEXT");
+    let config = load(&[
+        IN_CONTAINER,
+        &node,
+        "KAFKA_SASL_ENABLED_MECHANISMS=GSSAPI,PLAIN",
+    ]);
+    assert!(
+        config
+            .notes()
+            .iter()
+            .any(|note| note.contains("GSSAPI is off"))
+    );
+    let alone = [IN_CONTAINER, &node, "KAFKA_SASL_ENABLED_MECHANISMS=GSSAPI"];
+    assert_rejected(&alone, "'sasl.kerberos.keytab' is missing");
+}

@@ -35,6 +35,7 @@ use trimaran_broker::server::config::{BrokerConfig, LoggingConfig};
 use trimaran_config::{ConfigError, Deployment};
 use trimaran_controller::ControllerConfig;
 use trimaran_kafka_import::ImportRequest;
+use trimaran_kerberos::Keytab;
 
 use host::{Host, ThisMachine};
 use values::{Source, Values};
@@ -123,17 +124,34 @@ impl std::fmt::Display for InvalidConfig {
 impl std::error::Error for InvalidConfig {}
 
 impl NodeConfig {
-    /// Reads and validates the settings.
+    /// Reads and validates the settings. The process must not have started a thread, because this
+    /// function may set `KRB5_CONFIG`.
     ///
     /// # Errors
     /// Fails if a setting is unknown, invalid, or asks for something that Trimaran does not do.
     pub fn load(sources: &Sources) -> Result<Self, InvalidConfig> {
-        Self::load_on(sources, &ThisMachine).map_err(|error| {
+        let warning = select_kerberos_config(sources);
+        let mut config = Self::load_on(sources, &ThisMachine).map_err(|error| {
             match sources.deployment().settings_advice() {
                 Some(advice) => InvalidConfig(format!("{error}\n{advice}")),
                 None => error,
             }
-        })
+        })?;
+        config.notes.extend(warning);
+        Ok(config)
+    }
+
+    /// Checks the keytab with which this node logs in to others, if it has one.
+    pub(crate) fn check_node_keytab(&self) -> Result<(), InvalidConfig> {
+        let of_broker = (self.broker.iter()).map(|broker| &broker.listeners.node_security.trust);
+        let of_controller = (self.controller.iter()).map(|controller| &controller.security.trust);
+        let mut trusts = of_broker.chain(of_controller).flatten();
+        let Some(config) = trusts.find_map(|trust| trust.kerberos.as_ref()) else {
+            return Ok(());
+        };
+        let (path, principal) = (&config.keytab, &config.principal);
+        let checked = Keytab { path, principal }.check();
+        checked.map_err(|error| InvalidConfig(format!("nodes cannot log in with GSSAPI: {error}")))
     }
 
     fn load_on(sources: &Sources, host: &dyn Host) -> Result<Self, InvalidConfig> {
@@ -183,6 +201,17 @@ impl NodeConfig {
     pub fn notes(&self) -> &[String] {
         &self.notes
     }
+}
+
+/// Gives the Kerberos library the file that an option of the JVM names. Returns a warning if that fails.
+fn select_kerberos_config(sources: &Sources) -> Option<String> {
+    let defaults = environment::JvmDefaults::read(&sources.variables).ok();
+    let defaults = defaults.filter(|_| !sources.ignores_variables)?;
+    let path = defaults.kerberos_config_file()?;
+    let error = trimaran_kerberos::use_config_file(path).err()?;
+    Some(format!(
+        "warning: ignored {path}: {error}; name the file in KRB5_CONFIG"
+    ))
 }
 
 /// Reads the file that the command line names, or else every file that is mounted into the container.

@@ -4,9 +4,11 @@
 //! inter-broker listener has beyond it, so that records are never less protected than in Kafka.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use trimaran_broker::server::config::{INTER_NODE, NodeSecurityConfig};
 use trimaran_config::{ConfigError, jaas, listener_prefix};
+use trimaran_security::kerberos::KerberosConfig;
 use trimaran_security::{NodeLogin, NodeTrust, Principal, Secret, SecurityProtocol};
 
 use super::listeners::{Listeners, PROTOCOL_MAP};
@@ -81,7 +83,7 @@ impl NodeProtection {
         if is_sasl {
             let mut login = login(values, name, CONTROLLER_MECHANISM, scram_passwords);
             if topology.is_single_node {
-                login = login.or_else(|_| Ok(random_login()));
+                login = login.or_else(|_| Ok(Credentials::Password(random_login())));
             }
             add_login(
                 &mut trust,
@@ -96,8 +98,8 @@ impl NodeProtection {
             copy_stores(values, name);
         }
         take_controller_settings(values, listeners, topology, uses_tls);
-        let is_weaker = added_tls.is_some() || (!is_sasl && trust.login.is_some());
-        let is_protected = uses_tls || added_tls.is_some() || trust.login.is_some();
+        let is_weaker = added_tls.is_some() || (!is_sasl && trust.logs_in());
+        let is_protected = uses_tls || added_tls.is_some() || trust.logs_in();
         Ok(Self {
             controllers_use_tls: Some(uses_tls),
             brokers_use_tls: Some(uses_tls || added_tls.is_some()),
@@ -108,7 +110,7 @@ impl NodeProtection {
 
     /// Returns whether brokers log in to each other.
     pub(super) fn brokers_log_in(&self) -> bool {
-        self.trust.as_ref().is_some_and(|it| it.login.is_some())
+        self.trust.as_ref().is_some_and(NodeTrust::logs_in)
     }
 
     /// Returns the rules of the controller's listener.
@@ -158,11 +160,39 @@ fn trust(values: &Values, listener: &str) -> Result<NodeTrust, ConfigError> {
         mapping: mapping.transpose()?.unwrap_or_default(),
         skips_host_check: values.precedence(&host_check).is_some() && !values.has(&host_check),
         login: None,
+        kerberos: None,
     })
 }
 
-/// Returns the credentials in the JAAS entry of `listener`, for the mechanism that `mechanism_key` names.
+/// The means by which a node logs in to others.
+enum Credentials {
+    Password(NodeLogin),
+    Keytab(KerberosConfig),
+}
+
+/// Returns the credentials of `listener` for the mechanism that `mechanism_key` names. Kafka's default,
+/// GSSAPI, applies only if the listener has a keytab and no password.
 fn login(
+    values: &Values,
+    listener: &str,
+    mechanism_key: &str,
+    scram_passwords: &BTreeMap<String, Secret>,
+) -> Result<Credentials, ConfigError> {
+    let password = password_login(values, listener, mechanism_key, scram_passwords);
+    security::with_kerberos_settings(values, listener, |kerberos| {
+        let uses_kerberos = match values.get(mechanism_key) {
+            Some(mechanism) => mechanism.eq_ignore_ascii_case("GSSAPI"),
+            None => password.is_err() && kerberos.has_keytab(),
+        };
+        match uses_kerberos {
+            true => kerberos.read().map(Credentials::Keytab),
+            false => password.map(Credentials::Password),
+        }
+    })
+}
+
+/// Returns the passwords in the JAAS entry of `listener`, for the mechanism that `mechanism_key` names.
+fn password_login(
     values: &Values,
     listener: &str,
     mechanism_key: &str,
@@ -209,19 +239,24 @@ fn random_login() -> NodeLogin {
 fn add_login(
     trust: &mut NodeTrust,
     values: &mut Values,
-    mut login: NodeLogin,
-    inter_broker: Option<NodeLogin>,
+    credentials: Credentials,
+    inter_broker: Option<Credentials>,
 ) {
-    if let Some(other) = inter_broker {
-        trust.super_users.insert(Principal::user(&other.user));
-        let users = [(other.user, other.password)].into_iter();
-        for (name, password) in users.chain(other.other_users) {
-            login.other_users.entry(name).or_insert(password);
+    match credentials {
+        Credentials::Keytab(config) => trust.kerberos = Some(Arc::new(config)),
+        Credentials::Password(mut login) => {
+            if let Some(Credentials::Password(other)) = inter_broker {
+                trust.super_users.insert(Principal::user(&other.user));
+                let users = [(other.user, other.password)].into_iter();
+                for (name, password) in users.chain(other.other_users) {
+                    login.other_users.entry(name).or_insert(password);
+                }
+            }
+            trust.login = Some(login);
         }
     }
     // Nodes nearly always share a user, so they need none of the exceptions for certificates.
     trust.admits_everyone = security::names_no_authorizer(values);
-    trust.login = Some(login);
     values.take(CONTROLLER_MECHANISM);
     values.take(BROKER_MECHANISM);
 }

@@ -100,7 +100,10 @@ impl Node<'_> {
             NodeProtection::named(listeners, &topology)
         } else {
             ignored.extend(security::exempt_sasl_listeners(&mut values, listeners));
-            ignored.extend(security::drop_unavailable_mechanisms(&mut values));
+            ignored.extend(security::drop_unavailable_mechanisms(
+                &mut values,
+                listeners,
+            ));
             NodeProtection::take(&mut values, listeners, &topology, passwords, serves_brokers)
         };
         let nodes = nodes.map_err(one)?;

@@ -1,6 +1,8 @@
 //! Reconciles the security settings of a Kafka configuration with Trimaran's stricter rules.
 
-use trimaran_broker::server::config::{BrokerConfig, ListenerAddresses, ListenersConfig};
+use trimaran_broker::server::config::{
+    BrokerConfig, KerberosSettings, ListenerAddresses, ListenersConfig,
+};
 use trimaran_config::{Address, listener_prefix};
 
 use super::listeners::Listeners;
@@ -8,6 +10,11 @@ use super::values::{Values, elements};
 
 const AUTHORIZER_KEYS: [&str; 2] = ["authorizer.class.name", "authorizer.mode"];
 const KEYSTORE_KEYS: [&str; 2] = ["ssl.keystore.location", "ssl.keystore.key"];
+const KERBEROS_KEYS: [&str; 3] = [
+    "sasl.kerberos.keytab",
+    "sasl.kerberos.principal",
+    "sasl.kerberos.principal.to.local.rules",
+];
 
 /// Returns whether any listener has a keystore.
 pub(super) fn has_keystore(values: &Values) -> bool {
@@ -24,6 +31,9 @@ pub(super) fn skip_unused(values: &mut Values, listeners: &Listeners) -> Vec<Str
         .any(|(key, _)| key.ends_with("http.authentication"));
     if !has_own_keys && listeners.sasl_listeners().next().is_none() {
         values.take("sasl.jaas.config");
+        for key in KERBEROS_KEYS {
+            values.take(key);
+        }
     }
     if listeners.protects_clients() || has_keystore(values) || has_own_keys || authenticates_http {
         return Vec::new();
@@ -137,13 +147,31 @@ pub(super) fn exempt_sasl_listeners(values: &mut Values, listeners: &Listeners) 
     warnings
 }
 
+/// Passes the Kerberos settings of `listener` to `read`.
+pub(super) fn with_kerberos_settings<T>(
+    values: &Values,
+    listener: &str,
+    read: impl FnOnce(KerberosSettings<'_>) -> T,
+) -> T {
+    let get = &|key: &str| values.get(key).map(str::to_owned);
+    read(KerberosSettings { listener, get })
+}
+
 /// Removes the mechanisms that no client could use from the lists that also have others. Returns a
 /// warning for each.
-pub(super) fn drop_unavailable_mechanisms(values: &mut Values) -> Vec<String> {
+pub(super) fn drop_unavailable_mechanisms(
+    values: &mut Values,
+    listeners: &Listeners,
+) -> Vec<String> {
+    let has_keytab = |name| with_kerberos_settings(values, name, |settings| settings.has_keytab());
+    let mut names = listeners.sasl_listeners().map(|(name, _)| name);
+    let has_keytab = has_keytab(listeners.controller_name()) || names.any(has_keytab);
     let keys: Vec<String> = values.iter().map(|(key, _)| key.to_owned()).collect();
     let has_key_source = keys.iter().any(|it| it.ends_with("jwks.endpoint.url"));
     let obstacle = |mechanism: &str| match &*mechanism.to_ascii_uppercase() {
-        "GSSAPI" => Some("GSSAPI is off, because Kerberos is not supported"),
+        "GSSAPI" if !has_keytab => Some(
+            "GSSAPI is off, because there is no keytab; set sasl.kerberos.keytab and sasl.kerberos.principal",
+        ),
         "OAUTHBEARER" if !has_key_source => Some(
             "OAUTHBEARER is off, because unsigned tokens are not accepted; set \
              sasl.oauthbearer.jwks.endpoint.url",

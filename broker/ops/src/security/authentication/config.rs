@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use http::Uri;
 use trimaran_security::jwt::TokenRules;
+use trimaran_security::kerberos::KerberosConfig;
 use trimaran_security::sasl::SaslMechanism;
 use trimaran_security::{PrincipalMapping, Secret};
 
@@ -19,6 +20,8 @@ pub struct AuthenticationConfig {
     pub http_schemes: Vec<HttpScheme>,
     /// How tokens are verified, if OAUTHBEARER or Bearer is enabled.
     pub tokens: Option<TokenConfig>,
+    /// How tickets are verified, if GSSAPI is enabled.
+    pub kerberos: Option<KerberosConfig>,
     /// `ssl.principal.mapping.rules`: the principals of client certificates.
     pub principal_mapping: PrincipalMapping,
     /// `connections.max.reauth.ms`: the time after which a SASL client must log in again.
@@ -43,6 +46,7 @@ impl Default for AuthenticationConfig {
             sasl_mechanisms: Vec::new(),
             http_schemes: Vec::new(),
             tokens: None,
+            kerberos: None,
             principal_mapping: PrincipalMapping::default(),
             session_lifetime_max: None,
             failure_delay: Duration::from_millis(100),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use trimaran_broker_cluster::wall_clock;
+use trimaran_kerberos::{ErrorKind, KerberosError};
 use trimaran_security::Principal;
 use trimaran_security::jwt::{KeySet, TokenError, VerifiedToken};
 use trimaran_security::sasl::MessageError;
@@ -30,6 +31,7 @@ enum Evidence {
     Password(ScramMechanism, ScramCredential),
     Token(VerifiedToken, Arc<KeySet>),
     Certificate,
+    KerberosTicket,
     /// A password in the listener's configuration, which only a restart changes.
     ConfiguredPassword,
 }
@@ -57,6 +59,13 @@ impl Login {
         Self {
             principal,
             evidence: Evidence::Certificate,
+        }
+    }
+
+    pub(super) const fn with_kerberos_ticket(principal: Principal) -> Self {
+        Self {
+            principal,
+            evidence: Evidence::KerberosTicket,
         }
     }
 
@@ -117,6 +126,9 @@ pub enum LoginError {
     /// The token is not valid.
     #[error(transparent)]
     Token(#[from] TokenError),
+    /// The Kerberos exchange has failed.
+    #[error(transparent)]
+    Kerberos(#[from] KerberosError),
     /// The client violated the protocol or a rule of the listener.
     #[error("{0}")]
     Invalid(String),
@@ -139,8 +151,14 @@ impl LoginError {
     pub fn client_message(&self) -> String {
         match self {
             Self::Credential(_) => "invalid user name or password".to_owned(),
+            Self::Kerberos(error) => error.kind().summary().to_owned(),
             error => error.to_string(),
         }
+    }
+
+    /// Returns whether the library took the client's request for a replay. Kafka lets such a client retry.
+    pub fn is_kerberos_replay(&self) -> bool {
+        matches!(self, Self::Kerberos(error) if error.kind() == ErrorKind::Replay)
     }
 }
 

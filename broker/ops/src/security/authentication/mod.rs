@@ -1,4 +1,4 @@
-//! Verifies the credentials of clients: passwords, tokens and certificates.
+//! Verifies the credentials of clients: passwords, tokens, Kerberos tickets and certificates.
 //!
 //! Each client listener has a [`ListenerSecurity`], to which its front end passes the credentials
 //! that it receives. Listeners share no queue or cache, so that a flood of logins on one does not
@@ -103,6 +103,7 @@ pub struct ListenerSecurity {
     pub login_budget: Arc<ByteBudget>,
     passwords: Verifier,
     tokens: Verifier,
+    tickets: Verifier,
     /// `None` if the listener accepts no tokens.
     keys: Option<KeySource>,
     user_connections: Arc<UserConnections>,
@@ -127,6 +128,7 @@ impl ListenerSecurity {
             config,
             passwords: Verifier::new(),
             tokens: Verifier::new(),
+            tickets: Verifier::new(),
             keys: tokens.map(KeySource::new),
             user_connections: Arc::default(),
             counts: Mutex::default(),

@@ -4,9 +4,12 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
+use trimaran_kerberos::{SaslServer, ServerStep};
 use trimaran_security::sasl::{BearerMessage, MessageError, PlainMessage, SaslMechanism};
 use trimaran_security::scram::{ClientFirst, CredentialError, ScramExchange};
 use trimaran_security::users::ScramMechanism;
+use trimaran_transport::keytab;
 
 use super::{ListenerSecurity, Login, LoginContext, LoginError, not_ready};
 use crate::metadata::BrokerMetadata;
@@ -27,6 +30,8 @@ pub enum SaslStep {
 #[derive(Debug)]
 pub struct SaslExchange {
     mechanism: SaslMechanism,
+    /// The lock only makes the exchange `Sync`, which the library's context is not.
+    kerberos: Mutex<Option<SaslServer>>,
     user: Option<String>,
     scram: Option<ScramExchange>,
 }
@@ -36,6 +41,7 @@ impl SaslExchange {
     pub const fn new(mechanism: SaslMechanism) -> Self {
         Self {
             mechanism,
+            kerberos: Mutex::new(None),
             user: None,
             scram: None,
         }
@@ -78,8 +84,34 @@ impl SaslExchange {
                 }
                 login
             }
+            SaslMechanism::Gssapi => return self.kerberos_step(listener, message).await,
         };
         Ok(SaslStep::Complete(login, Vec::new()))
+    }
+
+    async fn kerberos_step(
+        &mut self,
+        listener: &ListenerSecurity,
+        message: &[u8],
+    ) -> Result<SaslStep, LoginError> {
+        let no_keytab = || LoginError::Invalid("the listener has no keytab".to_owned());
+        let config = listener.config.kerberos.as_ref().ok_or_else(no_keytab)?;
+        let server = self.kerberos.get_mut().take().unwrap_or_default();
+        let (own, message) = (config.clone(), message.to_vec());
+        let step = move || Ok(server.step(keytab(&own), &message)?);
+        match listener.tickets.run(step).await? {
+            ServerStep::Challenge(server, challenge) => {
+                self.user = server.principal().map(str::to_owned);
+                *self.kerberos.get_mut() = Some(server);
+                Ok(SaslStep::Challenge(challenge))
+            }
+            ServerStep::Complete(client) => {
+                let user = (config.rules).user(&client.principal, client.default_realm.as_deref());
+                let user = user.map_err(|error| LoginError::Invalid(error.to_string()))?;
+                let login = Arc::new(Login::with_kerberos_ticket(user));
+                Ok(SaslStep::Complete(login, Vec::new()))
+            }
+        }
     }
 
     fn scram_step(

@@ -1,4 +1,4 @@
-//! [`Verifier`]: runs the expensive check of a password or a token off the serving threads, with
+//! [`Verifier`]: runs the expensive check of a password, a token or a ticket off the serving threads, with
 //! bounded concurrency, and caches its successes.
 
 use std::collections::HashMap;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use ring::hmac;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use trimaran_api::limits::Limit;
 use trimaran_security::Secret;
 
@@ -72,28 +72,57 @@ impl Verifier {
         if let Some(login) = cached() {
             return Ok(login);
         }
-        let admitted = self.admitted.try_acquire();
-        let _admitted = admitted.map_err(|_| {
-            Limit::PendingLogins.report(format_args!(
-                "{ADMITTED_MAX} logins of a listener wait for password hashing"
-            ));
-            LoginError::Overloaded
-        })?;
-        let running = Arc::clone(&self.running).acquire_owned().await;
+        let (_admitted, running) = self.acquire_permits().await?;
         // Many connections of one client often arrive together, and the first has filled the cache.
         if let Some(login) = cached() {
             return Ok(login);
         }
         let cache = Arc::clone(&self.cache);
-        let checking = trimaran_runtime::spawn_blocking(move || {
-            // The thread holds the permit, because it continues if the client disconnects.
-            let _running = running;
+        let check_and_cache = move || {
             let login = Arc::new(check()?);
             cache.lock().insert(key, Arc::clone(&login));
             Ok(login)
-        });
-        checking.await.unwrap_or(Err(LoginError::Overloaded))
+        };
+        run_blocking(running, check_and_cache).await
     }
+
+    /// Returns the result of a check that must not be cached.
+    ///
+    /// # Errors
+    /// Fails as [`Self::verify`] does.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        check: impl FnOnce() -> Result<T, LoginError> + Send + 'static,
+    ) -> Result<T, LoginError> {
+        let (_admitted, running) = self.acquire_permits().await?;
+        run_blocking(running, check).await
+    }
+
+    /// Joins the queue, and waits until a check may run.
+    async fn acquire_permits(
+        &self,
+    ) -> Result<(SemaphorePermit<'_>, OwnedSemaphorePermit), LoginError> {
+        let admitted = self.admitted.try_acquire().map_err(|_| {
+            Limit::PendingLogins.report(format_args!(
+                "{ADMITTED_MAX} logins of a listener wait to be verified"
+            ));
+            LoginError::Overloaded
+        })?;
+        let running = Arc::clone(&self.running).acquire_owned().await;
+        Ok((admitted, running.map_err(|_| LoginError::Overloaded)?))
+    }
+}
+
+async fn run_blocking<T: Send + 'static>(
+    running: OwnedSemaphorePermit,
+    check: impl FnOnce() -> Result<T, LoginError> + Send + 'static,
+) -> Result<T, LoginError> {
+    let checking = trimaran_runtime::spawn_blocking(move || {
+        // The thread holds the permit, because it continues if the client disconnects.
+        let _running = running;
+        check()
+    });
+    checking.await.unwrap_or(Err(LoginError::Overloaded))
 }
 
 impl fmt::Debug for Verifier {

@@ -152,10 +152,7 @@ fn tuning_and_settings_of_absent_features_are_skipped() {
             "listener.name.a.scram-sha-512.sasl.jaas.config",
             "org.apache.kafka.common.security.scram.ScramLoginModule required;",
         ),
-        (
-            "listener.name.a.gssapi.sasl.jaas.config",
-            "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;",
-        ),
+        ("listener.name.a.sasl.kerberos.service.name", "kafka"),
         (
             "listener.name.a.oauthbearer.sasl.server.callback.handler.class",
             "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",

@@ -6,7 +6,7 @@
 mod table;
 
 use trimaran_broker::server::config::group_setting;
-use trimaran_config::{general_setting, nearest_key, security_advice, without_unit};
+use trimaran_config::{general_setting, jaas, nearest_key, security_advice, without_unit};
 
 use table::TABLE;
 
@@ -74,8 +74,11 @@ pub(crate) fn classify(key: &str, value: &str) -> Treatment {
     if value.is_empty() && !keeps_empty {
         return Treatment::Replace(Vec::new());
     }
-    // Kafka also reads the OAuth settings of a listener with the mechanism's prefix.
-    if is_read && let Some((listener, _)) = key.split_once(".oauthbearer.sasl.oauthbearer.") {
+    // Kafka also reads the OAuth and Kerberos settings of a listener with the mechanism's prefix.
+    let with_mechanism = (key.split_once(".oauthbearer.sasl.oauthbearer."))
+        .or_else(|| key.split_once(".gssapi.sasl.kerberos."))
+        .filter(|(listener, _)| *listener != "listener.name");
+    if is_read && let Some((listener, _)) = with_mechanism {
         return replace_with(&[&format!("{listener}.{setting}")], value);
     }
     match rule {
@@ -212,8 +215,11 @@ fn jaas_config(key: &str, value: &str) -> Treatment {
     {
         return replace_with(&[&format!("{listener}.sasl.jaas.config")], value);
     }
-    if key.ends_with(".gssapi.sasl.jaas.config") {
-        return Treatment::Skip("Kerberos is not supported");
+    if let Some(listener) = key
+        .strip_suffix(".gssapi.sasl.jaas.config")
+        .filter(|listener| *listener != "listener.name")
+    {
+        return kerberos_entry(listener, value);
     }
     let module = value.split([' ', '\t', '\n']).next().unwrap_or_default();
     match module.strip_prefix("org.apache.kafka.common.security.") {
@@ -224,6 +230,20 @@ fn jaas_config(key: &str, value: &str) -> Treatment {
         }
         _ => Treatment::Broker,
     }
+}
+
+/// Converts a listener's JAAS entry for GSSAPI into settings, because its `sasl.jaas.config` may hold the
+/// entry for PLAIN.
+fn kerberos_entry(listener: &str, entry: &str) -> Treatment {
+    let mut options = match jaas::kerberos_options(entry) {
+        Ok(options) => options,
+        Err(cause) => return Treatment::Reject(cause.to_owned()),
+    };
+    let settings = ["keyTab", "principal"].into_iter().filter_map(|option| {
+        let key = format!("{listener}.sasl.kerberos.{}", option.to_ascii_lowercase());
+        Some((key, options.remove(option)?))
+    });
+    Treatment::Replace(settings.collect())
 }
 
 /// Kafka's stock file repeats its small defaults, which would only slow down distant connections.

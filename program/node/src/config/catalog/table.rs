@@ -91,7 +91,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.jwks.endpoint.url
         sasl.oauthbearer.sub.claim.name sasl.server.max.receive.size ssl.client.auth
         sasl.oauthbearer.jwks.endpoint.ca.location sasl.oauthbearer.jwks.endpoint.ca.password
-        sasl.oauthbearer.jwks.endpoint.token.location"),
+        sasl.oauthbearer.jwks.endpoint.token.location
+        sasl.kerberos.keytab sasl.kerberos.principal sasl.kerberos.principal.to.local.rules"),
 
     // Settings whose treatment depends on the value.
     (Convert(super::controlled_shutdown), "controlled.shutdown.enable"),
@@ -160,6 +161,11 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         kafka.csv.metrics. kafka.metrics.polling.interval.secs kafka.metrics.reporters
         metric.reporters metrics.context. metrics.jmx. metrics.num.samples metrics.recording.level
         metrics.sample.window.ms telemetry.max.bytes"),
+    (Skip("the Kerberos library obtains and renews a node's tickets with its keytab"),
+        "sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin
+        sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor"),
+    (Skip("the service name is the first component of the node's Kerberos principal"),
+        "sasl.kerberos.service.name"),
     (Skip("it only affects how Kafka stores committed offsets"), "offsets.topic.compression.codec"),
     (Skip("it selects a part of the JVM's TLS implementation"),
         "ssl.keymanager.algorithm ssl.secure.random.implementation ssl.trustmanager.algorithm"),
@@ -169,7 +175,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "ssl.endpoint.identification.algorithm"),
 
     // Settings that cannot matter, because Trimaran lacks their feature.
-    (Skip("nodes identify themselves with a certificate, or with the password in their JAAS entry"),
+    (Skip("nodes identify themselves with a certificate, or with the credentials in their JAAS entry"),
         "sasl.client.callback.handler.class sasl.login.callback.handler.class sasl.login.class
         sasl.login.connect.timeout.ms sasl.login.read.timeout.ms sasl.login.refresh.buffer.seconds
         sasl.login.refresh.min.period.seconds sasl.login.refresh.window.factor
@@ -185,10 +191,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         sasl.oauthbearer.client.credentials.client.secret sasl.oauthbearer.jwt.retriever.class
         sasl.oauthbearer.scope sasl.oauthbearer.token.endpoint.url"),
     (Skip("the scopes of a token do not affect access"), "sasl.oauthbearer.scope.claim.name"),
-    (Skip("Kerberos is not supported"),
-        "sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin
-        sasl.kerberos.principal.to.local.rules sasl.kerberos.service.name
-        sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor"),
     (Skip("delegation tokens are not supported"),
         "delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
         delegation.token.max.lifetime.ms"),

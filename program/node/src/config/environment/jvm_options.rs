@@ -9,14 +9,16 @@ use crate::config::security::has_keystore;
 use crate::config::values::{Source, Values};
 
 /// The beginnings of the names of these properties.
-const SECURITY_PREFIXES: [&str; 4] = [
+const SECURITY_PREFIXES: [&str; 5] = [
     "java.security.auth.",
+    KERBEROS_FILE,
     "java.security.properties",
     "javax.net.ssl.",
     "jdk.tls.",
 ];
 
 const JAAS_FILE: &str = "java.security.auth.login.config";
+const KERBEROS_FILE: &str = "java.security.krb5.conf";
 const TRUSTSTORE: &str = "javax.net.ssl.trustStore";
 const TRUSTSTORE_PASSWORD: &str = "javax.net.ssl.trustStorePassword";
 const CIPHER_SUITES: &str = "jdk.tls.server.cipherSuites";
@@ -49,7 +51,9 @@ impl JvmDefaults {
     ///
     /// # Errors
     /// Fails if a property asks for a restriction that Trimaran cannot apply.
-    pub(super) fn read(variables: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
+    pub(in crate::config) fn read(
+        variables: &BTreeMap<String, String>,
+    ) -> Result<Self, ConfigError> {
         let mut defaults = Vec::new();
         for (name, options) in variables {
             let suffix = name.strip_prefix(PREFIX).unwrap_or_default();
@@ -58,7 +62,14 @@ impl JvmDefaults {
             }
             for (property, value) in options.split_whitespace().filter_map(security_property) {
                 let has_no_effect = WITHOUT_EFFECT.iter().any(|it| property.starts_with(it));
-                if [TRUSTSTORE, TRUSTSTORE_PASSWORD, CIPHER_SUITES].contains(&property) {
+                if [
+                    TRUSTSTORE,
+                    TRUSTSTORE_PASSWORD,
+                    CIPHER_SUITES,
+                    KERBEROS_FILE,
+                ]
+                .contains(&property)
+                {
                     defaults.push(Variable {
                         name: name.clone(),
                         key: property.to_owned(),
@@ -79,6 +90,15 @@ impl JvmDefaults {
     /// Returns whether the variable `name` supplies a default.
     pub(super) fn uses_variable(&self, name: &str) -> bool {
         self.0.iter().any(|property| property.name == name)
+    }
+
+    /// Returns the path of the file that replaces `/etc/krb5.conf`.
+    pub(in crate::config) fn kerberos_config_file(&self) -> Option<&str> {
+        let last = self
+            .0
+            .iter()
+            .rfind(|property| property.key == KERBEROS_FILE);
+        last.map(|property| property.value.as_str())
     }
 
     /// Sets the settings for which Kafka would fall back on the JVM's defaults.

@@ -16,7 +16,7 @@ use trimaran_config::{ConfigError, LISTENER_PREFIX, is_sensitive, jaas, listener
 
 use super::catalog;
 use bitnami::Bitnami;
-use jvm_options::JvmDefaults;
+pub(super) use jvm_options::JvmDefaults;
 
 const PREFIX: &str = "KAFKA_";
 
