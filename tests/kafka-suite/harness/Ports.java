@@ -58,6 +58,11 @@ public final class Ports {
         return ASSIGNED.computeIfAbsent(node + listener, key -> OWN.get(next++ % OWN.size()));
     }
 
+    /** Returns a port that no test gets for as long as the worker runs. */
+    static synchronized int reserveForWorker() {
+        return OWN.remove(OWN.size() - 1);
+    }
+
     public static synchronized void swap(int node, int other, String listener) {
         ASSIGNED.put(node + listener, ASSIGNED.put(other + listener, of(node, listener)));
     }

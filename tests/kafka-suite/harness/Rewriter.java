@@ -91,10 +91,8 @@ public final class Rewriter {
                 + " $_ = $proceed(); else $_ = java.util.Collections.emptyMap();");
         replaceCalls("org.apache.kafka.test.TestSslUtils", "generateKeyPair", "genKeyPair", "$_ = harness.Rewriter.keyPair($0);");
         replaceCalls("org.apache.kafka.test.TestSslUtils", "generateKeyPair", "generateKeyPair", "$_ = harness.Rewriter.keyPair($0);");
-        // Every SASL test loads Kafka's Kerberos server, whose libraries are not installed.
-        CtClass kerberos = pool.makeClass("org.apache.kafka.security.minikdc.MiniKdc");
-        kerberos.addMethod(CtMethod.make("public static java.util.Properties createConfig() { return new java.util.Properties(); }", kerberos));
-        changed.add(kerberos);
+        // Kafka's Kerberos server needs libraries that are not installed. The subclass inherits the constructor.
+        changed.add(pool.makeClass("org.apache.kafka.security.minikdc.MiniKdc", pool.get("harness.Kdc")));
         // This closing check of otherwise useful tests reads the metrics of Kafka's JVM.
         replace("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics", "");
         // These look for threads that Kafka's servers have leaked, and would find those of failed tests.

@@ -33,6 +33,11 @@ final class ServerProcess {
         if (jaas != null && Files.exists(Path.of(jaas))) {
             builder.environment().put("KAFKA_OPTS", "-D" + JAAS_FILE + "=" + jaas);
         }
+        String kerberos = System.getProperty(Kdc.CONFIG_PROPERTY);
+        if (kerberos != null) {
+            builder.environment().merge("KAFKA_OPTS", " -D" + Kdc.CONFIG_PROPERTY + "=" + kerberos, String::concat);
+            builder.environment().put("KRB5RCACHEDIR", Path.of(kerberos).getParent().toString());
+        }
         process = builder.redirectErrorStream(true).redirectOutput(log.toFile()).start();
         Worker.report("process", Long.toString(process.pid()));
     }
