@@ -142,7 +142,7 @@ def topics_that_are_not_ready(s: Session) -> None:
 def tasks_move_after_they_are_released(s: Session) -> None:
     topic, group = create_topic(s, 1), Group(s)
     source, first, second = part(0, [topic.name]), Member(group, "a"), Member(group, "b")
-    first.join(source, UserEndpoint={"Host": "a", "Port": 40_000})
+    first.join(source, UserEndpoint={"Host": "a", "Port": 8080})
     second.join(source)
     first.heartbeat()
     for member in (first, second):

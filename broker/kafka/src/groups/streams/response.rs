@@ -19,6 +19,14 @@ pub(super) fn encode_reply(
     member_id: String,
     reply: StreamsHeartbeatReply,
 ) -> StreamsGroupHeartbeatResponse {
+    let has_left = reply.epoch < 0;
+    if has_left {
+        return StreamsGroupHeartbeatResponse {
+            member_id,
+            member_epoch: reply.epoch,
+            ..Default::default()
+        };
+    }
     let statuses = reply.statuses.into_iter().map(|status| wire::Status {
         status_code: status.code as i8,
         status_detail: status.detail,
