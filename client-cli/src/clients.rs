@@ -113,7 +113,12 @@ fn format_instances(instances: &[ClientInstance]) -> String {
 fn instance_row(instance: &ClientInstance) -> Vec<String> {
     let summary = &instance.summary;
     let unknown = || "-".to_owned();
-    let time = |ms: Option<f64>| ms.map_or_else(unknown, |ms| format!("{ms:.1}"));
+    let time = |ms: Option<f64>| match ms {
+        None => unknown(),
+        // A client can report any number, and must not widen the column for all.
+        Some(ms) if ms.abs() >= 1e9 => format!("{ms:.1e}"),
+        Some(ms) => format!("{ms:.1}"),
+    };
     let count = |count: Option<u64>| count.map_or_else(unknown, |count| count.to_string());
     let kind = match summary.kind {
         Some(ClientKind::Producer) => "producer",

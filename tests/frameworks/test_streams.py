@@ -4,6 +4,7 @@ import contextlib
 import subprocess
 from pathlib import Path
 
+import pytest
 from chaos import records
 from chaos.loopback import LoopbackCluster
 from chaos.waiting import Unavailable, retry
@@ -64,5 +65,7 @@ def test_each_number_is_counted_once(cluster: LoopbackCluster) -> None:
         for process in instances.values():
             process.check_alive()
         lines = [value.decode() for values in committed_values(cluster, "output") for value in values]
+        with pytest.raises(Exception, match='streams group "totals" needs metadata.version 11'):
+            cluster.cli("features", "downgrade", "--metadata-version", "10")
         assert "streams" in cluster.cli("group", "list").lower()
     assert sorted(lines) == sorted(f"{number % 10} {number // 10 + 1}" for number in range(load.count))

@@ -25,6 +25,12 @@ pub(super) struct Resources {
     /// A subject of the schema registry, or '*' for all subjects.
     #[arg(long = "subject", value_name = "SUBJECT")]
     subjects: Vec<String>,
+    /// A user for whom delegation tokens are created or described: shop, User:shop, or '*' for all users.
+    #[arg(long = "user-principal", value_name = "PRINCIPAL", value_parser = parse_user_resource)]
+    users: Vec<String>,
+    /// The id of a delegation token, or '*' for all tokens.
+    #[arg(long = "delegation-token", value_name = "ID")]
+    delegation_tokens: Vec<String>,
     /// The cluster.
     #[arg(long)]
     cluster: bool,
@@ -44,7 +50,7 @@ pub(super) struct Rules {
     #[arg(long)]
     consumer: bool,
     /// Operations, comma-separated: read, write, create, delete, alter, describe, describe-configs,
-    /// alter-configs, cluster-action, idempotent-write or all.
+    /// alter-configs, cluster-action, idempotent-write, create-tokens, describe-tokens or all.
     #[arg(
         long = "operation",
         value_name = "OPERATION",
@@ -73,6 +79,8 @@ impl Resources {
             (AclResourceType::Group, &self.groups),
             (AclResourceType::TransactionalId, &self.transactional_ids),
             (AclResourceType::Subject, &self.subjects),
+            (AclResourceType::User, &self.users),
+            (AclResourceType::DelegationToken, &self.delegation_tokens),
         ];
         let named = named
             .into_iter()
@@ -242,8 +250,8 @@ impl Rules {
 /// Returns the operations that brokers check on resources of this type.
 const fn supported_operations(resource_type: AclResourceType) -> &'static [AclOperation] {
     use AclOperation::{
-        Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
-        IdempotentWrite, Read, TwoPhaseCommit, Write,
+        Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe,
+        DescribeConfigs, DescribeTokens, IdempotentWrite, Read, TwoPhaseCommit, Write,
     };
     match resource_type {
         AclResourceType::Topic => &[
@@ -268,6 +276,8 @@ const fn supported_operations(resource_type: AclResourceType) -> &'static [AclOp
         ],
         AclResourceType::TransactionalId => &[Write, Describe, TwoPhaseCommit],
         AclResourceType::Subject => &[Read, Write, Delete, Describe, DescribeConfigs, AlterConfigs],
+        AclResourceType::User => &[CreateTokens, DescribeTokens],
+        AclResourceType::DelegationToken => &[Describe],
         _ => &[],
     }
 }
@@ -283,6 +293,14 @@ pub(super) fn parse_principal(text: &str) -> Result<String, &'static str> {
     }
 }
 
+/// Parses the name of a user as a resource, whose wildcard has no type.
+fn parse_user_resource(text: &str) -> Result<String, &'static str> {
+    match text {
+        "*" | "User:*" => Ok("*".to_owned()),
+        _ => parse_principal(text),
+    }
+}
+
 /// Parses an operation in the spelling of the REST API, of `kafka-acls`, or of this command.
 pub(super) fn parse_operation(text: &str) -> Result<AclOperation, &'static str> {
     let letters = |name: &str| name.replace(['-', '_'], "").to_ascii_lowercase();
@@ -291,7 +309,7 @@ pub(super) fn parse_operation(text: &str) -> Result<AclOperation, &'static str> 
         .find(|it| *it != AclOperation::Any && letters(it.name()) == letters(text))
         .ok_or(
             "expected read, write, create, delete, alter, describe, describe-configs, \
-             alter-configs, cluster-action, idempotent-write or all",
+             alter-configs, cluster-action, idempotent-write, create-tokens, describe-tokens or all",
         )
 }
 

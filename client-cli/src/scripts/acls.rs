@@ -16,7 +16,8 @@ pub(super) const SCRIPT: Script = Script {
     name: "kafka-acls",
     commands: &[],
     options: "bootstrap-server= bootstrap-controller= command-config= add list remove topic=* group=* \
-              transactional-id=* cluster resource-pattern-type= operation=* producer consumer \
+              transactional-id=* user-principal=* delegation-token=* cluster \
+              resource-pattern-type= operation=* producer consumer \
               idempotent allow-principal=* allow-host=* deny-principal=* deny-host=* force",
     alternative: "'trimaran acl'",
     run: |options| Box::pin(run(options)),
@@ -86,6 +87,8 @@ fn patterns(options: &Options) -> Result<Vec<Pattern<'_>>> {
         ("topic", ResourceType::Topic),
         ("group", ResourceType::Group),
         ("transactional-id", ResourceType::TransactionalId),
+        ("user-principal", ResourceType::User),
+        ("delegation-token", ResourceType::DelegationToken),
     ] {
         let names = options.values(option).into_iter();
         patterns.extend(names.map(|name| (resource_type, name.trim(), pattern_type)));

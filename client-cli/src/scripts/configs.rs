@@ -9,6 +9,7 @@ use trimaran_kafka_wire::settings::describe_configs::{
 use trimaran_kafka_wire::settings::incremental_alter_configs::{
     IncrementalAlterConfigsRequest, RequestConfig, RequestResource,
 };
+use trimaran_kafka_wire::settings::list_config_resources::ListConfigResourcesRequest;
 use trimaran_types::KafkaError;
 
 use super::topics::name_of;
@@ -27,6 +28,7 @@ pub(super) const SCRIPT: Script = Script {
 /// The resource types of the protocol.
 pub(super) const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 /// The source of a setting that has its default.
 pub(super) const DEFAULT_SOURCE: i8 = 5;
@@ -61,8 +63,13 @@ async fn run(options: &Options) -> Result {
         [("topic", _)] => Some(TOPIC),
         [("broker", _)] => Some(BROKER),
         [("group", _)] => Some(GROUP),
+        [("client-metric", _)] => Some(CLIENT_METRICS),
         [_] | [_, _] if entities.iter().all(is_client) => None,
-        _ => return usage("the entity type must be topics, brokers, groups, or users and clients"),
+        _ => {
+            return usage(
+                "the entity type must be topics, brokers, groups, client-metrics, or users and clients",
+            );
+        }
     };
     let (kind, name) = entities[0];
     let client = &mut connect(options)?;
@@ -204,6 +211,7 @@ async fn describe(client: &mut Client, resource: i8, entity: Entity<'_>, all: bo
             let ids = brokers.iter().map(|it| it.node_id.to_string());
             ids.chain([String::new()]).collect()
         }
+        (None, CLIENT_METRICS) => list_subscriptions(client).await?,
         (None, _) => return usage("--entity-name is required for groups"),
     };
     for name in names {
@@ -220,11 +228,23 @@ async fn describe(client: &mut Client, resource: i8, entity: Entity<'_>, all: bo
             (_, false) => print_line!("Dynamic configs for {kind} {name} are:"),
         }
         let level = if name.is_empty() { "default_" } else { "" };
-        let own = format!("dynamic_{level}{kind}_config").to_ascii_uppercase();
+        let source = kind.replace("client-metric", "client_metrics");
+        let own = format!("dynamic_{level}{source}_config").to_ascii_uppercase();
         let is_shown = |it: &&ResponseConfig| all || source_name(it.config_source) == own;
         configs.iter().filter(is_shown).for_each(print_setting);
     }
     Ok(())
+}
+
+async fn list_subscriptions(client: &mut Client) -> Result<Vec<String>> {
+    let request = ListConfigResourcesRequest {
+        resource_types: vec![CLIENT_METRICS],
+    };
+    let response = client.call(&Target::Any, &request, |response| {
+        check(response.error_code, &None)
+    });
+    let resources = response.await?.config_resources.into_iter();
+    Ok(resources.map(|resource| resource.resource_name).collect())
 }
 
 fn source_name(code: i8) -> &'static str {

@@ -33,10 +33,7 @@ pub(super) async fn alter(
     match entities {
         _ if mechanisms.is_empty() => alter_quotas(client, entities, changes).await,
         [("user", Some(user))] if !user.is_empty() && mechanisms.len() == changes.len() => {
-            let values = mechanisms.into_iter().zip(changes.into_values());
-            let requests = values.map(|(mechanism, value)| scram_request(user, mechanism, value));
-            // A request may name a user only once.
-            for request in requests.collect::<Result<Vec<_>>>()? {
+            for request in scram_requests(user, mechanisms, changes)? {
                 let altered = client.call(&Target::Controller, &request, |response| {
                     let mut results = response.results.iter();
                     results.try_for_each(|it| check(it.error_code, &it.error_message))
@@ -50,6 +47,20 @@ pub(super) async fn alter(
                 .to_owned(),
         )),
     }
+}
+
+/// Returns one request for each mechanism, because a request may name a user only once. Deletions come
+/// last, because the user and their tokens end with the last credential.
+fn scram_requests(
+    user: &str,
+    mechanisms: Vec<ScramMechanism>,
+    changes: Changes,
+) -> Result<Vec<AlterUserScramCredentialsRequest>> {
+    let values = mechanisms.into_iter().zip(changes.into_values());
+    let requests = values.map(|(mechanism, value)| scram_request(user, mechanism, value));
+    let mut requests = requests.collect::<Result<Vec<_>>>()?;
+    requests.sort_by_key(|request| request.upsertions.is_empty());
+    Ok(requests)
 }
 
 fn scram_request(
@@ -181,5 +192,30 @@ fn java_double(value: f64) -> String {
         _ if value == 0.0 || (1e-3..1e7).contains(&value) => format!("{value:?}"),
         text if text.contains('.') => text,
         text => text.replace('E', ".0E"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_credential_is_stored_before_the_old_one_is_deleted() {
+        let changes = Changes::from([
+            ("SCRAM-SHA-256".to_owned(), None),
+            ("SCRAM-SHA-512".to_owned(), Some("password=new".to_owned())),
+        ]);
+        let mechanisms = vec![ScramMechanism::Sha256, ScramMechanism::Sha512];
+        let Ok(requests) = scram_requests("admin", mechanisms, changes) else {
+            panic!("the changes are valid");
+        };
+        assert_eq!(
+            requests[0].upsertions[0].mechanism,
+            ScramMechanism::Sha512.code()
+        );
+        assert_eq!(
+            requests[1].deletions[0].mechanism,
+            ScramMechanism::Sha256.code()
+        );
     }
 }

@@ -119,7 +119,10 @@ pub fn differ_only_in_fractions(one: &str, other: &str) -> bool {
 fn has_same_value(one: &OrderedJson<'_>, other: &OrderedJson<'_>) -> bool {
     let fraction = |text: &str| {
         let number = text.parse::<f64>().ok().filter(|it| it.is_finite());
-        number.filter(|_| text.contains(['.', 'e', 'E']))
+        // The digits tell apart numbers that round to the same double.
+        let mantissa = text.split(['e', 'E']).next()?.replace(['-', '.'], "");
+        let digits = mantissa.trim_matches('0').to_owned();
+        Some((number.filter(|_| text.contains(['.', 'e', 'E']))?, digits))
     };
     match (one, other) {
         (OrderedJson::Number(one), OrderedJson::Number(other)) => {

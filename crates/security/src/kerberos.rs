@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use crate::Principal;
-use crate::principal_mapping::expand;
+use crate::principal_mapping::{compile_java_pattern, expand};
 use crate::sasl::quoted;
 
 const DEFAULT_RULE: &str = "DEFAULT";
@@ -137,7 +137,7 @@ impl Translation {
         let fields = RULE_SYNTAX.captures(rule).ok_or_else(syntax)?;
         let field = |name| fields.name(name).map(|field| field.as_str());
         let compile = |pattern: &str| {
-            Regex::new(pattern).map_err(|error| RuleError::Pattern(error.to_string()))
+            compile_java_pattern(pattern).map_err(|error| RuleError::Pattern(error.to_string()))
         };
         let components = fields["components"].parse().map_err(|_| syntax())?;
         let format = parse_format(&fields["format"], components);

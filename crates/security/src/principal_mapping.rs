@@ -122,7 +122,7 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), MappingError> {
         _ => None,
     };
     let compile = |pattern: &str| {
-        Regex::new(pattern).map_err(|error| MappingError::Pattern(error.to_string()))
+        compile_java_pattern(pattern).map_err(|error| MappingError::Pattern(error.to_string()))
     };
     let replacement = Replacement {
         pattern: compile(pattern)?,
@@ -200,6 +200,25 @@ fn split_reference<'a, 'h>(text: &'a str, groups: &Captures<'h>) -> Option<(&'h 
     })
 }
 
+/// Compiles a pattern in which, as in Java, the text between `\Q` and `\E` is literal.
+pub(crate) fn compile_java_pattern(pattern: &str) -> Result<Regex, regex::Error> {
+    let (mut converted, mut rest) = (String::new(), pattern);
+    while let Some((before, escaped)) = rest.split_once('\\') {
+        converted.push_str(before);
+        if let Some(quoted) = escaped.strip_prefix('Q') {
+            let (literal, after) = quoted.split_once("\\E").unwrap_or((quoted, ""));
+            converted.push_str(&regex::escape(literal));
+            rest = after;
+        } else {
+            let mut characters = escaped.chars();
+            converted.push('\\');
+            converted.extend(characters.next());
+            rest = characters.as_str();
+        }
+    }
+    Regex::new(&(converted + rest))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -218,6 +237,13 @@ mod tests {
         assert_maps(rules, "CN=duke,OU=sme,O=Corp", Some("DUKE@SME"));
         let longer = "CN=duke,OU=sme,O=Corp,C=US";
         assert_maps(rules, longer, Some(longer));
+    }
+
+    #[test]
+    fn quoted_text_in_a_pattern_is_literal() {
+        let pattern = compile_java_pattern(r"^\w+\\Q@\QA.B\E$").unwrap();
+        assert!(pattern.is_match(r"bob\Q@A.B"));
+        assert!(!pattern.is_match(r"bob\Q@AxB"));
     }
 
     #[test]

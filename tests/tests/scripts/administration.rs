@@ -91,12 +91,24 @@ async fn settings_users_and_quotas_are_changed_and_described() -> Result<()> {
         "Quota configs for user-principal 'carol' are producer_byte_rate=1.048576E7\n\
          SCRAM credential configs for user-principal 'carol' are SCRAM-SHA-512=iterations=8192\n"
     );
-    output(&format!("{user} --alter --delete-config SCRAM-SHA-512")).await?;
+    let first = "--add-config SCRAM-SHA-256=[password=secret] --delete-config SCRAM-SHA-512";
+    output(&format!("{user} --alter {first}")).await?;
+    output(&format!("{user} --alter --delete-config SCRAM-SHA-256")).await?;
     output(&format!(
         "{user} --alter --delete-config producer_byte_rate"
     ))
     .await?;
     assert_eq!(output(&format!("{user} --describe")).await?, "");
+    let subscriptions = format!("kafka-configs {address} --entity-type client-metrics");
+    let subscription = format!("{subscriptions} --entity-name lag --alter");
+    output(&format!("{subscription} --add-config interval.ms=5000")).await?;
+    let listing = output(&format!("{subscriptions} --describe")).await?;
+    assert!(
+        listing.contains("lag are:\n  interval.ms=5000 "),
+        "{listing}"
+    );
+    output(&format!("{subscription} --delete-config interval.ms")).await?;
+    assert_eq!(output(&format!("{subscriptions} --describe")).await?, "");
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 use serde_json::json;
 use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use trimaran_api::paths;
+use trimaran_api::rest::GroupTypeV3;
 use trimaran_kafka_admin::features::disables_queues;
 use trimaran_metadata::MetadataVersion;
 use trimaran_security::acl::{Operation, Resource};
@@ -31,7 +32,7 @@ impl ClusterOps {
     ) -> OpResult<UpdateFeaturesResponse> {
         self.authorizer
             .require_on_cluster(context, Operation::Alter)?;
-        let result = match Box::pin(self.check_queues_survive(request)).await {
+        let result = match Box::pin(self.check_groups_survive(request)).await {
             Ok(()) => {
                 self.controllers
                     .post_change(context, paths::FEATURES, request)
@@ -47,8 +48,8 @@ impl ClusterOps {
         result
     }
 
-    /// Rejects a downgrade that would disable existing queues, which the controllers do not know of.
-    async fn check_queues_survive(&self, request: &UpdateFeaturesRequest) -> OpResult<()> {
+    /// Rejects a downgrade that would disable groups, which the controllers do not know of.
+    async fn check_groups_survive(&self, request: &UpdateFeaturesRequest) -> OpResult<()> {
         let context = RequestContext::internal(self.request_timeout);
         if disables_queues(request, self.metadata.image().metadata_version())
             && !self.queues.list_queues(&context).await?.queues.is_empty()
@@ -57,6 +58,28 @@ impl ClusterOps {
                            (trimaran queue list)";
             return Err(OpError::new(KafkaError::FeatureUpdateFailed, message));
         }
-        Ok(())
+        let target = request.metadata_version.filter(|_| request.allow_downgrade);
+        if target.is_none_or(|level| level >= MetadataVersion::V11) {
+            return Ok(());
+        }
+        // A failing coordinator may be the reason for the downgrade, so it does not prevent it.
+        let groups = self
+            .queues
+            .groups
+            .list_groups(&context)
+            .await
+            .unwrap_or_default();
+        let mut groups = groups.into_iter().map(|group| group.overview);
+        match groups.find(|group| group.group_type == GroupTypeV3::Streams && group.members > 0) {
+            Some(group) => {
+                let message = format!(
+                    "streams group {:?} needs metadata.version 11; stop its application, or set \
+                     group.protocol=classic, before the downgrade",
+                    group.group_id
+                );
+                Err(OpError::new(KafkaError::FeatureUpdateFailed, message))
+            }
+            None => Ok(()),
+        }
     }
 }

@@ -5,6 +5,7 @@
 //! are computed from this broker's metadata, so concurrent requests can overwrite each other.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use serde_json::json;
 use trimaran_api::controller::{
@@ -16,7 +17,7 @@ use trimaran_api::paths;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{
     CONTROLLER_SETTINGS, CORDONED, DEAD_LETTER_TOPIC, SettingScope, ValueType, broker_setting,
-    group_setting, is_static_broker_setting, removed_setting, topic_setting,
+    group_setting, is_static_broker_setting, parse_host_limit, removed_setting, topic_setting,
     topic_setting_by_cluster_name, value_type,
 };
 use trimaran_security::acl::{Operation, Resource};
@@ -104,6 +105,7 @@ impl SettingsOps {
         if matches!(resource, SettingsResource::Group(_)) {
             self.require_dead_letter_write(context, &configs)?;
         }
+        reject_own_exclusion(context, &configs)?;
         let mut details = json!({ "settings": audited_settings(&configs) });
         if let SettingsResource::Broker(id) = resource {
             details["broker_id"] = json!(id);
@@ -471,6 +473,28 @@ fn operand_elements<'a>(name: &str, operand: &'a str) -> OpResult<Vec<&'a str>> 
     }
     let elements = operand.trim_end_matches(',').split(',');
     Ok(elements.map(str::trim).collect())
+}
+
+/// Rejects a connection limit of 0 for the caller's own address, from which it could not be undone.
+fn reject_own_exclusion(context: &RequestContext, configs: &[ConfigEntry]) -> OpResult<()> {
+    const OVERRIDES: &str = "max.connections.per.ip.overrides";
+    let Some(own) = context.peer_address.map(|peer| peer.ip().to_canonical()) else {
+        return Ok(());
+    };
+    let is_own = |host: &str| match host.parse::<IpAddr>() {
+        Ok(address) => address.to_canonical() == own,
+        Err(_) => own.is_loopback() && host.eq_ignore_ascii_case("localhost"),
+    };
+    let entries = configs.iter().filter(|entry| entry.name == OVERRIDES);
+    let lists = entries.filter_map(|entry| entry.value.as_deref());
+    let mut limits = lists
+        .flat_map(|list| list.split(','))
+        .filter_map(parse_host_limit);
+    if limits.any(|(host, limit)| limit == 0 && is_own(&host)) {
+        let message = format!("{OVERRIDES} would lock out {own}, from which this request comes");
+        return Err(OpError::new(KafkaError::InvalidConfig, message));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -87,7 +87,7 @@ impl Coordinator {
         })
     }
 
-    /// Removes members from a group of either protocol in one rebalance (`LeaveGroup`). The reply has a result
+    /// Removes members from a group of any protocol in one rebalance (`LeaveGroup`). The reply has a result
     /// for each of them.
     pub fn classic_leave(
         &mut self,
@@ -120,8 +120,10 @@ impl Coordinator {
         if classic.is_some_and(|group| group.pending_members.contains(member)) {
             return Ok(member.clone());
         }
+        let streams = self.groups.streams(id);
         let holder = instance.as_ref().and_then(|instance| match classic {
             Some(group) => group.static_member(instance),
+            None if streams.exists() => streams.static_member(instance),
             None => consumer?.static_member(instance),
         });
         let member = holder
@@ -130,6 +132,7 @@ impl Coordinator {
         check_instance(id, member, instance.as_ref(), |_| holder)?;
         if classic.is_some_and(|group| group.members.contains_key(member))
             || consumer.is_some_and(|group| group.members.contains_key(member))
+            || streams.members.contains_key(member)
         {
             return Ok(member.clone());
         }

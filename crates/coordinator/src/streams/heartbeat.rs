@@ -21,7 +21,7 @@ use crate::{Context, GroupError, GroupId, MemberEpoch, MemberId};
 /// A heartbeat that the group accepts.
 #[derive(Debug)]
 pub(crate) struct Admission {
-    /// The group's topology, which is the sender's if the group has none yet.
+    /// The group's topology, which is the sender's if the group has no members.
     topology: Arc<Topology>,
     /// The static member that has left temporarily, and that the sender replaces.
     predecessor: Option<MemberId>,
@@ -43,9 +43,16 @@ pub(crate) fn admit(
     } else {
         let instance = request.instance.as_ref();
         let current = group.sender_assignment(&request.group, &request.member, instance)?;
-        current.check_heartbeat_epoch(&request.member, request.epoch, request.owned.as_deref())?;
+        let owned = request.owned.as_deref();
+        let owned = owned.map(|owned| with_promotions(owned, &current.assigned));
+        current.check_heartbeat_epoch(&request.member, request.epoch, owned.as_deref())?;
     }
-    let topology = match (&group.topology, &request.topology) {
+    // No instance of an empty group runs the stored topology, so the first member may replace it.
+    let stored = group
+        .topology
+        .as_ref()
+        .filter(|_| !group.members.is_empty());
+    let topology = match (stored, &request.topology) {
         (Some(stored), Some(sent)) if sent.epoch >= stored.epoch && **stored != *sent => {
             let reason = "Topology updates are not supported yet.".to_owned();
             return Err(GroupError::InvalidStreamsRequest { reason });
@@ -70,6 +77,15 @@ pub(crate) fn admit(
         predecessor,
         activated,
     })
+}
+
+/// Counts a standby task as active if it has been promoted, because the member may have missed that reply.
+fn with_promotions(owned: &[Task], assigned: &Tasks) -> Vec<Task> {
+    let promote = |task: &Task| {
+        let active = assigned.get(&task.id.with_role(TaskRole::Active));
+        active.unwrap_or(task).clone()
+    };
+    owned.iter().map(promote).collect()
 }
 
 /// Returns the static member that a joining member replaces, if there is one.
@@ -140,7 +156,7 @@ pub(crate) struct HeartbeatOperation<'a, 'b> {
 impl HeartbeatOperation<'_, '_> {
     pub(crate) fn run(mut self, admission: &Admission) -> StreamsHeartbeatReply {
         let topology = &admission.topology;
-        if self.group().topology.is_none() {
+        if self.group().topology.as_ref() != Some(topology) {
             self.write(StreamsPayload::Topology(Some(Arc::clone(topology))));
         }
         let has_new_member = self.update_member(admission.predecessor.as_ref());

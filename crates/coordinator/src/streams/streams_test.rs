@@ -10,7 +10,9 @@ use super::{
     StatusCode, StreamsHeartbeat, StreamsHeartbeatReply, StreamsLeave, Subtopology, TaskRole, Tasks,
 };
 use crate::test_world::{World, context, group, join_heartbeat, member, partition, topic};
-use crate::{Client, Committer, GroupError, GroupKind, GroupState, Leave, MemberEpoch};
+use crate::{
+    ClassicLeave, Client, Committer, GroupError, GroupKind, GroupState, Leave, MemberEpoch,
+};
 
 const TASKS: u32 = 4;
 
@@ -275,6 +277,57 @@ fn earlier_epoch_may_commit_only_the_tasks_that_the_member_has_kept() {
             expected
         );
     }
+}
+
+#[test]
+fn member_that_misses_the_promotion_of_its_standbys_is_not_fenced() {
+    let mut application = Application::with_members(&["a", "b"]);
+    application.leave("b", false);
+    let request = application.next_heartbeat("a");
+    let lost = application.send(&request).unwrap();
+    assert_eq!(application.send(&request).unwrap().tasks, lost.tasks);
+}
+
+#[test]
+fn operator_can_remove_a_member() {
+    let mut application = Application::with_members(&["a", "b"]);
+    let removal = ClassicLeave {
+        member: member("b"),
+        instance: None,
+    };
+    let context = context(&application.world.image, application.world.now);
+    let decision = application
+        .world
+        .coordinator
+        .classic_leave(context, &group("g"), &[removal]);
+    assert_eq!(application.world.append(decision), [Ok(())]);
+    application.members.remove("b");
+    application.settle();
+    assert_eq!(application.count(TaskRole::Active), 4);
+}
+
+#[test]
+fn topology_can_change_only_while_the_group_is_empty() {
+    let mut application = Application::with_members(&["a"]);
+    let stateless = Subtopology {
+        source_topics: vec![topic("store")],
+        ..Subtopology::default()
+    };
+    let changed = StreamsHeartbeat {
+        topology: Some(topology([stateless])),
+        ..joining("b")
+    };
+    assert_eq!(
+        application.send(&changed).unwrap_err().kafka_error(),
+        KafkaError::InvalidRequest
+    );
+    application.leave("a", false);
+    assert_eq!(application.send(&changed).unwrap().tasks.unwrap().len(), 4);
+    let stored = application
+        .world
+        .replayed()
+        .describe_streams_group(&application.world.image, &group("g"));
+    assert_eq!(Some(stored.unwrap().topology), changed.topology);
 }
 
 #[test]

@@ -560,4 +560,5 @@ fn spelling_of_a_fraction_does_not_distinguish_texts() {
     assert!(is_same("1.0E-4", "0.0001") && is_same("1.50", "1.5"));
     assert!(!is_same("0.0001", "0.001") && !is_same("1", "1.0"));
     assert!(!is_same("9007199254740993", "9007199254740992"));
+    assert!(!is_same("9007199254740993.0", "9007199254740992.0"));
 }

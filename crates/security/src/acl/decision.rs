@@ -93,9 +93,16 @@ impl AclPolicy {
                 }
             }
         }
+        // Unlike in Kafka, these are never open: a token would give anyone a super user's identity.
+        let grants_identity = matches!(
+            resource.resource_type,
+            ResourceType::User | ResourceType::DelegationToken
+        );
         match allowing {
             Some(acl) => Decision::Allowed(acl),
-            None if self.allow_if_no_acl && !is_covered => Decision::OpenResource,
+            None if self.allow_if_no_acl && !is_covered && !grants_identity => {
+                Decision::OpenResource
+            }
             None => Decision::NotAllowed,
         }
     }

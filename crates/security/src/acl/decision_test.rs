@@ -98,6 +98,24 @@ fn any_acl_closes_a_resource_that_was_open_to_everyone() {
 }
 
 #[test]
+fn tokens_of_other_users_are_never_open_to_everyone() {
+    let policy = AclPolicy {
+        allow_if_no_acl: true,
+        ..AclPolicy::default()
+    };
+    let acls = AclSet::default();
+    for (operation, resource_type) in [
+        (Operation::CreateTokens, ResourceType::User),
+        (Operation::DescribeTokens, ResourceType::User),
+        (Operation::Describe, ResourceType::DelegationToken),
+    ] {
+        let resource = Resource::new(resource_type, "User:admin");
+        let decision = with_alice(|alice| policy.decide(&acls, alice, operation, resource));
+        assert!(!decision.is_allowed());
+    }
+}
+
+#[test]
 fn permission_on_any_resource_needs_an_allowance_that_no_denial_covers() {
     let cases: &[(&[&str], bool)] = &[
         (&["allow read a alice"], false),

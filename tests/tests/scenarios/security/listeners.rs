@@ -69,6 +69,16 @@ fn connection_limits_change_at_run_time_and_return_to_those_of_the_file() {
         for _ in 0..30 {
             held.push(connect(2).await?);
         }
+        let own_exclusion = [
+            "config",
+            "set",
+            "max.connections.per.ip.overrides=127.0.0.1:0",
+        ];
+        let rejection = cluster.trimaran(&own_exclusion).await.err();
+        assert!(
+            format!("{rejection:?}").contains("would lock out 127.0.0.1"),
+            "{rejection:?}"
+        );
         for (key, value, other_host_is_admitted) in [
             ("max.connections", "30", false),
             ("max.connections.per.ip", "30", true),

@@ -148,6 +148,12 @@ fn decode_topology(topology: &wire::Topology) -> OpResult<Topology> {
              {SUBTOPOLOGIES_MAX} and {TOPOLOGY_BYTES_MAX}"
         )));
     }
+    // With an epoch below the group's, a member would join without naming the group's topics.
+    if topology.epoch < 0 {
+        return Err(invalid_topology(
+            "the topology epoch is negative".to_owned(),
+        ));
+    }
     let mut subtopologies = BTreeMap::new();
     for subtopology in &topology.subtopologies {
         let id = &subtopology.subtopology_id;
@@ -288,6 +294,18 @@ mod tests {
             ..Default::default()
         };
         decode_heartbeat(request, Client::default()).unwrap_err()
+    }
+
+    #[test]
+    fn negative_topology_epoch_is_rejected() {
+        let topology = wire::Topology {
+            epoch: -1,
+            subtopologies: Vec::new(),
+        };
+        assert_eq!(
+            decode_topology(&topology).unwrap_err().code,
+            KafkaError::StreamsInvalidTopology
+        );
     }
 
     #[test]

@@ -7,7 +7,7 @@ use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
 use trimaran_api::rest::{GroupMemberData, MemberAssignmentData, MemberProtocolV3};
 use trimaran_broker_ops::consumers::ConsumerName;
-use trimaran_broker_ops::groups::{DescribedGroup, DescribedMember};
+use trimaran_broker_ops::groups::{DescribedGroup, DescribedMember, GroupKind};
 use trimaran_types::TopicPartition;
 
 use super::{GroupPath, subpath};
@@ -154,6 +154,8 @@ fn to_member_data(
             MemberProtocolV3::Http
         } else if member.is_classic {
             MemberProtocolV3::Classic
+        } else if group.kind == GroupKind::Streams {
+            MemberProtocolV3::Streams
         } else {
             MemberProtocolV3::Consumer
         }),

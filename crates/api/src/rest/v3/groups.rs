@@ -104,6 +104,8 @@ pub enum MemberProtocolV3 {
     Consumer,
     /// Kafka's classic protocol.
     Classic,
+    /// Kafka's streams protocol (KIP-1071).
+    Streams,
 }
 
 /// A member of a group.
