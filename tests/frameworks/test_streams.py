@@ -8,7 +8,7 @@ import pytest
 from chaos import records
 from chaos.loopback import LoopbackCluster
 from chaos.waiting import Unavailable, retry
-from launcher import Process
+from launcher import CommandError, Process
 
 from frameworks import JARS, JAVA, PATIENCE_SECONDS
 from frameworks.faults import PARTITIONS, Load, committed_values, kill_each_broker, wait_for_count
@@ -65,7 +65,7 @@ def test_each_number_is_counted_once(cluster: LoopbackCluster) -> None:
         for process in instances.values():
             process.check_alive()
         lines = [value.decode() for values in committed_values(cluster, "output") for value in values]
-        with pytest.raises(Exception, match='streams group "totals" needs metadata.version 11'):
+        with pytest.raises(CommandError, match='streams group "totals" needs metadata.version 11'):
             cluster.cli("features", "downgrade", "--metadata-version", "10")
         assert "streams" in cluster.cli("group", "list").lower()
     assert sorted(lines) == sorted(f"{number % 10} {number // 10 + 1}" for number in range(load.count))
