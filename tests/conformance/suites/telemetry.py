@@ -48,6 +48,8 @@ def invalid_settings(s: Session) -> None:
         for text in texts:
             change = changes_of(CLIENT_METRICS, s.name("subscription"), (setting, SET, text))
             s.send("IncrementalAlterConfigs", label=f"{setting}={text}", Resources=[change], ValidateOnly=True)
+    appended = changes_of(CLIENT_METRICS, s.name("subscription"), ("metrics", APPEND, "a"))
+    s.send("IncrementalAlterConfigs", label="append", Resources=[appended], ValidateOnly=True)
     unnamed = changes_of(CLIENT_METRICS, "", ("metrics", SET, "a"))
     s.send("IncrementalAlterConfigs", label="no name", Resources=[unnamed], ValidateOnly=True)
 
@@ -61,7 +63,7 @@ def settings(s: Session) -> None:
         return name in [listed.ResourceName for listed in s.call("ListConfigResources", 0).ConfigResources]
 
     describe(s, "missing", resource(CLIENT_METRICS, name), IncludeSynonyms=True)
-    changes = [("metrics", APPEND, "a, b"), ("match", SET, f"client_id={name}")]
+    changes = [("metrics", SET, "a, b"), ("match", SET, f"client_id={name}")]
     s.send("IncrementalAlterConfigs", Resources=[changes_of(CLIENT_METRICS, name, *changes)])
     s.until("the subscription is listed", is_listed)
     describe(s, "set", resource(CLIENT_METRICS, name), IncludeSynonyms=True)
