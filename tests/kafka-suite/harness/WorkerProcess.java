@@ -30,6 +30,8 @@ final class WorkerProcess implements AutoCloseable {
         process = new ProcessBuilder(
             Path.of(System.getProperty("java.home"), "bin", "java").toString(),
             "-Xmx768m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC",
+            // Kafka's clients read the code of a Kerberos error by reflection.
+            "--add-opens=java.security.jgss/sun.security.krb5=ALL-UNNAMED",
             "-cp", System.getProperty("java.class.path"),
             "-Djava.io.tmpdir=" + directory, "-Djdk.net.hosts.file=" + hosts,
             "-Dlog4j2.configurationFile=" + System.getProperty("log4j2.configurationFile"),

@@ -54,6 +54,12 @@ impl Kdc {
         self.directory.join(Self::CONFIG_FILE)
     }
 
+    /// Returns a value of `KRB5_CONFIG` with which a client accepts tickets whatever its clock says.
+    pub fn config_without_skew_limit(&self) -> String {
+        let (shared, own) = (self.config_file(), self.directory.join("kdc.conf"));
+        format!("{}:{}", shared.display(), own.display())
+    }
+
     /// Creates `principal`, and returns the path of a new keytab called `file_name` with its key.
     pub fn add_principal(&self, principal: &str, file_name: &str) -> Result<String> {
         self.administer(&["addprinc", "-randkey", "+requires_preauth", principal])?;

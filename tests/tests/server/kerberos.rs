@@ -1,12 +1,9 @@
 //! Tests Kerberos logins with a real KDC: those of librdkafka, and those between nodes.
 
-use std::io::{BufRead as _, BufReader};
-use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process_group};
+use anyhow::{Result, ensure};
 use tempfile::TempDir;
 use trimaran_api::paths;
 use trimaran_test_support::{Kdc, skip};
@@ -56,7 +53,7 @@ impl Realm {
         command.args(["-b", &server.address, "-m", "60"]);
         command.args(["-X", "security.protocol=SASL_PLAINTEXT"]);
         command.args(["-X", "sasl.kerberos.min.time.before.relogin=0"]);
-        command.env("KRB5_CONFIG", self.kdc.config_file());
+        command.env("KRB5_CONFIG", self.kdc.config_without_skew_limit());
         command.env("KRB5_CLIENT_KTNAME", keytab);
         command.env("KRB5CCNAME", "MEMORY:kcat");
         command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
@@ -94,15 +91,10 @@ fn output(command: &mut Command) -> Result<String> {
 
 /// Returns the error with which the broker rejects the login of `kcat`.
 fn login_error(mut kcat: Command) -> Result<String> {
-    // The group includes the child of faketime.
-    kcat.arg("-L").stderr(Stdio::piped()).process_group(0);
-    let mut child = kcat.stdout(Stdio::null()).spawn()?;
-    let stderr = child.stderr.take().context("no pipe")?;
-    let mut lines = BufReader::new(stderr).lines().map_while(Result::ok);
-    let error = lines.find(|line| line.contains("SASL authentication error"));
-    kill_process_group(Pid::from_child(&child), Signal::KILL)?;
-    child.wait()?;
-    error.context("kcat reported no failed login")
+    // A producer exits as soon as it has lost its only connection.
+    let output = kcat.args(["-P", "-t", "orders", "/etc/hosts"]).output()?;
+    ensure!(!output.status.success(), "{kcat:?} has logged in");
+    Ok(String::from_utf8(output.stderr)?)
 }
 
 #[test]

@@ -677,7 +677,7 @@ fn settings_without_an_effect_are_reported_and_toml_stays_strict() {
 fn keytab_comes_from_the_most_specific_jaas_entry_or_setting() {
     let entry = |keytab: &str| {
         format!(
-            "com.sun.security.auth.module.Krb5LoginModule required keyTab=\"{keytab}\" principal=kafka;"
+            "com.sun.security.auth.module.Krb5LoginModule required keyTab=\"{keytab}\" principal=kafka/own@CORP;"
         )
     };
     let variables = SINGLE_NODE.replace(":PLAINTEXT", ":SASL_PLAINTEXT");
@@ -696,6 +696,8 @@ fn keytab_comes_from_the_most_specific_jaas_entry_or_setting() {
     );
     let broker = config.broker.unwrap();
     assert_eq!(broker.ignored_settings, [""; 0]);
+    let advertised = broker.listeners.inter_node.advertised.as_ref();
+    assert_eq!(advertised.unwrap().host(), "own");
     for (name, keytab, rules) in [
         ("OUTSIDE", "/outside", "RULE:[1:$1]"),
         ("INSIDE", "/general", "DEFAULT"),

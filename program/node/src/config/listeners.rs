@@ -5,7 +5,9 @@
 //! The HTTP listener follows the Kafka listeners. Neither is ever more exposed than the listeners
 //! that the operator declared.
 
-use trimaran_broker::server::config::{INTER_NODE, ListenerAddresses, ListenersConfig};
+use trimaran_broker::server::config::{
+    INTER_NODE, ListenerAddresses, ListenersConfig, NodeSecurityConfig,
+};
 use trimaran_config::{Address, ConfigError, listener_prefix, split_scheme};
 use trimaran_security::SecurityProtocol;
 
@@ -523,12 +525,14 @@ impl Implied {
             // In a cluster, several brokers may share this host, each with another published port.
             advertise(http, address);
         }
+        let needs_host = inter_node.listen.is_wildcard() && inter_node.advertised.is_none();
+        // Other nodes request a ticket for the host that they dial, so an IP address would not do.
+        if inter_node.advertised.is_none() && !is_loopback(&inter_node.listen) {
+            inter_node.advertised = principal_host(&config.node_security);
+        }
         let address = self
             .inter_broker
-            .filter(|it| !it.is_wildcard() && !is_loopback(it))?;
-        if !inter_node.listen.is_wildcard() || inter_node.advertised.is_some() {
-            return None;
-        }
+            .filter(|it| needs_host && !it.is_wildcard() && !is_loopback(it))?;
         if host.is_own_name(address.host()) {
             advertise(http, &address);
             advertise(inter_node, &address);
@@ -541,8 +545,16 @@ impl Implied {
             address.host(),
             inter_node.listen.port()
         );
-        Some(note).filter(|_| !self.is_single_node)
+        Some(note).filter(|_| !self.is_single_node && inter_node.advertised.is_none())
     }
+}
+
+/// Returns the host in the Kerberos principal with which this node logs in to others, with port 0.
+fn principal_host(security: &NodeSecurityConfig) -> Option<Address> {
+    let kerberos = security.trust.as_ref()?.kerberos.as_ref()?;
+    let (_, instance) = kerberos.principal.split_once('/')?;
+    let host = instance.split('@').next()?;
+    Address::parse_listen(&format!("{host}:0"), 0).ok()
 }
 
 /// Returns whether only this machine can reach `address`. Host names are not resolved.
