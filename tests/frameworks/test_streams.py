@@ -19,19 +19,19 @@ GROUPS_TOOL = "org.apache.kafka.tools.streams.StreamsGroupCommand"
 SETTINGS = "streams.num.standby.replicas=1,streams.session.timeout.ms=10000,streams.heartbeat.interval.ms=1000"
 
 
-def tool(cluster, name, *arguments):
+def tool(cluster: LoopbackCluster, name: str, *arguments: str) -> str:
     command = [*STREAMS, name, "--bootstrap-server", cluster.endpoints.bootstrap_servers, *arguments]
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
 
-def instance(cluster, name):
+def instance(cluster: LoopbackCluster, name: str) -> Process:
     state = cluster.directory / name
-    arguments = [cluster.endpoints.bootstrap_servers, "input", "output", state]
+    arguments = [cluster.endpoints.bootstrap_servers, "input", "output", str(state)]
     return Process([*STREAMS, f"-Djava.io.tmpdir={cluster.directory}", SOURCE, *arguments], state.with_suffix(".log"))
 
 
-def wait_for_standbys(cluster, members):
-    def probe():
+def wait_for_standbys(cluster: LoopbackCluster, members: int) -> None:
+    def probe() -> None:
         listing = tool(cluster, GROUPS_TOOL, "--describe", "--group", "totals", "--members")
         if listing.count("ACTIVE") != members or "STANDBY" not in listing:
             raise Unavailable(listing)
