@@ -73,7 +73,9 @@ fn anchors(text: &str) -> BTreeSet<String> {
 fn documentation_links_resolve() {
     let mut broken = Vec::new();
     for page in pages() {
-        let targets = page.text.split("](").skip(1);
+        // A block of code has no links.
+        let prose = page.text.split("```").step_by(2);
+        let targets = prose.flat_map(|text| text.split("](").skip(1));
         let targets = targets.filter_map(|rest| rest.split_once(')'));
         for (target, _) in targets.filter(|(target, _)| !target.starts_with("http")) {
             let (file, anchor) = target.split_once('#').unwrap_or((target, ""));

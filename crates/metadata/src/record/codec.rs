@@ -257,17 +257,13 @@ impl MetadataRecord {
             Self::ClientQuota(quota) if quota.kind == QuotaKind::ControllerMutationRate => {
                 return MetadataVersion::V9;
             }
-            Self::Config(config)
-                if config.resource_type == ConfigResourceType::Group
-                    && is_consumer_setting(&config.name) =>
-            {
-                return MetadataVersion::V9;
-            }
-            Self::Config(config)
-                if config.resource_type == ConfigResourceType::Group
-                    && is_streams_setting(&config.name) =>
-            {
-                return MetadataVersion::V11;
+            Self::Config(config) if config.resource_type == ConfigResourceType::Group => {
+                if is_consumer_setting(&config.name) {
+                    return MetadataVersion::V9;
+                }
+                if is_streams_setting(&config.name) {
+                    return MetadataVersion::V11;
+                }
             }
             _ => {}
         }
