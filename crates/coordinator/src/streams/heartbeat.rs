@@ -53,7 +53,7 @@ pub(crate) fn admit(
         .as_ref()
         .filter(|_| !group.members.is_empty());
     let topology = match (stored, &request.topology) {
-        (Some(stored), Some(sent)) if sent.epoch >= stored.epoch && **stored != *sent => {
+        (Some(stored), Some(sent)) if !stored.admits(sent) => {
             let reason = "Topology updates are not supported yet.".to_owned();
             return Err(GroupError::InvalidStreamsRequest { reason });
         }

@@ -132,3 +132,13 @@ fn topology_that_can_never_run_is_invalid() {
         assert!(error.to_string().contains(cause), "{error}");
     }
 }
+
+#[test]
+fn older_topology_is_admitted_only_if_it_names_all_topics() {
+    let current = Topology {
+        epoch: 1,
+        ..join(0)
+    };
+    assert!(current.admits(&join(0)));
+    assert!(!current.admits(&topology([])));
+}

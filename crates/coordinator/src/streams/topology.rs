@@ -1,6 +1,6 @@
 //! [`Topology`]: the topics that a Kafka Streams application reads and writes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_types::TopicName;
 
@@ -62,6 +62,16 @@ impl Topology {
                 .chain(&subtopology.repartition_sinks)
                 .chain(changelogs.map(|topic| &topic.name))
         })
+    }
+
+    /// Returns whether a member with the topology `sent` may join a group that has this one. An older
+    /// topology must name all topics, because only those in the request are authorised.
+    pub(crate) fn admits(&self, sent: &Self) -> bool {
+        if sent.epoch >= self.epoch {
+            return sent == self;
+        }
+        let named: BTreeSet<&TopicName> = sent.topics().collect();
+        self.topics().all(|topic| named.contains(topic))
     }
 
     /// Returns the subtopology that reads `topic`.

@@ -148,7 +148,6 @@ fn decode_topology(topology: &wire::Topology) -> OpResult<Topology> {
              {SUBTOPOLOGIES_MAX} and {TOPOLOGY_BYTES_MAX}"
         )));
     }
-    // With an epoch below the group's, a member would join without naming the group's topics.
     if topology.epoch < 0 {
         return Err(invalid_topology(
             "the topology epoch is negative".to_owned(),
