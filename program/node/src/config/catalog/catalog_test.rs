@@ -115,7 +115,9 @@ fn settings_go_to_exactly_the_roles_that_read_them() {
         // A controller reads `ssl.client.auth` only to reject `none`.
         let by_controller = is_read(parse_controller(key, "1")) && key != "ssl.client.auth";
         // These settings reach the broker only if they are within their bounds.
-        let is_bounded = key.starts_with("group.share.") || key == "fetch.max.bytes";
+        let is_streams_time = key.starts_with("group.streams.") && key.contains(".ms");
+        let is_bounded =
+            key.starts_with("group.share.") || is_streams_time || key == "fetch.max.bytes";
         let default = kafka_defaults().find(|(it, _)| it == key && is_bounded);
         let treatment = classify(key, default.map_or("1", |(_, value)| value));
         let to_broker = matches!(treatment, Treatment::Broker | Treatment::Both);
