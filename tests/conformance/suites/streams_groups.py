@@ -114,7 +114,8 @@ def internal_topics_are_created(s: Session) -> None:
         "CopartitionGroups": [{"SourceTopics": [0], "RepartitionSourceTopics": [0]}],
     }
     member = Member(group, "a")
-    member.join(part(0, [words.name], RepartitionSinkTopics=[keyed]), part(1, [table.name], **join))
+    # Kafka names the missing topics in the order of a hash table.
+    member.join(part(0, [words.name], RepartitionSinkTopics=[keyed]), part(1, [table.name], **join), ignore=["StatusDetail"])
     member.wait_for_tasks()
     # Kafka's coordinator may see the two topics appear one after the other.
     describe(group, ignore=["GroupEpoch", "AssignmentEpoch", "MemberEpoch"])
@@ -163,7 +164,7 @@ def static_member_keeps_its_tasks(s: Session) -> None:
     first.join(source, InstanceId="i")
     successor.join(source, InstanceId="i")
     first.send(MemberEpoch=-2, InstanceId="i")
-    describe(group)
+    describe(group, label="after a temporary leave")
     successor.join(source, InstanceId="i", ProcessId="a")
     first.send(InstanceId="i")
     describe(group)

@@ -69,7 +69,8 @@ fn run(mode: Mode) -> Result<()> {
         .broker_setting(super::delegation_tokens::KEY_SETTING, "key")
         .broker_setting("transaction.state.log.num.partitions", 1)
         .broker_setting("transaction.state.log.replication.factor", 1)
-        .broker_setting("group.consumer.session.timeout.ms", 600_000);
+        .broker_setting("group.consumer.session.timeout.ms", 600_000)
+        .broker_setting("group.streams.session.timeout.ms", 600_000);
     scenario(&spec, async |cluster| {
         let shared = fixtures::arrange_cluster(cluster, &issuer).await?;
         let rows: Vec<Row> = http_rows::rows()
