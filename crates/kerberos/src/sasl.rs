@@ -25,7 +25,7 @@ pub struct Keytab<'a> {
 }
 
 impl Keytab<'_> {
-    /// Checks that the file has a key for the principal. It does not ask the KDC whether the key is current.
+    /// Checks that the file has a key for the principal. Only the KDC knows whether the key is current.
     ///
     /// # Errors
     /// Fails if the library is missing, or the file is unreadable or has no such key.

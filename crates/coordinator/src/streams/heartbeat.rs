@@ -298,7 +298,7 @@ impl HeartbeatOperation<'_, '_> {
         self.changes.count_rebalance();
     }
 
-    /// Moves the sender one step towards its target, and returns its tasks if it must be told them.
+    /// Moves the sender one step towards its target, and returns its tasks if the reply must have them.
     fn reconcile(&mut self) -> Option<Tasks> {
         let member = &self.request.member;
         let group = self.group();

@@ -64,7 +64,7 @@ impl Layout {
         self.obstacle.is_none()
     }
 
-    /// Returns the status that tells the members why they have no tasks.
+    /// Returns the status that reports why the members have no tasks.
     pub(super) const fn status(&self) -> Option<&StreamsStatus> {
         match &self.obstacle {
             Some(Obstacle::Topics(status)) => Some(status),
