@@ -1,9 +1,9 @@
-# Prometheus alert rules for Trimaran. The section "Metrics" of docs/operations.md shows how to scrape the nodes.
+# Prometheus alert rules for Trimaran. docs/operate/monitoring.md shows how to scrape the nodes.
 #
 # A rolling restart fires no alert if each node is back within 2 minutes, and in sync within another 5.
 #
-# Each runbook_url names the alert's row in docs/operations.md. To make it an absolute link, set Prometheus' external
-# label trimaran_docs to the URL at which you publish the docs directory.
+# Each runbook_url names the alert's row in docs/operate/monitoring.md. To make it an absolute link, set Prometheus'
+# external label trimaran_docs to the URL at which you publish the docs directory.
 groups:
   - name: trimaran-nodes
     rules:
@@ -17,7 +17,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-node-down'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-node-down'
 
       - alert: TrimaranNodeRestarting
         expr: resets(trimaran_uptime_seconds[30m]) > 3
@@ -25,7 +25,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-node-restarting'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-node-restarting'
 
       # In a large cluster, some broker is fenced throughout a rolling restart. Each start therefore resets the wait.
       - alert: TrimaranBrokerFenced
@@ -37,7 +37,7 @@ groups:
           severity: warning
         annotations:
           summary: "Fenced brokers: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-broker-fenced'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-broker-fenced'
 
       - alert: TrimaranCertificateExpiring
         expr: |
@@ -47,7 +47,7 @@ groups:
           severity: warning
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than 14 days left."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-certificate-expiring'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-certificate-expiring'
 
   - name: trimaran-controllers
     rules:
@@ -61,7 +61,7 @@ groups:
           severity: critical
         annotations:
           summary: "No controller reports a quorum with a leader."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-no-quorum'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-no-quorum'
 
       - alert: TrimaranControllerMissing
         expr: |
@@ -72,7 +72,7 @@ groups:
           severity: warning
         annotations:
           summary: "Controllers that are missing from the quorum: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-controller-missing'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-controller-missing'
 
   # A controller without a quorum has stale metadata, so these rules ignore it.
   - name: trimaran-partitions
@@ -85,7 +85,7 @@ groups:
           severity: critical
         annotations:
           summary: "Partitions without a leader: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-partitions-offline'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-partitions-offline'
 
       - alert: TrimaranPartitionsUnderMinIsr
         expr: |
@@ -95,7 +95,7 @@ groups:
           severity: critical
         annotations:
           summary: "Partitions that reject acks=all writes for lack of in-sync replicas: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-partitions-under-min-isr'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-partitions-under-min-isr'
 
       # Each start resets the wait, as in TrimaranBrokerFenced.
       - alert: TrimaranPartitionsUnderReplicated
@@ -107,7 +107,7 @@ groups:
           severity: warning
         annotations:
           summary: "Partitions with a replica outside the ISR: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-partitions-under-replicated'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-partitions-under-replicated'
 
       - alert: TrimaranUncleanElection
         expr: sum by (cluster) (increase(trimaran_controller_unclean_elections_total[15m])) > 0
@@ -115,7 +115,7 @@ groups:
           severity: critical
         annotations:
           summary: "An unclean leader election may have lost acknowledged records."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-unclean-election'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-unclean-election'
 
   - name: trimaran-storage
     rules:
@@ -126,7 +126,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.dir }} on {{ $labels.instance }} has failed."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-log-directory-failed'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-log-directory-failed'
 
       - alert: TrimaranDiskSpaceLow
         expr: trimaran_broker_log_dir_free_bytes / trimaran_broker_log_dir_capacity_bytes < 0.15
@@ -135,7 +135,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.dir }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} free space."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-disk-space-low'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-disk-space-low'
 
       - alert: TrimaranDiskFull
         expr: trimaran_broker_log_dir_replicas_out_of_space > 0
@@ -144,7 +144,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.dir }} on {{ $labels.instance }} is full, and rejects writes."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-disk-full'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-disk-full'
 
       # A corrupt replica is usually copied again within seconds, so the rule also looks at the last hour's repairs.
       - alert: TrimaranReplicaCorrupt
@@ -157,7 +157,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has found a corrupt replica."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-replica-corrupt'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-replica-corrupt'
 
   - name: trimaran-clients
     rules:
@@ -169,7 +169,7 @@ groups:
           severity: warning
         annotations:
           summary: "The group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-consumer-lag'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-consumer-lag'
 
       - alert: TrimaranQueueBehind
         expr: max by (cluster, group, topic) (trimaran_broker_queue_oldest_record_age_seconds) > 900
@@ -178,7 +178,7 @@ groups:
           severity: warning
         annotations:
           summary: "The oldest record of {{ $labels.topic }} in the queue {{ $labels.group }} is {{ $value | humanizeDuration }} old."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-behind'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-queue-behind'
 
       - alert: TrimaranQueueDiscarding
         expr: sum by (cluster, group) (increase(trimaran_broker_queue_discarded_records_total[15m])) > 0
@@ -186,7 +186,7 @@ groups:
           severity: warning
         annotations:
           summary: "The queue {{ $labels.group }} has discarded records."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-discarding'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-queue-discarding'
 
       - alert: TrimaranQueueExpiring
         expr: sum by (cluster, group) (increase(trimaran_broker_queue_expired_records_total[15m])) > 0
@@ -194,7 +194,7 @@ groups:
           severity: warning
         annotations:
           summary: "Unfinished records of the queue {{ $labels.group }} were deleted."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-expiring'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-queue-expiring'
 
       - alert: TrimaranQueueStalled
         expr: max by (cluster, group) (trimaran_broker_queue_stalled_partitions) > 0
@@ -203,7 +203,7 @@ groups:
           severity: warning
         annotations:
           summary: "Partitions in which the queue {{ $labels.group }} delivers no new records: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-stalled'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-queue-stalled'
 
       # A queue that rejects many records always has some pending, so they count only while none is stored.
       - alert: TrimaranQueueDeadLettersBlocked
@@ -217,7 +217,7 @@ groups:
           severity: warning
         annotations:
           summary: "Dead letters that the queue {{ $labels.group }} cannot store: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-dead-letters-blocked'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-queue-dead-letters-blocked'
 
       # A busy coordinator is always ending some transaction, so that counts only while none commits.
       - alert: TrimaranCoordinatorStuck
@@ -229,7 +229,7 @@ groups:
           severity: warning
         annotations:
           summary: "A group or transaction coordinator on {{ $labels.instance }} makes no progress."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-coordinator-stuck'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-coordinator-stuck'
 
       - alert: TrimaranTransactionsTimingOut
         expr: sum by (cluster) (increase(trimaran_broker_transactions_timed_out_total[10m])) > 0
@@ -238,7 +238,7 @@ groups:
           severity: warning
         annotations:
           summary: "Transactions keep timing out, which delays read_committed consumers."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-transactions-timing-out'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-transactions-timing-out'
 
   - name: trimaran-mirrors
     rules:
@@ -249,7 +249,7 @@ groups:
           severity: critical
         annotations:
           summary: "Partitions of {{ $labels.topic }} that the mirror {{ $labels.mirror }} has stopped copying: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-stopped'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-mirror-stopped'
 
       # A broker omits a lag that it does not know, for example while the source is unreachable.
       - alert: TrimaranMirrorLagUnknown
@@ -263,7 +263,7 @@ groups:
           severity: warning
         annotations:
           summary: "The lag of the mirror {{ $labels.mirror }} is unknown."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-lag-unknown'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-mirror-lag-unknown'
 
       - alert: TrimaranMirrorBehind
         expr: max by (cluster, mirror, topic) (trimaran_broker_mirror_lag_seconds) > 300
@@ -272,7 +272,7 @@ groups:
           severity: warning
         annotations:
           summary: "The mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-behind'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-mirror-behind'
 
       - alert: TrimaranMirrorForgottenProducers
         expr: max by (cluster, mirror, topic) (trimaran_broker_mirror_uncopied_records) > 0
@@ -281,7 +281,7 @@ groups:
           severity: critical
         annotations:
           summary: "Records of {{ $labels.topic }} that are only in the source of the mirror {{ $labels.mirror }}: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-forgotten-producers'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-mirror-forgotten-producers'
 
       - alert: TrimaranMirrorSyncFailing
         expr: max by (cluster, mirror) (trimaran_broker_mirror_sync_errors) > 0
@@ -290,7 +290,7 @@ groups:
           severity: warning
         annotations:
           summary: "The mirror {{ $labels.mirror }} cannot copy all topics, settings or group offsets."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-mirror-sync-failing'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-mirror-sync-failing'
 
       # Each broker reports only its own part of the mirror.
       - alert: TrimaranStandbyNotReady
@@ -300,7 +300,7 @@ groups:
           severity: warning
         annotations:
           summary: "A failover of the standby {{ $labels.mirror }} is blocked, or would lose more than the latest seconds."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-standby-not-ready'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-standby-not-ready'
 
   - name: trimaran-tiered-storage
     rules:
@@ -311,7 +311,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} cannot use its bucket."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-bucket-unusable'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-bucket-unusable'
 
       - alert: TrimaranBucketObjectsDamaged
         expr: sum by (cluster, topic) (trimaran_broker_remote_damaged_objects) > 0
@@ -320,7 +320,7 @@ groups:
           severity: critical
         annotations:
           summary: "Missing or corrupt objects of {{ $labels.topic }} in the bucket: {{ $value }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-bucket-objects-damaged'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-bucket-objects-damaged'
 
       # A record normally waits for up to one upload interval.
       - alert: TrimaranUploadsBehind
@@ -334,7 +334,7 @@ groups:
           severity: warning
         annotations:
           summary: "Records of {{ $labels.topic }} have awaited their upload for {{ $value | humanizeDuration }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-uploads-behind'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-uploads-behind'
 
       # Raise the threshold if remote.log.backup.interval.ms is above 15 minutes.
       - alert: TrimaranBackupStale
@@ -344,7 +344,7 @@ groups:
           severity: warning
         annotations:
           summary: "Metadata and offsets were last backed up {{ $value | humanizeDuration }} ago."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-backup-stale'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-backup-stale'
 
   - name: trimaran-load
     rules:
@@ -358,7 +358,7 @@ groups:
           severity: warning
         annotations:
           summary: "Produce requests keep failing with {{ $labels.error }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-produce-errors'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-produce-errors'
 
       - alert: TrimaranProduceSlow
         expr: |
@@ -368,7 +368,7 @@ groups:
           severity: warning
         annotations:
           summary: "Appends on {{ $labels.instance }} are slow in the stage {{ $labels.stage }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-produce-slow'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-produce-slow'
 
       - alert: TrimaranIsrUnstable
         expr: |
@@ -379,7 +379,7 @@ groups:
           severity: warning
         annotations:
           summary: "Replicas keep leaving their ISRs."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-isr-unstable'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-isr-unstable'
 
       - alert: TrimaranThreadsSaturated
         expr: |
@@ -389,7 +389,7 @@ groups:
           severity: warning
         annotations:
           summary: "The network threads of {{ $labels.instance }} are saturated."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-threads-saturated'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-threads-saturated'
 
       - alert: TrimaranMemoryBudgetExhausted
         expr: |
@@ -399,4 +399,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is short of memory for {{ $labels.budget }}."
-          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-memory-budget-exhausted'
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-memory-budget-exhausted'

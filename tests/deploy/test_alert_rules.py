@@ -307,7 +307,7 @@ def test_fault_fires_its_alert_after_the_wait(fault: Fault, tmp_path: Path) -> N
     alert, minute = f"Trimaran{fault.alert}", FAULT_START + fault.minutes
     expected = {
         "exp_labels": {"severity": fault.severity, "cluster": "a", **fault.labels},
-        "exp_annotations": {"summary": fault.summary, "runbook_url": f"docs/operations.md#{anchor(alert)}"},
+        "exp_annotations": {"summary": fault.summary, "runbook_url": f"docs/operate/monitoring.md#{anchor(alert)}"},
     }
     evaluate(
         tmp_path,
@@ -378,7 +378,7 @@ def test_target_that_never_responded_is_recognised_by_its_job_name(tmp_path: Pat
         "exp_labels": {"severity": "warning", "job": "trimaran-brokers", "instance": "x"},
         "exp_annotations": {
             "summary": "Prometheus cannot scrape x.",
-            "runbook_url": "https://wiki.example/docs/operations.md#alert-node-down",
+            "runbook_url": "https://wiki.example/docs/operate/monitoring.md#alert-node-down",
         },
     }
     evaluate(

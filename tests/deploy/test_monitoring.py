@@ -89,7 +89,7 @@ def configure_prometheus(cluster: MonitoredCluster) -> None:
     (directory / "certs").symlink_to(".trimaran-dev/certs")
     cluster.trimaran("certs create-client prometheus")
     shutil.copy(ALERTS, directory)
-    config = yaml.safe_load(GUIDE.read_text().split("## Metrics")[1].split("```yaml")[1].split("```")[0])
+    config = yaml.safe_load(GUIDE.read_text().split("```yaml")[1].split("```")[0])
     config["global"] = {"scrape_interval": "2s", "evaluation_interval": "1s"}
     for job, role in zip(config["scrape_configs"], ["broker", "controller"], strict=True):
         job["static_configs"][0]["targets"] = list(cluster.addresses(role).values())

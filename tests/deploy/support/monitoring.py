@@ -8,7 +8,7 @@ from support.programs import REPOSITORY
 
 ALERTS = REPOSITORY / "deploy/monitoring/alerts.yml"
 DASHBOARD = REPOSITORY / "deploy/monitoring/dashboard.json"
-GUIDE = REPOSITORY / "docs/operations.md"
+GUIDE = REPOSITORY / "docs/operate/monitoring.md"
 
 
 def alert_rules() -> list[dict[str, Any]]:

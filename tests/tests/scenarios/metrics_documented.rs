@@ -1,4 +1,4 @@
-//! Checks that every metric has help text and that every metric in the operations guide exists.
+//! Checks that every metric has help text and that every metric on the monitoring pages exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,10 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 
-const GUIDE: &str = include_str!("../../../docs/operations.md");
+const GUIDE: &str = concat!(
+    include_str!("../../../docs/operate/monitoring.md"),
+    include_str!("../../../docs/reference/metrics.md"),
+);
 
 #[test]
 fn metrics_have_help_text_and_documented_metrics_exist() {
@@ -64,7 +67,7 @@ async fn commit_an_offset(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Returns every metric name mentioned in the operations guide.
+/// Returns every metric name mentioned on the monitoring pages.
 fn documented() -> impl Iterator<Item = &'static str> {
     let prefixes = [
         "trimaran_broker_",
