@@ -133,7 +133,8 @@ async fn buffer(
         Err(_) => {
             let seconds = READ_TIMEOUT.as_secs();
             let message = format!("the body did not arrive within {seconds} s");
-            Err(ApiError::new(408, message))
+            // The request has had no effect, so the client can safely send it again.
+            Err(ApiError::new(408, message).retriable())
         }
     }
 }
@@ -322,6 +323,15 @@ impl HttpBody for TextBody {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_body_gets_a_retriable_408() {
+        let chunks = futures_util::stream::pending::<Result<Bytes, std::io::Error>>();
+        let (budget, headers) = (ByteBudget::new(1024), HeaderMap::new());
+        let result = read_up_to(1024, &budget, &headers, Body::from_stream(chunks)).await;
+        let error = result.unwrap_err();
+        assert_eq!((error.body.error_code, error.body.retriable), (408, true));
+    }
 
     #[test]
     fn compressed_content_encoding_is_rejected() {

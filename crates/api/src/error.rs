@@ -200,7 +200,60 @@ const fn rest_error_code(error: KafkaError) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
     use super::*;
+
+    /// The directories whose code creates error responses.
+    const ERROR_SOURCES: [&str; 7] = [
+        "broker/cluster/src",
+        "broker/ops/src",
+        "broker/rest/src",
+        "controller/src",
+        "crates/api/src",
+        "crates/rest-body/src",
+        "crates/transport/src",
+    ];
+
+    /// Returns the five-digit error codes in `source`, and the statuses that it uses as error codes.
+    fn error_codes_in(source: &str) -> Vec<u32> {
+        let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && letter != '_';
+        let numbers = source.split(is_separator).flat_map(str::parse::<u32>);
+        let mut codes: Vec<u32> = numbers.filter(|it| (40_001..51_000).contains(it)).collect();
+        for call in ["ApiError::new(", "with_code(", "=> ("] {
+            for arguments in source.split(call).skip(1) {
+                let first = arguments.trim_start().split(is_separator).next();
+                let status = first.and_then(|word| word.parse::<u32>().ok());
+                codes.extend(status.filter(|it| (400..600).contains(it)));
+            }
+        }
+        codes
+    }
+
+    #[test]
+    fn every_error_code_is_in_the_reference() {
+        let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+        let kafka_errors = KafkaError::ALL.iter().copied();
+        let mut codes: BTreeSet<u32> = kafka_errors.map(rest_error_code).collect();
+        let mut paths = Vec::from(ERROR_SOURCES.map(|name| root.join(name)));
+        while let Some(path) = paths.pop() {
+            let name = path.to_string_lossy();
+            if path.is_dir() {
+                for entry in path.read_dir().unwrap() {
+                    paths.push(entry.unwrap().path());
+                }
+            } else if name.ends_with(".rs") && !name.ends_with("_test.rs") {
+                let text = std::fs::read_to_string(&path).unwrap();
+                let source = text.split("\nmod tests {").next().unwrap();
+                codes.extend(error_codes_in(source));
+            }
+        }
+        assert!(codes.contains(&40801) && codes.contains(&507), "{codes:?}");
+        let page = std::fs::read_to_string(root.join("docs/reference/errors.md")).unwrap();
+        codes.retain(|code| !page.contains(&format!("\n| {code} |")));
+        assert!(codes.is_empty(), "errors.md has no row for {codes:?}");
+    }
 
     #[test]
     fn every_kafka_error_maps_to_an_error_status_and_503_is_retriable() {

@@ -283,7 +283,7 @@ fn status_description(status: u16) -> &'static str {
         403 => "The caller lacks a permission that the request needs.",
         404 => "The resource does not exist.",
         406 => "None of the media types in `Accept` is supported.",
-        408 => "The body did not arrive in time.",
+        408 => "The body did not arrive in time, or a schema was not found (error code 40801).",
         409 => "The request conflicts with another change, or the resource already exists.",
         410 => "Records at the cursor no longer exist. `details.cursor` continues after them.",
         412 => "The partition ends at `details.end_offset`, not at the expected offset.",
