@@ -176,9 +176,13 @@ fn directory_that_returns_with_an_old_copy_replaces_neither_a_live_nor_a_deleted
             for topic in ["live", "orders"] {
                 admin.wait_for_full_isr(topic, TIMEOUT).await?;
                 let body = json!({ "records": [{ "value": "AAAA" }] });
-                rest.post(&format!("/topics/{topic}"), &body)
-                    .await?
-                    .success::<Value>()?;
+                // The leader may learn of the full ISR after the broker that has reported it.
+                let response = until("the leader to have a full ISR", TIMEOUT, async || {
+                    let response = rest.post(&format!("/topics/{topic}"), &body).await?;
+                    let is_early = response.body["kafka_error"] == "NOT_ENOUGH_REPLICAS";
+                    Ok((!is_early).then_some(response))
+                });
+                response.await?.success::<Value>()?;
             }
             anyhow::Ok(())
         };
