@@ -4,11 +4,10 @@
 //! Each rule is a table or constant at the top of its file. Explain any change to a rule in the
 //! commit message.
 
-mod arrows;
 mod build_scripts;
+mod crate_order;
 mod dependencies;
 mod docs;
-mod function_lengths;
 mod hazards;
 mod layers;
 mod manifests;
@@ -16,5 +15,4 @@ mod planted_bugs;
 mod simulation_seams;
 mod sources;
 mod texts;
-mod top_level;
 mod workspace;
