@@ -9,6 +9,7 @@ use trimaran_broker::server::config::BrokerConfig;
 use trimaran_broker::server::{self, Fatal, ReadinessProbe, logging};
 use trimaran_config::ConfigError;
 use trimaran_controller::EXIT_NEEDS_OPERATOR;
+use trimaran_node::RoleProgram;
 
 use crate::key_and_value;
 
@@ -51,6 +52,7 @@ pub(crate) fn main() -> ExitCode {
 
 fn start(arguments: &Arguments) -> anyhow::Result<()> {
     let config = BrokerConfig::load(&arguments.config, &arguments.settings)
+        .map_err(|error| RoleProgram::Broker.explain(error))
         .with_context(|| format!("cannot use {}", arguments.config.display()))?;
     if arguments.check_config {
         server::check_certificates(&config)?;

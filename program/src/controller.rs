@@ -11,6 +11,7 @@ use tracing_subscriber::EnvFilter;
 use trimaran_config::Settings;
 use trimaran_controller::{ControllerConfig, EXIT_NEEDS_OPERATOR, RecoverArguments, recover};
 use trimaran_logging::levels;
+use trimaran_node::RoleProgram;
 
 /// The default log filter. openraft's `info` output is useful only to its developers.
 const LOG_DEFAULT: &str = "info,openraft=warn";
@@ -96,6 +97,7 @@ fn serve(path: &Path, overrides: &[(String, String)], check_only: bool) -> ExitC
     let config = match config {
         Ok(config) => config,
         Err(error) => {
+            let error = RoleProgram::Controller.explain(error);
             let path = path.display();
             // Bypass the logger, which writes one line per event: the error may list several
             // problems.

@@ -374,7 +374,7 @@ mod tests {
             ),
             ("broker.session.timeout.ms = 1", "must lie between"),
             ("process.roles = 'broker,controller'", "trimaran-broker"),
-            ("num.partitions = 3", "the broker configuration"),
+            ("num.partitions = 3", "unknown key 'num.partitions'"),
         ];
         for (line, expected) in cases {
             let error = read(&format!("{MINIMAL_CONFIG}{line}\n"))

@@ -3,8 +3,8 @@
 //!
 //! Dotted keys and TOML tables are equivalent: `broker.session.timeout.ms = 1500` and
 //! `[broker.session]` with `timeout.ms = 1500` set the same key. A key that the node never reads is
-//! an error, so a typo cannot silently select a default. The error suggests the closest key or the
-//! equivalent of a Kafka setting. The values of passwords and private keys appear in no error.
+//! an error, so a typo cannot silently select a default. The error suggests the closest key. The
+//! values of passwords and private keys appear in no error.
 
 mod address;
 mod deployment;
@@ -12,8 +12,7 @@ mod directory;
 mod error;
 mod flatten;
 pub mod jaas;
-mod kafka;
-mod kafka_security;
+mod listener_keys;
 mod properties;
 mod resources;
 mod sensitive;
@@ -31,7 +30,7 @@ pub use directory::{
     directory_advice, sync_parents,
 };
 pub use error::{ConfigError, UnknownKey};
-pub use kafka_security::{advice as security_advice, general_setting};
+pub use listener_keys::general_setting;
 pub use resources::Resources;
 pub use sensitive::is_sensitive;
 pub use settings::{LISTENER_PREFIX, Settings, listener_prefix, read_file};

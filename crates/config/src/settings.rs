@@ -7,7 +7,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use crate::error::visible_value;
-use crate::{ConfigError, UnknownKey, kafka, kafka_security, text, unit, unlimited, values};
+use crate::{ConfigError, UnknownKey, listener_keys, text, unit, unlimited, values};
 
 /// The beginning of every key that applies to one listener.
 pub const LISTENER_PREFIX: &str = "listener.name.";
@@ -380,7 +380,7 @@ impl Settings {
     /// parse: `10s` is returned as `10000`. Sensitive values are replaced by a placeholder.
     ///
     /// # Errors
-    /// Fails if any key is unknown. The error lists each one with its Trimaran equivalent or the
+    /// Fails if any key is unknown. The error lists each one with the
     /// most similar known key. A Kafka setting whose value only disables a limit or a feature is
     /// not an error.
     pub fn finish(mut self) -> Result<BTreeMap<String, String>, ConfigError> {
@@ -390,13 +390,12 @@ impl Settings {
         self.values.extend(self.normalised.into_inner());
         let unknown = |key: &String| UnknownKey {
             key: key.clone(),
-            advice: kafka::advice(key, |name| read_keys.contains(name))
-                .or_else(|| kafka_security::advice(key))
+            advice: listener_keys::mechanism_advice(key)
                 .or_else(|| {
                     let nearest = crate::nearest_key(read_keys.iter().map(String::as_str), key);
                     nearest.map(|nearest| format!("did you mean '{nearest}'?"))
                 })
-                .or_else(|| kafka_security::general_advice(key)),
+                .or_else(|| listener_keys::general_advice(key)),
         };
         let is_unknown = |key: &&String| !read_keys.contains(*key);
         let keys: Vec<UnknownKey> = self.values.keys().filter(is_unknown).map(unknown).collect();

@@ -9,6 +9,6 @@ mod health;
 mod import;
 mod run;
 
-pub use config::{InvalidConfig, NodeConfig, Sources};
+pub use config::{InvalidConfig, NodeConfig, RoleProgram, Sources};
 pub use health::{HEALTH_SOCKET_VARIABLE, query_can_stop, query_health};
 pub use run::{check, exit_status, run};

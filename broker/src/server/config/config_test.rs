@@ -79,7 +79,7 @@ fn each_error_names_the_key_and_the_remedy() {
         ("default.replication.factor = 0", "between 1 and 100"),
         ("logging.level = 'lots'", "expected error, warn, info"),
         ("logging.level = 'info,broker=lots'", "'logging.level'"),
-        ("port = 9092", "in Trimaran it is called 'listeners.kafka'"),
+        ("port = 9092", "unknown key 'port'"),
         ("queued.max.request.bytes = -2", "must lie between"),
         ("num.partitions = 2147483647", "between 1 and 10000"),
         ("num.partitions = ''", "expected a whole number"),
@@ -136,7 +136,7 @@ fn kafka_file_is_accepted_or_all_required_changes_are_listed() {
     let error = parse(&format!("{valid_config}{extra_settings}")).unwrap_err();
     for expected_fragment in [
         "did you mean 'log.retention.hours'?",
-        "no ZooKeeper",
+        "'zookeeper.connect'",
         "'num.io.threads'",
     ] {
         assert!(error.contains(expected_fragment), "{error}");

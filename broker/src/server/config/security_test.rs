@@ -327,7 +327,7 @@ fn settings_that_would_have_no_effect_are_rejected() {
                 "listener.name.sasl_ssl.plain.sasl.jaas.config = 'x'",
                 "remove the mechanism",
             ),
-            ("sasl.kerberos.service.name = 'kafka'", "Kerberos"),
+            ("sasl.kerberos.service.name = 'kafka'", "unknown key"),
             (
                 "ssl.client.auth = 'required'",
                 "listener.name.sasl_ssl.ssl.client.auth",

@@ -40,6 +40,8 @@ use trimaran_kerberos::Keytab;
 use host::{Host, ThisMachine};
 use values::{Source, Values};
 
+pub use catalog::RoleProgram;
+
 /// The file that the apache/kafka image reads if it is mounted.
 const CONTAINER_FILE: &str = "/mnt/shared/config/server.properties";
 

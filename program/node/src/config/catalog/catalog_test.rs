@@ -345,3 +345,43 @@ fn misspelt_setting_is_unknown_and_gets_a_suggestion() {
         assert_eq!(classify(key, "1"), Treatment::Unknown(None), "{key}");
     }
 }
+
+#[test]
+fn programs_of_one_role_explain_the_settings_that_they_reject() {
+    use RoleProgram::{Broker, Controller};
+    for (program, key, expected) in [
+        (Broker, "port", "listeners=PLAINTEXT://:9092"),
+        (
+            Broker,
+            "zookeeper.connect",
+            "there is no ZooKeeper; remove this key",
+        ),
+        (Broker, "num.io.threads", "num.network.threads"),
+        (Broker, "sasl.kerberos.service.name", "Kerberos principal"),
+        (
+            Broker,
+            "auto.leader.rebalance.enable",
+            "the controller configuration",
+        ),
+        (
+            Broker,
+            "log.retention.huors",
+            "did you mean 'log.retention.hours'?",
+        ),
+        (Controller, "num.partitions", "the broker configuration"),
+        (
+            Controller,
+            "controller.quorum.fetch.timeout.ms",
+            "'trimaran server' accepts",
+        ),
+    ] {
+        let settings = minimal_settings(key, "3");
+        let error = match program {
+            Broker => BrokerConfig::from_settings(settings).unwrap_err(),
+            Controller => ControllerConfig::from_settings(settings).unwrap_err(),
+        };
+        let message = program.explain(error).to_string();
+        assert!(message.contains(expected), "{key}: {message}");
+        assert!(!message.contains("process.roles"), "{key}: {message}");
+    }
+}

@@ -6,7 +6,7 @@
 mod table;
 
 use trimaran_broker::server::config::group_setting;
-use trimaran_config::{general_setting, jaas, nearest_key, security_advice, without_unit};
+use trimaran_config::{ConfigError, general_setting, jaas, nearest_key, without_unit};
 
 use table::TABLE;
 
@@ -52,8 +52,6 @@ enum Rule {
     Only(&'static [&'static str], &'static str),
     /// Every value is rejected with this cause and remedy.
     Reject(&'static str),
-    /// Every value is rejected with the advice that `trimaran-broker` gives.
-    RejectWithSecurityAdvice,
     /// The function decides, given the key and the value.
     Convert(fn(&str, &str) -> Treatment),
 }
@@ -99,10 +97,51 @@ pub(crate) fn classify(key: &str, value: &str) -> Treatment {
             Treatment::Reject(format!("{cause}; remove this key, or set it to '{values}'"))
         }
         Rule::Reject(advice) => Treatment::Reject(advice.to_owned()),
-        Rule::RejectWithSecurityAdvice => {
-            Treatment::Reject(security_advice(key).unwrap_or_default())
-        }
         Rule::Convert(convert) => convert(key, value),
+    }
+}
+
+/// A program that runs one role, and rejects every key that it does not read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RoleProgram {
+    /// `trimaran-broker`.
+    Broker,
+    /// `trimaran-controller`.
+    Controller,
+}
+
+impl RoleProgram {
+    /// Adds the catalogue's advice to each of Kafka's settings that this program has rejected as unknown.
+    pub fn explain(self, mut error: ConfigError) -> ConfigError {
+        if let ConfigError::UnknownKeys { keys } = &mut error {
+            for unknown in keys {
+                if let Some(advice) = rule(&unknown.key).and_then(|rule| self.advice(rule)) {
+                    unknown.advice = Some(advice);
+                }
+            }
+        }
+        error
+    }
+
+    fn advice(self, rule: Rule) -> Option<String> {
+        let reason = match (rule, self) {
+            (Rule::Broker, Self::Controller) => "this setting belongs in the broker configuration",
+            (Rule::Controller, Self::Broker) => {
+                "this setting belongs in the controller configuration"
+            }
+            // The program reads these in some configurations, so its parser knows the remedy.
+            (Rule::Broker | Rule::Controller | Rule::Both, _) => return None,
+            (Rule::Server | Rule::Convert(_), _) => {
+                "'trimaran server' accepts this setting of Kafka, but this program does not"
+            }
+            (Rule::Skip(reason) | Rule::Report(reason), _) => reason,
+            (Rule::ReportUnless(_, reason) | Rule::Only(_, reason), _) => reason,
+            (Rule::Foreign(advice) | Rule::Reject(advice), _) => {
+                // Further sentences describe the server's listeners and roles.
+                return advice.split(". ").next().map(str::to_owned);
+            }
+        };
+        Some(format!("{reason}; remove this key"))
     }
 }
 
@@ -293,13 +332,17 @@ fn bounded_limit(key: &str, value: &str) -> Treatment {
 }
 
 /// Kafka needs this class to validate tokens with the keys of an identity provider.
-fn server_callback_handler(key: &str, value: &str) -> Treatment {
+fn server_callback_handler(_key: &str, value: &str) -> Treatment {
     let class = value.strip_prefix("org.apache.kafka.common.security.oauthbearer.");
     match class.map(|class| class.trim_start_matches("secured.")) {
         Some("OAuthBearerValidatorCallbackHandler") => {
             Treatment::Skip("the validation of OAuth tokens is built in")
         }
-        _ => Treatment::Reject(security_advice(key).unwrap_or_default()),
+        _ => Treatment::Reject(
+            "Java classes cannot be loaded; PLAIN, SCRAM, OAUTHBEARER and GSSAPI are built in, and \
+             sasl.enabled.mechanisms selects them; remove this key"
+                .to_owned(),
+        ),
     }
 }
 

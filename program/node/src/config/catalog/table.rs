@@ -1,8 +1,8 @@
 //! The rule for every known setting.
 
 use super::Rule::{
-    self, Both, Broker, Controller, Convert, Foreign, Only, Reject, RejectWithSecurityAdvice,
-    Report, ReportUnless, Server, Skip,
+    self, Both, Broker, Controller, Convert, Foreign, Only, Reject, Report, ReportUnless, Server,
+    Skip,
 };
 
 const FALSE: &[&str] = &["false"];
@@ -342,5 +342,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "cordoned.log.dirs"),
     (Reject("this setting is stored in the cluster; remove this key and use 'trimaran config set'"),
         "follower.replication.throttled.rate leader.replication.throttled.rate"),
-    (RejectWithSecurityAdvice, "delegation.token.master.key"),
+    (Reject("Kafka has renamed this setting to delegation.token.secret.key; remove this key"),
+        "delegation.token.master.key"),
 ];
