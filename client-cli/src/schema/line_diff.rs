@@ -1,13 +1,16 @@
 //! Compares two texts line by line, and formats the result as a unified diff.
 
+use std::time::{Duration, Instant};
+
 use serde::Serialize;
+use similar::{Algorithm, ChangeTag, capture_diff_slices_deadline};
 
 use crate::output::printable;
 
 /// The number of unchanged lines that are shown on each side of a change.
 const CONTEXT_LINES: usize = 3;
-/// The size limit of the comparison table. Beyond it, the differing part is reported as replaced.
-const TABLE_CELLS_MAX: usize = 16 << 20;
+/// The time after which the comparison reports the remaining lines as replaced.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What happened to a line between the old and the new text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -27,56 +30,21 @@ pub(super) struct DiffLine<'a> {
 
 /// Returns the lines of both texts in order, with the lines that they share only once.
 pub(super) fn compare<'a>(old: &'a str, new: &'a str) -> Vec<DiffLine<'a>> {
-    let (old, new): (Vec<&str>, Vec<&str>) = (old.lines().collect(), new.lines().collect());
-    let prefix = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
-    let ends = old[prefix..].iter().rev().zip(new[prefix..].iter().rev());
-    let suffix = ends.take_while(|(a, b)| a == b).count();
-    let (old_end, new_end) = (old.len() - suffix, new.len() - suffix);
-    let mut lines = tag(Change::Unchanged, &old[..prefix]);
-    lines.extend(align(&old[prefix..old_end], &new[prefix..new_end]));
-    lines.extend(tag(Change::Unchanged, &old[old_end..]));
-    lines
-}
-
-fn tag<'a>(change: Change, lines: &[&'a str]) -> Vec<DiffLine<'a>> {
-    let lines = lines.iter().copied();
-    lines.map(|text| DiffLine { change, text }).collect()
-}
-
-/// Aligns the lines along their longest common subsequence.
-fn align<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<DiffLine<'a>> {
-    let (width, height) = (new.len() + 1, old.len() + 1);
-    if width.saturating_mul(height) > TABLE_CELLS_MAX {
-        return [tag(Change::Removed, old), tag(Change::Added, new)].concat();
-    }
-    // A cell has the length of the subsequence for the lines from its row and its column onwards.
-    let mut lengths = vec![0_u32; width * height];
-    for (row, old_line) in old.iter().enumerate().rev() {
-        for (column, new_line) in new.iter().enumerate().rev() {
-            let cell = row * width + column;
-            lengths[cell] = if old_line == new_line {
-                lengths[cell + width + 1] + 1
-            } else {
-                lengths[cell + width].max(lengths[cell + 1])
+    let old: Vec<&str> = old.lines().collect();
+    let new: Vec<&str> = new.lines().collect();
+    let deadline = Instant::now() + COMPARISON_TIMEOUT;
+    let mut lines = Vec::new();
+    for operation in capture_diff_slices_deadline(Algorithm::Myers, &old, &new, Some(deadline)) {
+        for line in operation.iter_changes(&old, &new) {
+            let change = match line.tag() {
+                ChangeTag::Equal => Change::Unchanged,
+                ChangeTag::Delete => Change::Removed,
+                ChangeTag::Insert => Change::Added,
             };
+            let text = line.value();
+            lines.push(DiffLine { change, text });
         }
     }
-    let (mut lines, mut row, mut column) = (Vec::new(), 0, 0);
-    while row < old.len() && column < new.len() {
-        let cell = row * width + column;
-        let (change, text) = if old[row] == new[column] {
-            (Change::Unchanged, old[row])
-        } else if lengths[cell + width] >= lengths[cell + 1] {
-            (Change::Removed, old[row])
-        } else {
-            (Change::Added, new[column])
-        };
-        lines.push(DiffLine { change, text });
-        row += usize::from(change != Change::Added);
-        column += usize::from(change != Change::Removed);
-    }
-    lines.extend(tag(Change::Removed, &old[row..]));
-    lines.extend(tag(Change::Added, &new[column..]));
     lines
 }
 
@@ -131,8 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn lines_reproduce_both_texts_even_beyond_the_table_limit() {
-        for count in [0_usize, 7, 5_000] {
+    fn lines_reproduce_both_texts() {
+        for count in [0_usize, 7, 500] {
             let text = |step: usize| {
                 let lines: Vec<String> = (0..count).map(|it| (it * step).to_string()).collect();
                 lines.join("\n")

@@ -24,25 +24,12 @@ const NOT_SOFT_DELETED: [u32; 2] = [40405, 40407];
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Registry<'a> {
     connection: &'a Connection,
-    /// The path below which the server has the API.
-    base_path: &'a str,
 }
 
 impl<'a> Registry<'a> {
     /// Returns the registry of a Trimaran cluster.
     pub(crate) const fn new(connection: &'a Connection) -> Self {
-        Self::with_base_path(connection, "")
-    }
-
-    pub(super) const fn with_base_path(connection: &'a Connection, base_path: &'a str) -> Self {
-        Self {
-            connection,
-            base_path,
-        }
-    }
-
-    fn path(self, path: &str) -> String {
-        format!("{}/{path}", self.base_path)
+        Self { connection }
     }
 
     /// Sends a `GET`.
@@ -51,25 +38,8 @@ impl<'a> Registry<'a> {
         path: &str,
         query: &[(&str, String)],
     ) -> Result<T> {
-        let path = self.path(path);
-        let response = Box::pin(self.connection.read(&path, query, Duration::ZERO, None)).await;
+        let response = Box::pin(self.connection.read(path, query, Duration::ZERO, None)).await;
         response.map_err(|error| with_hint(Failure::from_read_error(&error)))
-    }
-
-    /// Sends a `GET` that not every registry supports or permits. Returns `None` if it is rejected.
-    pub(super) async fn get_if_supported<T: DeserializeOwned>(
-        self,
-        path: &str,
-        query: &[(&str, String)],
-    ) -> Result<Option<T>> {
-        let path = self.path(path);
-        let response = Box::pin(self.connection.read(&path, query, Duration::ZERO, None)).await;
-        match response.map_err(|error| Failure::from_read_error(&error)) {
-            Err(failure) if matches!(failure.error_code(), Some(400..=499 | 40000..=49999)) => {
-                Ok(None)
-            }
-            result => result.map(Some),
-        }
     }
 
     /// Sends a request that is safe to repeat.
@@ -80,8 +50,7 @@ impl<'a> Registry<'a> {
         query: &[(&str, String)],
         body: Option<&B>,
     ) -> Result<T> {
-        let path = self.path(path);
-        let request = (self.connection).send_idempotent_with_query(method, &path, query, body);
+        let request = (self.connection).send_idempotent_with_query(method, path, query, body);
         Box::pin(request).await.map_err(with_hint)
     }
 
@@ -133,7 +102,7 @@ impl<'a> Registry<'a> {
         permanent: bool,
     ) -> Result<Vec<i32>> {
         let (connection, query) = (self.connection, [flag("permanent", permanent)]);
-        let path = self.path(&format!("subjects/{}", subject_segment(subject)?));
+        let path = format!("/subjects/{}", subject_segment(subject)?);
         // A repeated deletion of `latest` would delete a second version, so it is sent only once.
         let deleted = match selector {
             None => Box::pin(connection.delete_matching::<Vec<i32>>(&path, &query)).await,

@@ -4,7 +4,8 @@
 //! - [`Connection`] talks to one broker. It negotiates versions, logs in, renews the login, and pauses
 //!   when the broker throttles it.
 //! - [`Client`] finds the broker for a [`Target`], and retries.
-//! - [`RegistryClient`] reads a schema registry, with the settings of Confluent's client.
+//! - [`SourceRegistry`] reads a schema registry. [`RegistryClient`] sends its requests with the settings
+//!   of Confluent's client.
 //!
 //! Requests and responses are the messages of `trimaran_kafka_wire`.
 
@@ -14,6 +15,7 @@ mod connection;
 mod error;
 mod login;
 mod registry;
+mod source_registry;
 mod tls;
 mod token;
 
@@ -21,4 +23,5 @@ pub use client::{Client, Target};
 pub use config::{ClientConfig, Endpoint, Properties};
 pub use connection::Connection;
 pub use error::{ClientError, ConfigError, check};
-pub use registry::{RegistryClient, RegistryError};
+pub use registry::{RegistryClient, RegistryError, RegistryTransport};
+pub use source_registry::{SourceRegistry, version_range};

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use reqwest::Url;
 use reqwest::header::ACCEPT;
 
@@ -46,6 +47,16 @@ const fn remedy(status: u16) -> &'static str {
         403 => "; the login must be allowed to read all subjects and their configuration",
         _ => "",
     }
+}
+
+/// Sends requests to a schema registry.
+pub trait RegistryTransport: Send + Sync {
+    /// Sends a `GET` for the path with these segments, and returns the body of a successful response.
+    fn get<'a>(
+        &'a self,
+        path: &'a [&'a str],
+        query: &'a [(&'a str, &'a str)],
+    ) -> BoxFuture<'a, Result<Vec<u8>, RegistryError>>;
 }
 
 enum Login {
@@ -122,15 +133,8 @@ impl RegistryClient {
         Ok(Self { http, url, login })
     }
 
-    /// Sends a `GET` for the path with these segments, and returns the body.
-    ///
-    /// # Errors
     /// Fails unless a response with status 200 and at most 16 MiB arrives within 8 seconds.
-    pub async fn get(
-        &self,
-        path: &[&str],
-        query: &[(&str, &str)],
-    ) -> Result<Vec<u8>, RegistryError> {
+    async fn send(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Vec<u8>, RegistryError> {
         let mut url = self.url.clone();
         for segment in path {
             // A URL cannot have these segments, so they get the qualifier of the default context.
@@ -165,5 +169,15 @@ impl RegistryClient {
             200 => Ok(body),
             status => Err(RegistryError::Status(status)),
         }
+    }
+}
+
+impl RegistryTransport for RegistryClient {
+    fn get<'a>(
+        &'a self,
+        path: &'a [&'a str],
+        query: &'a [(&'a str, &'a str)],
+    ) -> BoxFuture<'a, Result<Vec<u8>, RegistryError>> {
+        Box::pin(self.send(path, query))
     }
 }

@@ -26,7 +26,6 @@ mod metrics;
 mod problems;
 mod promote;
 mod readiness;
-mod registry_source;
 mod reverse;
 mod schemas;
 mod source_queries;

@@ -13,14 +13,15 @@ use tokio::time::{Instant, timeout};
 use trimaran_api::controller::RegistryConfig;
 use trimaran_api::rest::mirrors::MirrorOptions;
 use trimaran_api::rest::registry_snapshot::{SourceVersion, VersionKey};
-use trimaran_kafka_client::{Properties, RegistryClient, RegistryError};
+use trimaran_kafka_client::{
+    Properties, RegistryClient, RegistryError, SourceRegistry, version_range,
+};
 use trimaran_metadata::SchemasImage;
 use trimaran_metadata::record::{Mirror, MirrorScope, SourceCredentials};
 use trimaran_types::KafkaError;
 use trimaran_types::limits::IMPORTED_SCHEMA_ID_MAX;
 use trimaran_types::schemas::{ContextName, SchemaId, SchemaVersion, SubjectName};
 
-use super::registry_source::{SourceRegistry, version_range};
 use super::{conflict, invalid};
 use crate::schemas::messages::{self, ConfigField};
 use crate::schemas::{ImportedIdentity, SchemaOps, SchemaSubmission, VersionSelector};
@@ -63,7 +64,7 @@ impl SchemaMirror {
         let client = client.map_err(|error| invalid(error.to_string()))?;
         Ok(Some(Self {
             ops: ops.clone(),
-            source: SourceRegistry::new(client),
+            source: SourceRegistry::new(Box::new(client)),
             rejected_versions: BTreeMap::new(),
             rejected_configs: Vec::new(),
             copied: None,

@@ -3,28 +3,23 @@
 //! The connection is built only from [`SourceOptions`]. It never uses a profile, the connection
 //! options or their environment variables, so the source cannot receive the cluster's credentials.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
-use futures_util::{StreamExt as _, stream};
+use futures_util::future::BoxFuture;
 use indicatif::ProgressBar;
 use reqwest::Url;
 use serde_json::Value;
-use trimaran_api::rest::registry_snapshot::{Snapshot, SourceVersion};
-use trimaran_api::rest::schemas::SchemaBody;
-use trimaran_types::schemas::ContextName;
+use trimaran_api::rest::registry_snapshot::Snapshot;
+use trimaran_api::rpc::CallError;
+use trimaran_kafka_client::{RegistryError, RegistryTransport, SourceRegistry};
 
 use super::start_phase;
 use crate::connection::{Connection, Credentials, Login, Material, Overrides, ServerAddress};
 use crate::failure::{Failure, Result};
 use crate::output::{notice, printable};
-use crate::schema::registry::flag;
-use crate::schema::settings::Setting;
-use crate::schema::{Registry, VersionSelector, optional};
-
-/// The number of subjects that are read concurrently.
-const CONCURRENT_SUBJECTS: usize = 8;
+use crate::schema::registry::subject_segment;
 
 /// The source registry, and the credentials for it.
 #[derive(Debug, Args)]
@@ -53,10 +48,23 @@ impl SourceOptions {
     /// Reads all versions and the configuration of the source.
     pub(super) async fn read(&self, bar: &ProgressBar) -> Result<Snapshot> {
         let (server, base_path) = parse_url(&self.url)?;
-        let connection = self.connect(server).map_err(|it| source_failure(&it))?;
-        let registry = Registry::with_base_path(&connection, &base_path);
-        let snapshot = read_registry(registry, bar).await;
-        snapshot.map_err(|failure| source_failure(&failure))
+        let connection = self.connect(server);
+        let transport = SourceConnection {
+            connection: connection.map_err(|failure| source_failure(failure.message()))?,
+            base_path,
+        };
+        let mut source = SourceRegistry::new(Box::new(transport));
+        let result = read_everything(&mut source, bar).await;
+        result.map_err(|error| source_failure(&describe(&error)))?;
+        if let Some((name, error)) = source.unreadable.first_key_value() {
+            return Err(source_failure(&format!("'{name}': {}", describe(error))));
+        }
+        let mut snapshot = source.snapshot;
+        snapshot.configs.retain(|_, config| !config.is_empty());
+        for version in snapshot.versions.values_mut() {
+            version.body.deleted = version.is_deleted.then_some(true);
+        }
+        Ok(snapshot)
     }
 
     fn connect(&self, server: ServerAddress) -> Result<Connection> {
@@ -86,9 +94,17 @@ impl SourceOptions {
     }
 }
 
-/// Replaces the hint of a failure, which would name the options for the cluster.
-fn source_failure(failure: &Failure) -> Failure {
-    let cause = printable(failure.message());
+/// Describes an error without its remedy, which names a mirror's settings.
+fn describe(error: &RegistryError) -> String {
+    match error {
+        RegistryError::Network(cause) => cause.clone(),
+        RegistryError::Status(status) => format!("the server responded with status {status}"),
+        RegistryError::TooLarge | RegistryError::Malformed => error.to_string(),
+    }
+}
+
+fn source_failure(cause: &str) -> Failure {
+    let cause = printable(cause);
     Failure::failed(format!("cannot read the source registry: {cause}")).try_next(
         "check the URL; for a login use --source-user with --source-password-file, or \
          --source-token-file; for a private CA use --source-ca-file",
@@ -112,130 +128,67 @@ fn parse_url(text: &str) -> Result<(ServerAddress, String)> {
     })
 }
 
-async fn read_registry(registry: Registry<'_>, bar: &ProgressBar) -> Result<Snapshot> {
-    let subjects = list_subjects(registry).await?;
-    start_phase(bar, "reading subjects", subjects.len());
-    let mut snapshot = Snapshot::default();
-
-    let reads = subjects.iter().map(|it| read_subject(registry, it));
-    let mut parts = stream::iter(reads).buffer_unordered(CONCURRENT_SUBJECTS);
-    while let Some(part) = parts.next().await {
-        let part = part?;
-        snapshot.versions.extend(part.versions);
-        snapshot.configs.extend(part.configs);
-        bar.inc(1);
+async fn read_everything(
+    source: &mut SourceRegistry,
+    bar: &ProgressBar,
+) -> Result<(), RegistryError> {
+    source.list_subjects().await?;
+    source.list_aliases().await?;
+    let total = source.unread_count();
+    start_phase(bar, "reading subjects", total);
+    while source.unread_count() > 0 {
+        source.read_next().await?;
+        bar.set_position((total - source.unread_count()) as u64);
     }
-    read_highest_ids(registry, &mut snapshot).await?;
-    for context in snapshot.highest_ids.keys().cloned().collect::<Vec<_>>() {
-        read_config(registry, context.scope().map(String::from), &mut snapshot).await?;
-    }
-    for alias in list_aliases(registry).await? {
-        read_config(registry, Some(alias), &mut snapshot).await?;
-    }
-    Ok(snapshot)
+    // Records may carry the id of a version that the source has removed or does not show to the caller.
+    source.find_new_ids().await
 }
 
-/// Records may carry the id of a version that the source has removed or does not show to the caller.
-async fn read_highest_ids(registry: Registry<'_>, snapshot: &mut Snapshot) -> Result {
-    snapshot.highest_ids.insert(ContextName::DEFAULT, 0);
-    for ((subject, _), version) in &snapshot.versions {
-        let highest = snapshot
-            .highest_ids
-            .entry(ContextName::split(subject).0)
-            .or_default();
-        *highest = version.body.id.unwrap_or(0).max(*highest);
-    }
-    for (context, highest) in &mut snapshot.highest_ids {
-        let query = [flag("fetchMaxId", true), ("subject", context.qualify(""))];
-        let schema: Option<Value> = registry
-            .get_if_supported(&format!("schemas/ids/{highest}"), &query)
-            .await?;
-        let reported = schema.and_then(|it| i32::try_from(it["maxId"].as_i64()?).ok());
-        *highest = reported.unwrap_or(0).max(*highest);
-    }
-    Ok(())
+/// Sends the reader's requests with the retries and the credentials of a [`Connection`].
+struct SourceConnection {
+    connection: Connection,
+    /// The path below which the server has the API.
+    base_path: String,
 }
 
-/// Lists the aliases, which have no versions and so are not among the subjects.
-async fn list_aliases(registry: Registry<'_>) -> Result<BTreeSet<String>> {
-    let (mut subjects, mut aliases) = (BTreeSet::new(), BTreeSet::new());
-    loop {
-        let count = subjects.len();
-        let query = [
-            flag("aliases", true),
-            flag("latestOnly", true),
-            ("subjectPrefix", ":*:".to_owned()),
-            ("offset", count.to_string()),
-            ("limit", "100".to_owned()),
-        ];
-        let page: Option<Vec<Value>> = registry.get_if_supported("schemas", &query).await?;
-        for version in page.into_iter().flatten() {
-            subjects.insert(version["subject"].to_string());
-            aliases.extend(
-                version["aliases"]
-                    .as_array()
-                    .into_iter()
-                    .flatten()
-                    .filter_map(Value::as_str)
-                    .map(str::to_owned),
-            );
+impl SourceConnection {
+    async fn send(
+        &self,
+        segments: &[&str],
+        query: &[(&str, &str)],
+    ) -> Result<Vec<u8>, RegistryError> {
+        let unsent = |failure: Failure| RegistryError::Network(failure.message().to_owned());
+        let mut path = self.base_path.clone();
+        for segment in segments {
+            path.push('/');
+            path.push_str(&subject_segment(segment).map_err(unsent)?);
         }
-        if subjects.len() == count {
-            return Ok(aliases);
+        let mut arguments = Vec::new();
+        for (name, value) in query {
+            arguments.push((*name, (*value).to_owned()));
+        }
+        let response = self
+            .connection
+            .read::<Value>(&path, &arguments, Duration::ZERO, None);
+        match response.await {
+            Ok(body) => Ok(body.to_string().into_bytes()),
+            Err(error) => Err(match &error.cause {
+                CallError::Refused(refusal) => RegistryError::Status(refusal.status.as_u16()),
+                CallError::Unreadable { .. } => RegistryError::Malformed,
+                _ => unsent(Failure::from_read_error(&error)),
+            }),
         }
     }
 }
 
-/// Reads a subject's own configuration, or the one that applies to a context.
-async fn read_config(
-    registry: Registry<'_>,
-    subject: Option<String>,
-    snapshot: &mut Snapshot,
-) -> Result {
-    let is_context = subject
-        .as_deref()
-        .is_none_or(|it| ContextName::split(it).1.is_empty());
-    let (path, query) = (
-        Setting::LEVEL.path(subject.as_deref())?,
-        [flag("defaultToGlobal", is_context)],
-    );
-    let config = optional(registry.get(&path, &query).await)?;
-    snapshot.configs.extend(config.map(|it| (subject, it)));
-    Ok(())
-}
-
-/// Lists the subjects, including soft-deleted ones. Some registries limit the length of the list, and
-/// others ignore `offset`, so the list is complete when a page adds nothing.
-async fn list_subjects(registry: Registry<'_>) -> Result<BTreeSet<String>> {
-    let mut subjects = BTreeSet::new();
-    loop {
-        let count = subjects.len();
-        let query = [flag("deleted", true), ("offset", count.to_string())];
-        let page: Vec<String> = registry.get("subjects", &query).await?;
-        subjects.extend(page);
-        if subjects.len() == count {
-            return Ok(subjects);
-        }
+impl RegistryTransport for SourceConnection {
+    fn get<'a>(
+        &'a self,
+        path: &'a [&'a str],
+        query: &'a [(&'a str, &'a str)],
+    ) -> BoxFuture<'a, Result<Vec<u8>, RegistryError>> {
+        Box::pin(self.send(path, query))
     }
-}
-
-async fn read_subject(registry: Registry<'_>, subject: &str) -> Result<Snapshot> {
-    // In this order, a version that is registered between the requests does not appear deleted.
-    let all = registry.versions(subject, true).await?;
-    let live = optional(registry.versions(subject, false).await)?;
-    let live: BTreeSet<i32> = live.into_iter().flatten().collect();
-    let mut part = Snapshot::default();
-    for number in all {
-        let selector = VersionSelector::Number(number);
-        let mut body: SchemaBody = registry.version(subject, selector, true).await?;
-        body.version = Some(number);
-        let is_deleted = !live.contains(&number);
-        body.deleted = is_deleted.then_some(true);
-        let version = SourceVersion { body, is_deleted };
-        part.versions.insert((subject.to_owned(), number), version);
-    }
-    read_config(registry, Some(subject.to_owned()), &mut part).await?;
-    Ok(part)
 }
 
 #[cfg(test)]

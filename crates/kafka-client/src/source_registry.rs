@@ -1,4 +1,5 @@
-//! [`SourceRegistry`]: keeps a [`Snapshot`] of the source's schema registry current with few requests.
+//! [`SourceRegistry`]: reads another schema registry into a [`Snapshot`] for an import, and keeps that
+//! current with few requests for a mirror.
 //!
 //! The API has no feed of changes, and Redpanda cannot list versions across subjects. A poll therefore
 //! lists the subjects, asks for the next id, and rereads a few subjects in turn. It finds new schemas at
@@ -15,9 +16,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use trimaran_api::rest::registry_snapshot::{Snapshot, SourceVersion, VersionKey};
 use trimaran_api::rest::schemas::{SchemaBody, SubjectVersionData};
-use trimaran_kafka_client::{RegistryClient, RegistryError};
 use trimaran_types::limits::SCHEMA_REGISTRY_BYTES_MAX;
 use trimaran_types::schemas::ContextName;
+
+use crate::{RegistryError, RegistryTransport};
 
 /// The number of subjects that a poll rereads although nothing indicates a change.
 const SCANNED_SUBJECTS: usize = 2;
@@ -36,18 +38,20 @@ type Result<T> = std::result::Result<T, RegistryError>;
 
 /// What is known of the source's registry. A name is a subject, an alias or the qualifier of a context,
 /// which is empty for the default context.
-pub(super) struct SourceRegistry {
-    client: RegistryClient,
-    pub(super) snapshot: Snapshot,
+pub struct SourceRegistry {
+    client: Box<dyn RegistryTransport>,
+    /// What has been read.
+    pub snapshot: Snapshot,
     /// The versions that are new or changed. The caller removes those that it has copied.
-    pub(super) changed_versions: BTreeSet<VersionKey>,
+    pub changed_versions: BTreeSet<VersionKey>,
     /// The owners of new or changed configurations. The caller removes those that it has copied.
-    pub(super) changed_configs: BTreeSet<Option<String>>,
+    pub changed_configs: BTreeSet<Option<String>>,
     /// Increases with every change of a version or a configuration.
-    pub(super) revision: u64,
+    pub revision: u64,
     /// The names whose latest read failed.
-    pub(super) unreadable: BTreeMap<String, RegistryError>,
-    pub(super) subjects: BTreeSet<String>,
+    pub unreadable: BTreeMap<String, RegistryError>,
+    /// The subjects in the latest list.
+    pub subjects: BTreeSet<String>,
     aliases: BTreeSet<String>,
     /// The names that must be read.
     stale: BTreeSet<String>,
@@ -68,7 +72,8 @@ struct SubjectContent {
 }
 
 impl SourceRegistry {
-    pub(super) fn new(client: RegistryClient) -> Self {
+    /// Returns a reader that has read nothing yet.
+    pub fn new(client: Box<dyn RegistryTransport>) -> Self {
         Self {
             client,
             snapshot: Snapshot::default(),
@@ -85,13 +90,13 @@ impl SourceRegistry {
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &[&str], query: &[(&str, &str)]) -> Result<T> {
-        let body = Box::pin(self.client.get(path, query)).await?;
+        let body = self.client.get(path, query).await?;
         serde_json::from_slice(&body).map_err(|_| RegistryError::Malformed)
     }
 
     /// Lists the subjects, and selects those that the next [`read`](Self::read) covers. Some registries
     /// limit the length of the list, and others ignore `offset`, so it ends when a page adds nothing.
-    pub(super) async fn list_subjects(&mut self) -> Result<()> {
+    pub async fn list_subjects(&mut self) -> Result<()> {
         let mut subjects = BTreeSet::new();
         loop {
             let count = subjects.len();
@@ -123,12 +128,12 @@ impl SourceRegistry {
     }
 
     /// Selects all subjects.
-    pub(super) fn select_all(&mut self) {
+    pub fn select_all(&mut self) {
         self.stale.extend(self.subjects.iter().cloned());
     }
 
     /// Selects the aliases, which are not among the subjects, and the names that were unreadable.
-    pub(super) async fn list_aliases(&mut self) -> Result<()> {
+    pub async fn list_aliases(&mut self) -> Result<()> {
         #[derive(Deserialize)]
         struct Target {
             subject: String,
@@ -160,7 +165,7 @@ impl SourceRegistry {
     }
 
     /// Returns the highest id of each context among the versions that have been read.
-    pub(super) fn used_ids(&self) -> BTreeMap<ContextName, i32> {
+    pub fn used_ids(&self) -> BTreeMap<ContextName, i32> {
         let mut used = BTreeMap::from([(ContextName::DEFAULT, 0)]);
         for ((subject, _), version) in &self.snapshot.versions {
             let highest = used.entry(ContextName::split(subject).0).or_default();
@@ -170,7 +175,7 @@ impl SourceRegistry {
     }
 
     /// Selects the subjects that use new ids, or a whole context if its ids have a gap.
-    pub(super) async fn find_new_ids(&mut self) -> Result<()> {
+    pub async fn find_new_ids(&mut self) -> Result<()> {
         for (context, used) in self.used_ids() {
             let scope = context.qualify("");
             let (path, query) = (
@@ -208,25 +213,32 @@ impl SourceRegistry {
     }
 
     /// Reads the selected names. A name that the source fails to serve does not block the others.
-    pub(super) async fn read(&mut self) -> Result<()> {
-        while !self.stale.is_empty() {
-            let names: Vec<_> = self
-                .stale
-                .iter()
-                .take(CONCURRENT_SUBJECTS)
-                .cloned()
-                .collect();
-            let contents = join_all(names.iter().map(|it| self.read_subject(it))).await;
-            for (name, content) in names.into_iter().zip(contents) {
-                let is_partial = content.as_ref().is_ok_and(|it| it.is_partial);
-                match content.and_then(|it| self.store(&name, it)) {
-                    Ok(()) => self.unreadable.remove(&name),
-                    Err(error) if is_outage(&error) => return Err(error),
-                    Err(error) => self.unreadable.insert(name.clone(), error),
-                };
-                if !is_partial || self.unreadable.contains_key(&name) {
-                    self.stale.remove(&name);
-                }
+    pub async fn read(&mut self) -> Result<()> {
+        while self.unread_count() > 0 {
+            self.read_next().await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of selected names that have not been read completely.
+    pub fn unread_count(&self) -> usize {
+        self.stale.len()
+    }
+
+    /// Reads a few of the selected names concurrently.
+    pub async fn read_next(&mut self) -> Result<()> {
+        let names = self.stale.iter().take(CONCURRENT_SUBJECTS);
+        let names: Vec<String> = names.cloned().collect();
+        let contents = join_all(names.iter().map(|name| self.read_subject(name))).await;
+        for (name, content) in names.into_iter().zip(contents) {
+            let is_partial = content.as_ref().is_ok_and(|content| content.is_partial);
+            match content.and_then(|content| self.store(&name, content)) {
+                Ok(()) => self.unreadable.remove(&name),
+                Err(error) if is_outage(&error) => return Err(error),
+                Err(error) => self.unreadable.insert(name.clone(), error),
+            };
+            if !is_partial || self.unreadable.contains_key(&name) {
+                self.stale.remove(&name);
             }
         }
         Ok(())
@@ -327,7 +339,7 @@ impl SourceRegistry {
 }
 
 /// Returns the keys that the versions of a subject can have.
-pub(super) fn version_range(subject: &str) -> RangeInclusive<VersionKey> {
+pub fn version_range(subject: &str) -> RangeInclusive<VersionKey> {
     (subject.to_owned(), i32::MIN)..=(subject.to_owned(), i32::MAX)
 }
 
