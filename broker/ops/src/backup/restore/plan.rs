@@ -333,8 +333,13 @@ impl BackupOps {
             && (is_finished || cluster == *own.cluster())
         {
             let advice = other_backups(own).await?;
+            let cause = if cluster == *own.cluster() {
+                "the prefix belongs to this cluster"
+            } else {
+                "this cluster has already completed a restore"
+            };
             return Err(conflict(format!(
-                "the prefix belongs to this cluster, and there is nothing left to restore; a whole restore needs a new cluster{advice}"
+                "{cause}, and there is nothing left to restore; a whole restore needs a new cluster{advice}"
             )));
         }
         let mut source = Source::open(bucket, cluster).await?;
