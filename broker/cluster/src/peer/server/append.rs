@@ -60,7 +60,9 @@ pub(super) async fn append(
     let reading = tokio::time::timeout(READ_TIMEOUT, read_body(body, grow));
     let bytes = reading
         .await
-        .map_err(|_| nothing_written(ApiError::new(408, "the batches did not arrive in time")))?
+        .map_err(|_| {
+            nothing_written(ApiError::new(408, "the batches did not arrive in time").retriable())
+        })?
         .map_err(nothing_written)?;
     let effort = bytes.len() / BYTES_PER_EFFORT;
     let batches = broker
