@@ -1,4 +1,4 @@
-"""The sections of docs/operate/mirroring.md that need no Kafka as a source. The other tests run the remaining sections."""
+"""The sections of mirroring.md and standby.md that need no Kafka as a source. The other tests run the remaining sections."""
 
 import shlex
 from functools import partial
@@ -10,7 +10,7 @@ from chaos.records import numbered, read, read_values, wait_for, write
 from confluent_kafka import KafkaException, Producer
 from launcher import Process
 
-from migration.guide import PAGE, Guide, Section
+from migration.guide import PAGES, Guide, Section
 from migration.kafka import KafkaCluster, java
 from migration.trimaran import MIRROR, RECOVERY, TrimaranCluster, run_trimaran
 
@@ -19,11 +19,12 @@ ORDERS = "orders"
 
 @pytest.mark.short
 def test_every_command_of_the_guide_has_a_test(tmp_path: Path) -> None:
-    assert set(PAGE.scripts) == set(Section)
+    assert {section for page in PAGES for section in page.scripts} == set(Section)
     tests = "".join(path.read_text() for path in Path(__file__).parent.glob("test_*.py"))
     assert [section for section in Section if f"(Section.{section.name})" not in tests] == []
     # The short form runs only some sections, but it can parse the commands of all.
-    PAGE.parse_commands(tmp_path)
+    for page in PAGES:
+        page.parse_commands(tmp_path)
 
 
 def test_standby_fails_over_reverses_and_fails_back(tmp_path: Path) -> None:
@@ -78,7 +79,8 @@ def test_mirror_maker_moves_records_and_offsets_back_to_kafka(tmp_path: Path) ->
         script.write_text(f'#!/bin/sh\nexec {shlex.join(map(str, command))} "$@"\n')
         script.chmod(0o755)
         guide = Guide(trimaran, {"KAFKA": kafka.bootstrap_servers, "TRIMARAN": trimaran.endpoints.bootstrap_servers})
-        with Process(guide.command(Section.MIRROR_MAKER), tmp_path / "mm2.log", guide.environment, guide.directory) as process:
+        shell = guide.shell(Section.MIRROR_MAKER)
+        with Process(shell.command(Section.MIRROR_MAKER), tmp_path / "mm2.log", shell.environment, shell.directory) as process:
             process.wait_until("copying", lambda: ORDERS in kafka.admin.list_topics(timeout=30).topics)
             wait_for(
                 "the records", partial(read_values, kafka.endpoints, ORDERS), numbered("kafka", 10) + numbered("moved", 10)
