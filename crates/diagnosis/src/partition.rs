@@ -78,6 +78,7 @@ fn explain_out_of_sync(
             ChangeReason::DirectoryFailed if change_concerns_broker => {
                 "reported that its directory failed"
             }
+            _ if state.leader.is_none() => "is in service, but has no leader to catch up with",
             _ => "is in service and is catching up",
         }
     };

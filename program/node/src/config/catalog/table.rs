@@ -338,6 +338,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Reject("Java classes cannot be loaded; remove this key"),
         "alter.config.policy.class.name client.quota.callback.class create.topic.policy.class.name
         security.providers ssl.engine.factory.class ssl.provider"),
+    (Report("this setting is stored in the cluster; use 'trimaran config set'"),
+        "replica.alter.log.dirs.io.max.bytes.per.second"),
     (Reject("this state is stored in the cluster; remove this key and run 'trimaran broker drain'"),
         "cordoned.log.dirs"),
     (Reject("this setting is stored in the cluster; remove this key and use 'trimaran config set'"),
