@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{ConsumeArguments, Sink, StartPosition};
 use crate::connection::Connection;
+use crate::dev::Signals;
 use crate::failure::{Failure, Result};
 use crate::group_member::{GroupMember, end_offsets};
 
@@ -35,9 +36,10 @@ pub(super) async fn run(
     };
     let joining = GroupMember::join(connection, group, topic, reset, isolation, SESSION_TIMEOUT);
     let mut member = joining.await?;
+    let mut signals = Signals::install()?;
     let result = tokio::select! {
         result = read(&mut member, arguments.follow, sink) => result,
-        _ = tokio::signal::ctrl_c() => Err(Failure::interrupted("interrupted")),
+        () = signals.next() => Err(Failure::interrupted("interrupted")),
     };
     let leave_result = member.leave().await;
     result.and(leave_result)

@@ -40,8 +40,9 @@ pub(super) fn format_description(description: &GroupDescription) -> String {
         lags,
     } = description;
     let total: i64 = lags.iter().filter_map(|lag| lag.lag).sum();
+    let noun = if total == 1 { "record" } else { "records" };
     let head = format!(
-        "Group: {}  State: {}  Members: {}  Lag: {total} records",
+        "Group: {}  State: {}  Members: {}  Lag: {total} {noun}",
         group.consumer_group_id,
         format_enum(&group.state),
         members.len(),

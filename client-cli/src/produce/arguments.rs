@@ -44,7 +44,7 @@ pub(crate) struct ProduceArguments {
     /// The separator between key and value on each line; \t is a tab.
     #[arg(long, value_name = "TEXT", value_parser = parse_separator)]
     pub(crate) key_separator: Option<String>,
-    /// The format of keys from --key and --key-separator. Default: text with --format text,
+    /// The format of keys from --key, --key-field and --key-separator. Default: text with --format text,
     /// otherwise json.
     #[arg(long, value_enum)]
     pub(crate) key_format: Option<KeyFormat>,

@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use trimaran_types::{PartitionIndex, Timestamp};
 
+use super::input::KeyFormat;
 use super::key_field::find_field;
 use super::{BadLine, DataFormat, RecordRef};
 
@@ -142,9 +143,17 @@ impl ProduceRecord {
         value: Box<RawValue>,
         line: u64,
         field: &str,
+        format: KeyFormat,
     ) -> Result<Self, BadLine> {
         let key = find_field(value.get(), field).ok_or_else(|| BadLine::no_key(line, field))?;
-        let key = (key.get() != "null").then(|| Datum::Json(key.to_owned()));
+        let key = match format {
+            _ if key.get() == "null" => None,
+            KeyFormat::Json => Some(Datum::Json(key.to_owned())),
+            KeyFormat::JsonString | KeyFormat::Text => {
+                let string: Option<String> = serde_json::from_str(key.get()).ok();
+                Some(format.key(string.as_deref().unwrap_or(key.get()), line)?)
+            }
+        };
         Ok(Self::new(key, Some(Datum::Json(value))))
     }
 
@@ -239,12 +248,12 @@ mod tests {
             (r#"{"\u006b":5}"#, "k", r#"{"key":5,"value":{"\u006b":5}}"#),
         ] {
             let value = serde_json::from_str(text.trim()).unwrap();
-            let record = ProduceRecord::with_key_field(value, 7, field).unwrap();
+            let record = ProduceRecord::with_key_field(value, 7, field, KeyFormat::Json).unwrap();
             assert_eq!(record.borrowed().to_json(), expected, "{text}");
         }
         for text in [r#"{"a":1}"#, "[1]", "7"] {
             let value = serde_json::from_str(text).unwrap();
-            let error = ProduceRecord::with_key_field(value, 7, "k").unwrap_err();
+            let error = ProduceRecord::with_key_field(value, 7, "k", KeyFormat::Json).unwrap_err();
             assert!(error.to_string().contains("line 7 has no field 'k'"));
         }
     }

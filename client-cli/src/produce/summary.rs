@@ -166,7 +166,10 @@ impl Summary {
                 "not written: {rejected} of {}{rest}",
                 self.sent
             ))
-            .try_next("trimaran topic describe ".to_owned() + self.topic.as_str())),
+            .try_next(format!(
+                "trimaran topic describe {0}   (or: trimaran topic create {0})",
+                self.topic
+            ))),
             (_, unknown) => Err(Failure::failed(format!(
                 "no response was received for {unknown} records, so it is unknown whether they \
                  were written: sending them again may write them twice{rest}"

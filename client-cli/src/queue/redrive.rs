@@ -7,6 +7,7 @@ use trimaran_api::rest::queues::{RedriveBody, RedriveOutcome};
 
 use super::values::Group;
 use crate::connection::{Connection, MUTATION_TIMEOUT};
+use crate::dev::Signals;
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, printable, progress_bar};
 
@@ -35,9 +36,10 @@ pub(crate) struct RedriveArguments {
 impl RedriveArguments {
     pub(super) async fn run(&self, connection: &Connection, printer: &mut Printer) -> Result {
         let (mut sums, bar) = (RedriveOutcome::default(), progress_bar());
+        let mut signals = Signals::install()?;
         let result = tokio::select! {
             result = self.redrive(connection, &mut sums, &bar) => result,
-            _ = tokio::signal::ctrl_c() => Err(Failure::interrupted("interrupted")),
+            () = signals.next() => Err(Failure::interrupted("interrupted")),
         };
         bar.finish_and_clear();
         // The requests before a failure stay in effect, so their sums are printed too.

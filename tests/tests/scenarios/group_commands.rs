@@ -1,10 +1,17 @@
 //! Tests the lag, members and seek subcommands of `trimaran group`.
 
+use std::process::Stdio;
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use tokio::io::AsyncReadExt as _;
+use tokio::time::timeout;
 use trimaran_tests::client::Rest;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
 
+const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "orders";
 /// The number of records in each partition.
 const RECORDS: [usize; 3] = [10, 3, 0];
@@ -31,7 +38,32 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     check_seek(cluster).await?;
     check_lag(cluster).await?;
     check_members(cluster, &rest).await?;
-    errors_name_missing_resources(cluster).await
+    errors_name_missing_resources(cluster).await?;
+    terminated_consumer_leaves_its_group(cluster).await
+}
+
+async fn terminated_consumer_leaves_its_group(cluster: &Cluster) -> Result<()> {
+    let mut command = cluster.command(&cluster.broker_addresses())?;
+    command.args(["consume", TOPIC, "--group", "terminated", "--follow"]);
+    let mut consumer = command.stdout(Stdio::piped()).spawn()?;
+    let mut records = consumer.stdout.take().context("no output")?;
+    timeout(TIMEOUT, records.read_u8()).await??;
+    let id = i32::try_from(consumer.id().context("the consumer has exited")?)?;
+    kill_process(Pid::from_raw(id).context("no process id")?, Signal::TERM)?;
+    let status = timeout(TIMEOUT, consumer.wait()).await??;
+    ensure!(status.code() == Some(130), "{status}");
+    // A group with members would reject this.
+    let seek = [
+        "group",
+        "seek",
+        "terminated",
+        "--topic",
+        TOPIC,
+        "--to",
+        "earliest",
+    ];
+    cluster.trimaran(&seek).await?;
+    Ok(())
 }
 
 async fn run_json(cluster: &Cluster, arguments: &[&str]) -> Result<Value> {

@@ -148,7 +148,9 @@ impl RecordEmitter<'_, '_> {
                 value => ProduceRecord::new(Some(key.clone()), value.and_then(Result::err)),
             },
             KeySource::Field(field) => match value.map(Datum::into_json) {
-                Some(Ok(json)) => ProduceRecord::with_key_field(json, line, field)?,
+                Some(Ok(json)) => {
+                    ProduceRecord::with_key_field(json, line, field, self.plan.parts.key_format)?
+                }
                 _ => return Err(BadLine::no_key(line, field)),
             },
         };
@@ -377,6 +379,24 @@ mod tests {
             plan.parse_valid(&copy("null", "null")),
             expected(&[(1, r#"{"key":"k","value":null}"#)])
         );
+    }
+
+    #[test]
+    fn key_from_a_field_has_the_requested_format() {
+        use super::super::KeyFormat;
+        let mut plan = InputOptions::with_format(None);
+        plan.keys = KeySource::Field("k".to_owned());
+        for (format, field, key) in [
+            (KeyFormat::Text, r#""ada""#, Datum::Text("ada".to_owned())),
+            (KeyFormat::Text, "7", Datum::Text("7".to_owned())),
+            (KeyFormat::JsonString, "7", Datum::json_string("7")),
+        ] {
+            plan.parts.key_format = format;
+            let line = format!(r#"{{"k":{field}}}"#);
+            let record = ProduceRecord::new(Some(key), Some(Datum::json(&line, 1).unwrap()));
+            let json = record.borrowed().to_json();
+            assert_eq!(plan.parse_valid(&line), expected(&[(1, json.as_str())]));
+        }
     }
 
     #[test]

@@ -33,7 +33,7 @@ pub(super) struct HeaderParts {
 /// How the text of a key is interpreted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum KeyFormat {
-    /// JSON, like the keys extracted by --key-field.
+    /// JSON, in which a string keeps its quotes.
     #[default]
     Json,
     /// A JSON string without its quotes.

@@ -157,6 +157,7 @@ impl InputOptions {
             KeySource::None => validate().map(|_| None)?,
             KeySource::Constant(Datum::Json(key)) => validate().map(|_| Some(&**key))?,
             KeySource::Constant(_) => return None,
+            KeySource::Field(_) if self.parts.key_format != KeyFormat::Json => return None,
             KeySource::Field(field) => {
                 Some(find_field(text, field)?).filter(|it| it.get() != "null")
             }
@@ -178,7 +179,9 @@ impl InputOptions {
             KeySource::Constant(key) => {
                 ProduceRecord::keyed(Some(key.clone()), Some(Datum::Json(value)), line)?
             }
-            KeySource::Field(field) => ProduceRecord::with_key_field(value, line, field)?,
+            KeySource::Field(field) => {
+                ProduceRecord::with_key_field(value, line, field, self.parts.key_format)?
+            }
         };
         Ok(record.with_headers(self.headers.iter().cloned()))
     }
