@@ -1,5 +1,6 @@
 """A drill beside a running cluster, an undone mistake, a repair, and the limits on rates."""
 
+import subprocess
 import time
 from pathlib import Path
 
@@ -7,9 +8,12 @@ import pytest
 from chaos import records
 from chaos.records import read_values, wait_for
 from confluent_kafka import Producer
+from launcher import bin_directory
+from launcher.programs import TIMEOUT_SECONDS, isolated_environment
 
 from tiering.cluster import TIERED, Store, TieredCluster, new_store, run_cluster
-from tiering.guide import Guide, Section
+from tiering.guide import Guide, Section, rehearsal_steps
+from tiering.s3 import ACCESS_KEY, REGION, SECRET_KEY
 
 ORDERS, PAYMENTS = "orders", "payments"
 RETENTION = "remote.log.backup.retention.ms=3600000"
@@ -36,6 +40,28 @@ def test_drill_only_reads_the_backup_of_a_running_cluster(tmp_path: Path, cluste
     orders += cluster.fill(ORDERS, 10)
     cluster.wait_for_backup([ORDERS])
     assert read_values(cluster.endpoints, ORDERS) == orders
+
+
+def test_rehearsal_of_the_guide_only_reads_the_bucket(tmp_path: Path, cluster: TieredCluster, store: Store) -> None:
+    create_data, _name_backup, *steps = rehearsal_steps()
+    environment = isolated_environment(tmp_path)
+    environment["PATH"] = f"{bin_directory()}:{environment['PATH']}"
+    # The rehearsal must not follow this variable to the running cluster.
+    environment |= {"TRIMARAN_SERVER": cluster.urls, "AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
+    # A proxy of its own separates the rehearsal's requests from those of the running cluster.
+    with new_store(store.bucket) as other:
+        environment["URL"] = f"{cluster.location}?endpoint=http://{other.proxy.address}&region={REGION}"
+        script = "".join(["trap 'jobs -p | xargs -r kill' EXIT\n", create_data, *steps])
+        command = ["timeout", str(TIMEOUT_SECONDS), "bash", "-euxc", script]
+        result = subprocess.run(
+            command, cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True
+        )
+        assert result.returncode == 0, result.stdout + result.stderr
+        assert {exchange.method for exchange in other.proxy.exchanges} == {"GET"}
+    assert "no topics yet" in result.stdout
+    assert "Lag: 600 records" in result.stdout
+    assert not (tmp_path / "rehearsal").exists()
+    cluster.cli("backup", "verify")
 
 
 def test_deleted_records_are_restored_from_a_repaired_backup(cluster: TieredCluster, store: Store) -> None:

@@ -29,7 +29,8 @@ class Page:
         """Raises `CommandError` if a `trimaran` command, in the text or in a script, has an unknown subcommand or option."""
         for command in re.findall(r"`trimaran ([^`]+)`", self.text):
             cli(directory, *command.split(), "--help")
-        for command in re.findall(r"^trimaran (.+)", self.text, re.MULTILINE):
+        # A redirection ends the arguments.
+        for command in re.findall(r"^trimaran (.+?)(?: > .*)?$", self.text, re.MULTILINE):
             cli(directory, *shlex.split(Template(command).safe_substitute(variables)), "--help")
 
 

@@ -1,12 +1,14 @@
 """Runs the commands of docs/operate/tiered-storage.md and backup.md."""
 
+import re
 from enum import StrEnum
 
 from chaos.guide import Page, Shell
 
 from tiering.cluster import TieredCluster
 
-PAGES = [Page("tiered-storage.md"), Page("backup.md")]
+BACKUP = Page("backup.md")
+PAGES = [Page("tiered-storage.md"), BACKUP]
 
 
 class Section(StrEnum):
@@ -21,6 +23,12 @@ class Section(StrEnum):
     RESTORE = "Restore a cluster"
     RESTORE_TOPIC = "Restore one topic"
     ACCEPT_LOSS = "A missing or corrupt object"
+
+
+def rehearsal_steps() -> list[str]:
+    """Returns the commands of each step of the rehearsal, from step 0. They must run in one shell."""
+    section = BACKUP.text.partition("\n## Rehearse a restore\n")[2].partition("\n## ")[0]
+    return re.findall(r"^```bash\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
 
 
 class Guide:
