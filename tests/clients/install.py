@@ -206,7 +206,7 @@ class Rust:
         return [self.folder / self.program], {}
 
 
-# By the names that docs/build/kafka.md has for them.
+# By the names that docs/reference/tested.md has for them.
 CLIENTS = {
     "kcat 1.7": Debian("kcat", "kcat"),
     "confluent-kafka 2.16": Python("confluent-kafka", "2.16.2", "confluent.py"),

@@ -170,7 +170,7 @@ def _suite_problems(runner: Runner, outcomes: list[Outcome], short: bool) -> lis
         if missing := [version for version in runner.kafka_versions[api] if version not in versions]:
             problems.append(f"only Kafka serves {api} in the versions {missing}")
     if unequal := documented_apis() ^ set(runner.served):
-        problems.append(f"docs/build/kafka.md and Trimaran disagree on whether these APIs are served: {sorted(unequal)}")
+        problems.append(f"docs/reference/kafka.md and Trimaran disagree on whether these APIs are served: {sorted(unequal)}")
     if update_differences_page(runner.differences):
         problems.append("docs/reference/differences.md was outdated; commit its new version")
     if not short:

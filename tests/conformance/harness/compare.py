@@ -12,7 +12,7 @@ from .session import Step
 from .wire import api_keys
 
 DIFFERENCES = Path(__file__).parent.parent / "differences.toml"
-CLIENT_DOCS = Path(__file__).parents[3] / "docs/build/kafka.md"
+CLIENT_DOCS = Path(__file__).parents[3] / "docs/reference/kafka.md"
 DIFFERENCES_PAGE = Path(__file__).parents[3] / "docs/reference/differences.md"
 ABSENT = "<absent>"
 
@@ -72,7 +72,7 @@ def update_differences_page(differences: list[Difference]) -> bool:
 
 
 def documented_apis() -> set[str]:
-    """The APIs that docs/build/kafka.md lists as served."""
+    """The APIs that docs/reference/kafka.md lists as served."""
     table = next(block for block in CLIENT_DOCS.read_text().split("\n\n") if block.startswith("| subject | APIs |"))
     return set(re.findall(r"\w+", table)) & set(api_keys())
 
