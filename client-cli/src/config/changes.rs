@@ -4,7 +4,7 @@ use serde::Serialize;
 use trimaran_api::controller::ConfigEntry;
 use trimaran_api::rest::SettingData;
 
-use super::owner::{ConfigResource, topic_default};
+use super::owner::{ConfigResource, built_in_default};
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::table;
@@ -64,7 +64,7 @@ fn predict_settings(
             Some(_) if setting.source != owner.source() => after.value,
             Some(_) => match setting.synonyms.get(1) {
                 Some(fallback) => fallback.value.clone(),
-                None => topic_default(&setting.name),
+                None => built_in_default(&setting.name),
             },
         };
         after

@@ -8,7 +8,7 @@ use trimaran_api::rest::{
     AlterConfigEntry, AlterConfigsBody, ConfigOperation, ConfigSource, ResourceList, SettingData,
 };
 use trimaran_config::without_unit;
-use trimaran_metadata::settings::{broker_setting, broker_settings};
+use trimaran_metadata::settings::{MAINTENANCE_SETTINGS, broker_setting, broker_settings};
 use trimaran_types::{BrokerId, ClusterId, TopicName};
 
 use crate::connection::Connection;
@@ -68,7 +68,7 @@ impl ConfigResource {
                     .iter()
                     .all(|existing| existing.name != setting.name)
                 {
-                    let (name, default) = (setting.name.to_owned(), topic_default(setting.name));
+                    let (name, default) = (setting.name.to_owned(), built_in_default(setting.name));
                     settings.push(SettingData::new(name, default, false, Vec::new()));
                 }
             }
@@ -120,8 +120,13 @@ impl ConfigResource {
     }
 }
 
-/// Returns the built-in default of a topic setting, given its broker-level name.
-pub(super) fn topic_default(name: &str) -> Option<String> {
+/// Returns the built-in default of a maintenance or topic setting, given its broker-level name.
+pub(super) fn built_in_default(name: &str) -> Option<String> {
+    for (setting, default) in MAINTENANCE_SETTINGS {
+        if setting.name == name {
+            return Some(default.to_owned());
+        }
+    }
     let setting = broker_setting(name)?.topic_setting?;
     setting.default.map(str::to_owned)
 }

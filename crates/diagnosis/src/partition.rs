@@ -66,9 +66,14 @@ fn explain_out_of_sync(
         .directory_of(broker)
         .is_some_and(|directory| !registration.directories.contains(&directory));
     let change_concerns_broker = state.last_change.broker == Some(broker);
+    let is_damaged =
+        change_concerns_broker && state.last_change.reason == ChangeReason::ReplicaDamaged;
     let cause = if state.adding_replicas.contains(&broker) {
         "is being added to the partition and is catching up"
-    } else if change_concerns_broker && state.last_change.reason == ChangeReason::ReplicaDamaged {
+    } else if is_damaged && state.leader.is_none() {
+        "took its replica out of service after damage or a panic, and has no leader to copy from; see \
+         \"A damaged log\" in docs/operate/recovery.md"
+    } else if is_damaged {
         "took its replica out of service after damage or a panic, and is catching up"
     } else if is_directory_lost {
         "lost the replica's log directory and is replicating the partition again"
