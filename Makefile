@@ -19,6 +19,7 @@
 # soak           load 2,000 partitions with 16 threads and small caches for MINUTES=30, and check for leaks, as root; ARGS go to tests/chaos/run
 # bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
 # bench-peers    compare with Apache Kafka and NATS JetStream on this machine; ARGS=--help lists the options
+# docs           build the manual as a site with search, check its links, and print the path of its first page
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
 # dist           build that archive, a Python wheel and an npm package, with checksums
 # release        build those packages, check the dependencies, and test the packages and the image, as root; publishes nothing
@@ -40,7 +41,7 @@ profile_dir = $(CARGO_TARGET_DIR)/$(patsubst dev,debug,$(1))
 cargo = .ci/cached-build "$(call profile_dir,$(2))" cargo $(1) --locked --profile $(2)
 
 .PHONY: run test test-all test-clients test-console test-deploy test-frameworks test-kafka test-migration test-tiering conformance sim sim-bugs chaos soak verify fix \
-	bench bench-peers package dist release image fuzz clean tools build build-programs build-tests
+	bench bench-peers docs package dist release image fuzz clean tools build build-programs build-tests
 
 tools:
 	@.ci/build-tools
@@ -137,6 +138,9 @@ bench: build
 bench-peers: TRIMARAN_BIN_DIR = $(RELEASE_DIR)
 bench-peers: build
 	tests/peers/run $(ARGS)
+
+docs:
+	@.ci/manual/build "$(CARGO_TARGET_DIR)/manual"
 
 package: build
 	@.ci/package "$(RELEASE_DIR)"

@@ -10,8 +10,8 @@ use trimaran_api::problems::kinds;
 const PAGES: [&str; 4] = [
     "docs/reference/settings.md",
     "docs/reference/http.md",
-    "docs/build/queues.md",
-    "docs/build/schemas.md",
+    "docs/reference/queues.md",
+    "docs/reference/schemas.md",
 ];
 /// The reasons that the first page gives for not reporting a limit.
 const EXEMPTIONS: [&str; 4] = ["no: delays", "no: continues", "no: invalid", "no: idle"];

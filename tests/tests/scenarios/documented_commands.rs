@@ -1,25 +1,28 @@
-//! Runs every command shown in the README and the user documentation against a `trimaran dev`
-//! cluster.
+//! Runs the commands of the README and of each page of the manual, each page beside a `trimaran dev`
+//! cluster of its own.
 
-use anyhow::{Result, ensure};
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
 use trimaran_tests::cluster::{Dev, has_kcat};
 
-const README: &str = include_str!("../../../README.md");
-const PAGES: [&str; 14] = [
-    include_str!("../../../docs/start/console.md"),
-    include_str!("../../../docs/start/concepts.md"),
-    include_str!("../../../docs/build/queues.md"),
-    include_str!("../../../docs/build/schemas.md"),
-    include_str!("../../../docs/build/http.md"),
-    include_str!("../../../docs/build/rest-proxy.md"),
-    include_str!("../../../docs/operate/troubleshooting.md"),
-    include_str!("../../../docs/operate/recovery.md"),
-    include_str!("../../../docs/operate/cluster.md"),
-    include_str!("../../../docs/operations.md"),
-    include_str!("../../../docs/reference/settings.md"),
-    include_str!("../../../docs/build/kafka.md"),
-    include_str!("../../../docs/build/groups.md"),
-    include_str!("../../../docs/start/files.md"),
+/// The pages whose commands need other services or clusters. The comments name the tests that run them.
+const RUN_ELSEWHERE: &[&str] = &[
+    // tests/frameworks
+    "build/database-to-topic.md",
+    "build/topic-to-iceberg.md",
+    // tests/deploy
+    "build/testing.md",
+    // tests/tiering
+    "operate/backup.md",
+    "operate/tiered-storage.md",
+    "reference/bucket.md",
+    // tests/migration
+    "operate/mirroring.md",
+    "operate/standby.md",
+    "reference/mirrors.md",
+    // `security::guide`
+    "operate/security.md",
 ];
 
 /// Errors that are expected when a command has nothing to do.
@@ -29,46 +32,80 @@ const NOTHING_TO_DO: &[(&str, &str)] = &[
 ];
 
 #[tokio::test]
-async fn every_documented_command_succeeds() -> Result<()> {
-    // Use one broker more than the replication factor, so that one can be drained.
-    let dev = Dev::start(3, 4, &[]).await?;
+async fn commands_of_the_readme_succeed() -> Result<()> {
+    let readme = std::fs::read_to_string("../README.md")?;
+    // That section builds the program, and runs these tests.
+    let (before, rest) = readme
+        .split_once("## Run and test")
+        .context("the README has no section on building")?;
+    let (_, after) = rest
+        .split_once("\n## ")
+        .context("no other section follows")?;
+    let failures = run_page(&format!("{before}{after}")).await?;
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn commands_of_the_first_steps_and_the_reference_succeed() -> Result<()> {
+    run_folder("start").await?;
+    run_folder("reference").await
+}
+
+#[tokio::test]
+async fn commands_of_the_application_guides_succeed() -> Result<()> {
+    run_folder("build").await
+}
+
+#[tokio::test]
+async fn commands_of_the_operation_guides_succeed() -> Result<()> {
+    run_folder("operate").await
+}
+
+async fn run_folder(folder: &str) -> Result<()> {
     let mut failures = Vec::new();
-    for command in commands() {
+    let mut command_count = 0;
+    for entry in std::fs::read_dir(Path::new("../docs").join(folder))? {
+        let path = entry?.path();
+        let is_page = path.extension().is_some_and(|extension| extension == "md");
+        if !is_page || RUN_ELSEWHERE.iter().any(|page| path.ends_with(page)) {
+            continue;
+        }
+        let page = std::fs::read_to_string(&path)?;
+        command_count += commands(&page).len();
+        for failure in run_page(&page).await? {
+            failures.push(format!("{}: {failure}", path.display()));
+        }
+    }
+    ensure!(command_count > 10, "{folder} has {command_count} commands");
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
+}
+
+/// Runs the commands of a page, and describes those that fail.
+async fn run_page(page: &str) -> Result<Vec<String>> {
+    let commands = commands(page);
+    let mut failures = Vec::new();
+    if commands.is_empty() {
+        return Ok(failures);
+    }
+    let dev = Dev::start(3, 3, &[]).await?;
+    for command in commands {
         println!("$ {command}");
         if let Err(error) = run(&dev, &command) {
             failures.push(format!("{error:#}"));
         }
     }
-    ensure!(failures.is_empty(), "{}", failures.join("\n"));
-    Ok(())
+    Ok(failures)
 }
 
-/// Returns the shell blocks of the README's Use section and of the documentation pages, followed by
-/// their inline commands, in document order.
-fn commands() -> Vec<String> {
-    let (_, use_section) = README
-        .split_once("## Use\n")
-        .expect("the README has a Use section");
-    let (use_section, _) = use_section
-        .split_once("\n## ")
-        .expect("another section follows");
-    // The README's commands after the kill must work without that broker. The other pages assume
-    // that it is running.
-    let (quick_start, _) = README
-        .split_once("## Run and test")
-        .expect("the README has this section");
-    // The first step starts the cluster.
-    let scripts = scripts_in(quick_start)
-        .skip(1)
-        .chain(scripts_in(use_section))
-        .chain(["trimaran dev start broker-2"])
-        .chain(PAGES.into_iter().flat_map(scripts_in))
-        .map(str::to_owned);
-    let spans = std::iter::once(use_section)
-        .chain(PAGES)
-        .flat_map(inline_commands_in)
-        .map(|span| match span {
-            // The cluster is already running.
+/// Returns the shell blocks of a page, followed by its inline commands.
+fn commands(page: &str) -> Vec<String> {
+    // The cluster is already running.
+    let scripts = scripts_in(page).filter(|script| script.trim() != "trimaran dev");
+    let mut commands: Vec<String> = scripts.map(str::to_owned).collect();
+    for span in inline_commands_in(page) {
+        let command = match span {
             "trimaran dev" => "trimaran dev status".to_owned(),
             // The text only names a subcommand.
             _ if span.split(' ').count() == 2 => format!("{span} --help"),
@@ -76,9 +113,11 @@ fn commands() -> Vec<String> {
             _ if span.contains(is_placeholder) => format!("{} --help", before_placeholder(span)),
             // Markdown tables have to escape pipes.
             _ => span.replace("\\|", "|"),
-        });
-    let commands: Vec<String> = scripts.chain(spans).collect();
-    assert!(commands.len() > 20, "only {commands:?} were found");
+        };
+        if !commands.contains(&command) {
+            commands.push(command);
+        }
+    }
     commands
 }
 
