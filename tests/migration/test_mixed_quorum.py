@@ -9,16 +9,15 @@ from chaos import rest
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 from launcher import Node, PortBlock, bin_directory
 
-from migration.trimaran import TrimaranCluster, build_previous
+from migration.trimaran import LATEST_RELEASE, TrimaranCluster, build_previous
 
-RELEASE = "c30b194940636dac35387bd190c8eb7c57649622"
 SHORT_LOG = "metadata.log.entries.between.snapshots=10\nmetadata.log.entries.kept=5\n"
 
 
 @pytest.fixture(params=[[1], [2, 3]], ids=["one-upgraded", "two-upgraded"])
 def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[TrimaranCluster]:
     """A cluster in which controller 1 has another release than the other two."""
-    previous = build_previous(RELEASE, "trimaran-controller")
+    previous = build_previous(LATEST_RELEASE, "trimaran-controller")
     with PortBlock() as ports:
         cluster = TrimaranCluster(tmp_path, ports, controllers=3, brokers=1, secured=False)
         for node in cluster.controllers:

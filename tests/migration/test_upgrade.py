@@ -1,4 +1,4 @@
-"""A rolling upgrade under the chaos test's load, from a release without mirrors to one with them."""
+"""Rolling upgrades under the chaos test's load, from the latest release and from one without mirrors."""
 
 import logging
 import random
@@ -15,19 +15,42 @@ from chaos.read_back import read_back, read_replicas
 from chaos.verdict import anomalies
 from chaos.waiting import RECOVERY_SECONDS
 from chaos.workloads import Workloads, running
-from launcher import CommandError, bin_directory
+from launcher import CommandError, Node, bin_directory
 
 from migration.kafka import KafkaCluster
-from migration.trimaran import MIRROR, TrimaranCluster, build_previous, run_trimaran
+from migration.trimaran import LATEST_RELEASE, MIRROR, TrimaranCluster, build_previous, run_trimaran
 
-RELEASE = "128e2f41fcfbc030f7b4c3b1cfe2881fabebb9d6"
+RELEASE_WITHOUT_MIRRORS = "128e2f41fcfbc030f7b4c3b1cfe2881fabebb9d6"
 MIRRORED = "mirrored"
 
 log = logging.getLogger(__name__)
 
 
+def test_rolling_upgrade_and_rollback_under_load_lose_nothing(tmp_path: Path) -> None:
+    previous = build_previous(LATEST_RELEASE, "trimaran-broker", "trimaran-controller")
+    history = History(tmp_path / "history.jsonl")
+    rng = random.Random(1)
+    with run_trimaran(tmp_path / "trimaran", controllers=3, brokers=3, programs=previous) as trimaran:
+        client = Client(trimaran.endpoints, history, rng, threading.Event())
+        queues.configure(client)
+        topics.create(trimaran, history, rng)
+        workloads = Workloads(trimaran.endpoints, history, rng)
+        with running(workloads):
+            workloads.wait_for_progress()
+            upgrade_nodes(trimaran, workloads, metadata_version=11)
+            for node in trimaran.nodes:
+                replace_program(trimaran, workloads, node, previous)
+            upgrade_nodes(trimaran, workloads, metadata_version=11)
+            trimaran.cli("features", "upgrade")
+            # Earlier versions reject this setting.
+            trimaran.cli("config", "set", "log.cleaner.threads=2")
+            workloads.wait_for_progress()
+        read_back(trimaran, client)
+    assert anomalies(history) == []
+
+
 def test_rolling_upgrade_under_load_enables_mirrors(tmp_path: Path) -> None:
-    previous = build_previous(RELEASE, "trimaran-broker", "trimaran-controller")
+    previous = build_previous(RELEASE_WITHOUT_MIRRORS, "trimaran-broker", "trimaran-controller")
     history, rng = History(tmp_path / "history.jsonl"), random.Random(1)
 
     def client(endpoints: Endpoints) -> Client:
@@ -48,7 +71,7 @@ def test_rolling_upgrade_under_load_enables_mirrors(tmp_path: Path) -> None:
         create_mirror = ("mirror", "create", MIRROR, "--source", kafka.bootstrap_servers)
         with running(workloads):
             workloads.wait_for_progress()
-            upgrade_nodes(trimaran, workloads)
+            upgrade_nodes(trimaran, workloads, metadata_version=10)
             with pytest.raises(CommandError, match="trimaran features upgrade"):
                 trimaran.cli(*create_mirror)
             trimaran.cli("features", "upgrade")
@@ -64,19 +87,23 @@ def test_rolling_upgrade_under_load_enables_mirrors(tmp_path: Path) -> None:
     assert anomalies(history) == []
 
 
-def upgrade_nodes(trimaran: TrimaranCluster, workloads: Workloads) -> None:
-    """Follows docs/operate/cluster.md. The roles alternate, so that each works with both releases of the other."""
+def upgrade_nodes(trimaran: TrimaranCluster, workloads: Workloads, metadata_version: int) -> None:
+    """Follows docs/operate/upgrade.md. The roles alternate, so that each works with both releases of the other."""
     for pair in zip(trimaran.brokers, trimaran.controllers, strict=True):
         for node in pair:
-            log.info("upgrading %s", node.name)
             with pytest.raises(CommandError, match="support"):
-                trimaran.cli("features", "upgrade", "--metadata-version", "10")
-            node.terminate()
-            node.install(bin_directory())
-            node.start()
-            node.wait_until_ready()
-            trimaran.cli("health", "--wait", f"{RECOVERY_SECONDS}s")
-            workloads.wait_for_progress()
+                trimaran.cli("features", "upgrade", "--metadata-version", str(metadata_version))
+            replace_program(trimaran, workloads, node, bin_directory())
+
+
+def replace_program(trimaran: TrimaranCluster, workloads: Workloads, node: Node, programs: Path) -> None:
+    log.info("restarting %s with the programs in %s", node.name, programs)
+    node.terminate()
+    node.install(programs)
+    node.start()
+    node.wait_until_ready()
+    trimaran.cli("health", "--wait", f"{RECOVERY_SECONDS}s")
+    workloads.wait_for_progress()
 
 
 def write_transaction(client: Client) -> None:

@@ -11,6 +11,7 @@ from chaos.loopback import LoopbackCluster
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 from launcher import PortBlock
 
+LATEST_RELEASE = "c30b194940636dac35387bd190c8eb7c57649622"
 # The names of the mirrors in the guide.
 MIRROR = "move"
 RECOVERY = "recovery"
