@@ -5,7 +5,7 @@
 # test-all       run every suite in its long form, as root, on the optimised programs or on those in PROGRAMS=DIR
 # verify         check formatting, lints, documentation and conventions, without changing any file
 # fix            format the code and apply clippy's fixes
-# test-clients   run Kafka clients against a real cluster: docs/build/kafka.md
+# test-clients   run Kafka clients against a real cluster: docs/reference/tested.md
 # test-console   lint and type-check the web console, and drive it in a browser; ARGS go to Playwright
 # test-deploy    test the image, Compose files, Helm chart, monitoring, workflows, proxies, examples and generated clients, as root; ARGS go to pytest
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
