@@ -55,6 +55,7 @@ fn stale_sender_registration_rejects_the_whole_request() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "the function is a table of cases")]
 fn each_invalid_alteration_returns_its_error() {
     type Change = fn(&mut PartitionAlteration);
     let rows: [(&str, u32, Change, KafkaError); 13] = [
