@@ -9,10 +9,12 @@ use trimaran_api::rest::backup::{BackupCheckpoint, CheckpointList, RequestedChec
 use super::CONFLICT;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::output::{Report, counted, printable, timestamp};
+use crate::output::{Report, counted, notice, printable, timestamp};
 use crate::steps::{STEP_TIMEOUT, post_step};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The time after which the command explains what it is waiting for.
+const USUAL_DURATION: Duration = Duration::from_secs(30);
 
 pub(super) async fn fetch(
     connection: &Connection,
@@ -37,8 +39,15 @@ pub(super) async fn request(connection: &Connection) -> Result<RequestedCheckpoi
 pub(super) async fn write(connection: &Connection, wait: Duration) -> Result<BackupCheckpoint> {
     let started = Instant::now();
     let RequestedCheckpoint { requested_at } = request(connection).await?;
+    let mut has_explained_wait = false;
     while started.elapsed() < wait {
         tokio::time::sleep(POLL_INTERVAL).await;
+        if !has_explained_wait && started.elapsed() > USUAL_DURATION {
+            notice(
+                "still waiting: a checkpoint needs every partition's leader, and the bucket; see 'trimaran health'",
+            );
+            has_explained_wait = true;
+        }
         let newest = match fetch(connection, None, None).await {
             // A new cluster has no backup yet.
             Err(failure) if failure.error_code() == Some(CONFLICT) => None,

@@ -123,7 +123,8 @@ pub(super) fn run(path: &Path, printer: &mut Printer) -> Result {
         ))
         .try_next(
             "start the broker: it takes a damaged replica out of service, and the other replicas \
-             keep serving the partition",
+             keep serving the partition. If there are none, see \"A damaged log\" in \
+             docs/operate/recovery.md",
         )),
     }
 }

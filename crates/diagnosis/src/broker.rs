@@ -34,8 +34,8 @@ pub(crate) fn explain_broker(facts: &ClusterFacts, id: BrokerId) -> Option<Expla
                 "{out_of_sync} not in sync: still catching up, or out of service"
             ));
             explanation.add_command(format!(
-                "curl http://{}/readyz   (shows the state of its disks and replicas)",
-                registration.client_address
+                "curl {}   (shows the state of its disks and replicas)",
+                readiness_url(registration)
             ));
         }
         if facts.image.is_cordoned(id) {
@@ -155,4 +155,14 @@ fn unwritable_partitions(facts: &ClusterFacts, id: BrokerId) -> usize {
             partition.state.leader.is_none() || partition.state.isr.len() < minimum
         })
         .count()
+}
+
+/// Returns the URL of a broker's readiness report, with the scheme of its client listener.
+pub(crate) fn readiness_url(registration: &BrokerRegistration) -> String {
+    let address = &registration.client_address;
+    let mut listeners = registration.listeners.iter();
+    let uses_tls =
+        listeners.any(|listener| listener.address == *address && listener.protocol.uses_tls());
+    let scheme = if uses_tls { "https" } else { "http" };
+    format!("{scheme}://{address}/readyz")
 }

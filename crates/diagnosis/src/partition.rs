@@ -3,7 +3,7 @@
 use trimaran_metadata::{ChangeReason, PartitionRef, PartitionState};
 use trimaran_types::BrokerId;
 
-use crate::broker::inactive_reason;
+use crate::broker::{inactive_reason, readiness_url};
 use crate::text::list;
 use crate::{ClusterFacts, Explanation};
 
@@ -75,6 +75,9 @@ fn explain_out_of_sync(
          \"A damaged log\" in docs/operate/recovery.md"
     } else if is_damaged {
         "took its replica out of service after damage or a panic, and is catching up"
+    } else if is_directory_lost && state.leader.is_none() {
+        "lacks the replica's log directory, and has no leader to copy from; mount its disk again, and \
+         restart the broker"
     } else if is_directory_lost {
         "lost the replica's log directory and is replicating the partition again"
     } else {
@@ -89,8 +92,8 @@ fn explain_out_of_sync(
     };
     explanation.add_cause(format!("broker {broker} {cause}"));
     explanation.add_command(format!(
-        "curl http://{}/readyz   (shows the replica status of broker {broker})",
-        registration.client_address
+        "curl {}   (shows the replica status of broker {broker})",
+        readiness_url(registration)
     ));
 }
 

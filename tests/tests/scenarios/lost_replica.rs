@@ -177,6 +177,40 @@ fn operator_can_continue_with_the_intact_beginning_of_the_only_replica() {
 }
 
 #[test]
+fn accepted_loss_ends_the_only_replica_before_damage_that_valid_batches_follow() {
+    // A byte of the base offset, which no checksum covers, and one of the checksummed header.
+    for (damaged_byte, intact_records) in [(6, 1), (30, 2)] {
+        scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
+            let (rest, admin) = cluster.clients()?;
+            let broker = NodeName::Broker(1);
+            admin.create_topic(TOPIC, 1, 1, &[]).await?;
+            let dir = wait_for_replica_dir(cluster, broker).await?;
+            for _ in 0..4 {
+                write_one(&rest, TOPIC, 0).await?;
+            }
+            cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+            let segment = dir.join(FIRST_SEGMENT);
+            let mut bytes = std::fs::read(&segment)?;
+            let third_batch = bytes.len() / 2;
+            bytes[third_batch + damaged_byte] ^= 1;
+            std::fs::write(&segment, bytes)?;
+            cluster.restart(broker).await?;
+            cluster
+                .wait_for_health(1, "CRITICAL", &["accept-data-loss"])
+                .await?;
+
+            cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+            std::fs::write(dir.join("accept-data-loss"), "")?;
+            cluster.restart(broker).await?;
+            admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+            let offset = write_one(&rest, TOPIC, 0).await?.0;
+            ensure!(offset == intact_records, "the log continues at {offset}");
+            Ok(())
+        });
+    }
+}
+
+#[test]
 fn replica_without_its_oldest_segment_is_copied_again() {
     scenario(&ClusterSpec::new(1, 2).short_sessions(), async |cluster| {
         let ((rest, admin), broker) = (cluster.clients()?, NodeName::Broker(1));

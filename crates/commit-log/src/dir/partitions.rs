@@ -9,7 +9,8 @@ use trimaran_types::{
 };
 
 use super::{LogDir, LogDirError, io_error_at};
-use crate::disk::{Disk, ignore_not_found};
+use crate::disk::{Disk, OpenMode, ignore_not_found};
+use crate::segment::names::SegmentFile;
 use crate::segment::partition_metadata;
 
 /// Longest file name of the usual file systems, in bytes.
@@ -227,6 +228,45 @@ impl LogDir {
         disk.remove_file(&marker).map_err(io_error_at(&marker))?;
         self.sync_log(partition)?;
         Ok(true)
+    }
+
+    /// Deletes a closed log's records from `position` in the segment `file` onwards. Only a log whose loss an
+    /// operator has accepted may be cut. Returns whether anything was deleted.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn cut_damaged_log(
+        &self,
+        partition: &TopicPartition,
+        file: &Path,
+        position: u64,
+    ) -> Result<bool, LogDirError> {
+        let name = file.file_name().and_then(|name| name.to_str());
+        let Some((SegmentFile::Log, damaged_base)) = name.and_then(SegmentFile::parse) else {
+            return Ok(false);
+        };
+        let disk = &self.context.disk;
+        let dir = self.partition_dir(partition);
+        let mut has_later_files = false;
+        for entry in disk.list(&dir).map_err(io_error_at(&dir))? {
+            if SegmentFile::parse(&entry.name).is_some_and(|(_, base)| base > damaged_base) {
+                let path = dir.join(&entry.name);
+                disk.remove_file(&path).map_err(io_error_at(&path))?;
+                has_later_files = true;
+            }
+        }
+        let segment = disk
+            .open(file, OpenMode::Existing)
+            .map_err(io_error_at(file))?;
+        let has_tail = segment.bytes().map_err(io_error_at(file))? > position;
+        if has_tail {
+            segment
+                .truncate(position)
+                .and_then(|()| segment.sync_data())
+                .map_err(io_error_at(file))?;
+        }
+        self.sync_log(partition)?;
+        Ok(has_tail || has_later_files)
     }
 
     /// Durably renames logs out of use and returns their new directories. None of them may be open.

@@ -126,6 +126,8 @@ pub(super) enum LogOrigin {
     New,
     /// The log existed at start-up but the metadata marks it as lost, so it is verified in full.
     MarkedLost,
+    /// An operator has accepted the loss of the log's damaged records, so it ends at the first of them.
+    LossAccepted,
     /// The log's owner has panicked, so it is verified in full.
     Abandoned,
 }
@@ -538,15 +540,15 @@ pub(super) fn open_log(
     };
     let log_dir = dir.partition_dir(topic);
     let mut params = dir.open_params(topic, id.topic_id);
-    let is_lost = dir.is_lost(topic).map_err(|cause| match cause {
+    let directory_failed = |cause| match cause {
         // The failure concerns this log's own directory.
         LogDirError::Io { path, source } => failed(OpenError::Io { path, source }),
         cause => CreateError::CreationRecord {
             partition: topic.clone(),
             cause,
         },
-    })?;
-    if is_lost {
+    };
+    if dir.is_lost(topic).map_err(directory_failed)? {
         let recovery_point = params.recovery_point;
         return Err(failed(OpenError::Missing {
             dir: log_dir,
@@ -559,12 +561,24 @@ pub(super) fn open_log(
             params.log_start = params.log_start.filter(|_| dir.is_registered(topic));
             params.clean_shutdown = false;
         }
-        LogOrigin::MarkedLost | LogOrigin::Abandoned => {
+        LogOrigin::MarkedLost | LogOrigin::LossAccepted | LogOrigin::Abandoned => {
             params.recovery_point = Offset::ZERO;
             params.clean_shutdown = false;
         }
     }
-    Log::open(dir.context(), &log_dir, settings.log.clone(), params).map_err(failed)
+    loop {
+        let opened = Log::open(dir.context(), &log_dir, settings.log.clone(), params);
+        if origin == LogOrigin::LossAccepted
+            && let Err(error @ OpenError::Corrupt { file, position, .. }) = &opened
+            && dir
+                .cut_damaged_log(topic, file, *position)
+                .map_err(directory_failed)?
+        {
+            tracing::warn!(partition = %topic, %error, "deleted the damaged records and all later ones");
+            continue;
+        }
+        return opened.map_err(failed);
+    }
 }
 
 /// Sets aside a log with this partition's name but another topic id. Returns whether there was one.

@@ -153,8 +153,9 @@ impl Replicas {
         let mut origin = LogOrigin::FromLastRun;
         if is_marked_lost(state, local_id) {
             match log_dir.dir.accept_loss_if_marked(id.topic_id, &topic) {
-                Ok(is_accepted) if is_accepted || is_spare => origin = LogOrigin::MarkedLost,
-                Ok(_) => {}
+                Ok(true) => origin = LogOrigin::LossAccepted,
+                Ok(false) if is_spare => origin = LogOrigin::MarkedLost,
+                Ok(false) => {}
                 Err(error) => self.fail_directory(log_dir, error)?,
             }
         }
