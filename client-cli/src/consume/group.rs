@@ -37,6 +37,8 @@ pub(super) async fn run(
     let joining = GroupMember::join(connection, group, topic, reset, isolation, SESSION_TIMEOUT);
     let mut member = joining.await?;
     let mut signals = Signals::install()?;
+    // By then the member has expired, even if it could not leave.
+    Signals::exit_after(SESSION_TIMEOUT)?;
     let result = tokio::select! {
         result = read(&mut member, arguments.follow, sink) => result,
         () = signals.next() => Err(Failure::interrupted("interrupted")),

@@ -24,4 +24,4 @@ pub use config::{ClientConfig, Endpoint, Properties};
 pub use connection::Connection;
 pub use error::{ClientError, ConfigError, check};
 pub use registry::{RegistryClient, RegistryError, RegistryTransport};
-pub use source_registry::{SourceRegistry, version_range};
+pub use source_registry::{ReadMode, SourceRegistry, version_range};

@@ -23,7 +23,7 @@ const TLS_SETTINGS: [&str; 4] = [
 const TIMEOUT: Duration = Duration::from_secs(8);
 const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Why a request failed. No message quotes a response, which could repeat the login.
+/// Why a request failed. [`RegistryClient`] quotes no response, which could repeat the login.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RegistryError {
     /// The connection failed or timed out.
@@ -32,12 +32,29 @@ pub enum RegistryError {
     /// The status is not 200.
     #[error("the server responded with status {0}{remedy}", remedy = remedy(*.0))]
     Status(u16),
+    /// The status is not 200, and the transport may show the server's explanation to the login's owner.
+    #[error("{message} (status {status})")]
+    Explained {
+        /// The HTTP status.
+        status: u16,
+        /// The message in the response.
+        message: String,
+    },
     /// The response exceeds a limit.
     #[error("the response is too large")]
     TooLarge,
     /// The response is not what the API specifies.
     #[error("the response does not follow the Schema Registry API")]
     Malformed,
+}
+
+impl RegistryError {
+    pub(crate) const fn status(&self) -> Option<u16> {
+        match self {
+            Self::Status(status) | Self::Explained { status, .. } => Some(*status),
+            Self::Network(_) | Self::TooLarge | Self::Malformed => None,
+        }
+    }
 }
 
 const fn remedy(status: u16) -> &'static str {

@@ -36,10 +36,20 @@ const WITH_DELETED: (&str, &str) = ("deleted", "true");
 
 type Result<T> = std::result::Result<T, RegistryError>;
 
+/// Whether a later read can make up for what this one misses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadMode {
+    /// An import reads once, so every gap is an error.
+    Once,
+    /// A mirror polls, and continues without what the source does not serve at the moment.
+    Repeatedly,
+}
+
 /// What is known of the source's registry. A name is a subject, an alias or the qualifier of a context,
 /// which is empty for the default context.
 pub struct SourceRegistry {
     client: Box<dyn RegistryTransport>,
+    mode: ReadMode,
     /// What has been read.
     pub snapshot: Snapshot,
     /// The versions that are new or changed. The caller removes those that it has copied.
@@ -73,9 +83,10 @@ struct SubjectContent {
 
 impl SourceRegistry {
     /// Returns a reader that has read nothing yet.
-    pub fn new(client: Box<dyn RegistryTransport>) -> Self {
+    pub fn new(client: Box<dyn RegistryTransport>, mode: ReadMode) -> Self {
         Self {
             client,
+            mode,
             snapshot: Snapshot::default(),
             changed_versions: BTreeSet::new(),
             changed_configs: BTreeSet::new(),
@@ -149,7 +160,7 @@ impl SourceRegistry {
                 ("offset", &count.to_string()),
                 ("limit", "100"),
             ];
-            let page: Vec<Target> = if_supported(self.get(&["schemas"], &query).await)?;
+            let page: Vec<Target> = if_supported(self.mode, self.get(&["schemas"], &query).await)?;
             for target in page {
                 targets.insert(target.subject);
                 self.aliases.extend(target.aliases.into_iter().flatten());
@@ -182,7 +193,7 @@ impl SourceRegistry {
                 ["schemas", "ids", &used.to_string()],
                 [("fetchMaxId", "true"), ("subject", &scope)],
             );
-            let schema: Value = if_supported(self.get(&path, &query).await)?;
+            let schema: Value = if_supported(self.mode, self.get(&path, &query).await)?;
             let reported = schema["maxId"].as_i64().and_then(|it| it.try_into().ok());
             let highest = used.max(reported.unwrap_or(0));
             for _ in 0..PROBED_IDS_MAX {
@@ -192,7 +203,7 @@ impl SourceRegistry {
                 };
                 let path = ["schemas", "ids", &next.to_string(), "versions"];
                 let uses = self.get(&path, &[WITH_DELETED, ("subject", &scope)]).await;
-                let mut uses: Vec<SubjectVersionData> = if_supported(uses)?;
+                let mut uses: Vec<SubjectVersionData> = if_supported(self.mode, uses)?;
                 uses.retain(|it| ContextName::split(&it.subject).0 == context);
                 if uses.is_empty() {
                     break;
@@ -214,19 +225,14 @@ impl SourceRegistry {
 
     /// Reads the selected names. A name that the source fails to serve does not block the others.
     pub async fn read(&mut self) -> Result<()> {
-        while self.unread_count() > 0 {
+        while !self.stale.is_empty() {
             self.read_next().await?;
         }
         Ok(())
     }
 
-    /// Returns the number of selected names that have not been read completely.
-    pub fn unread_count(&self) -> usize {
-        self.stale.len()
-    }
-
     /// Reads a few of the selected names concurrently.
-    pub async fn read_next(&mut self) -> Result<()> {
+    async fn read_next(&mut self) -> Result<()> {
         let names = self.stale.iter().take(CONCURRENT_SUBJECTS);
         let names: Vec<String> = names.cloned().collect();
         let contents = join_all(names.iter().map(|name| self.read_subject(name))).await;
@@ -244,6 +250,19 @@ impl SourceRegistry {
         Ok(())
     }
 
+    /// Reads everything once, and reports how many of how many names it has read.
+    pub async fn read_all(&mut self, mut on_progress: impl FnMut(usize, usize)) -> Result<()> {
+        self.list_subjects().await?;
+        self.list_aliases().await?;
+        let total = self.stale.len();
+        while !self.stale.is_empty() {
+            on_progress(total - self.stale.len(), total);
+            self.read_next().await?;
+        }
+        // Records may carry the id of a version that the source has removed or does not show to the caller.
+        self.find_new_ids().await
+    }
+
     async fn read_subject(&self, name: &str) -> Result<SubjectContent> {
         let is_context = is_context(name);
         let (path, query) = (
@@ -257,12 +276,16 @@ impl SourceRegistry {
         };
         // The source would respond with the versions of an alias's target.
         let alias = content.config.get("alias").and_then(Value::as_str);
-        if is_context || alias.is_some_and(|it| !it.is_empty()) {
+        let must_have_versions = self.mode == ReadMode::Once && self.subjects.contains(name);
+        if is_context || (alias.is_some_and(|target| !target.is_empty()) && !must_have_versions) {
             return Ok(content);
         }
         // In this order, a version that is registered between the requests does not appear deleted.
         let path = ["subjects", name, "versions"];
-        let all: BTreeSet<i32> = if_present(self.get(&path, &[WITH_DELETED]).await)?;
+        let all: BTreeSet<i32> = match self.get(&path, &[WITH_DELETED]).await {
+            result if must_have_versions => result?,
+            result => if_present(result)?,
+        };
         content.live = if_present(self.get(&path, &[]).await)?;
         // A subject can be removed and created again, so one unchanged version must confirm the older ones.
         let (mut is_confirmed, mut count, mut bytes) = (false, 0, 0);
@@ -360,23 +383,84 @@ fn check_size(names: &BTreeSet<String>) -> Result<()> {
 
 /// Returns whether other requests would fail too.
 const fn is_outage(error: &RegistryError) -> bool {
-    matches!(
-        error,
-        RegistryError::Network(_) | RegistryError::Status(401 | 429 | 502..=504)
-    )
+    matches!(error, RegistryError::Network(_))
+        || matches!(error.status(), Some(401 | 429 | 502..=504))
 }
 
 fn if_present<T: Default>(result: Result<T>) -> Result<T> {
     match result {
-        Err(RegistryError::Status(404)) => Ok(T::default()),
+        Err(error) if error.status() == Some(404) => Ok(T::default()),
         result => result,
     }
 }
 
 /// Tolerates the failure of a request that not every registry serves, or permits to every login.
-fn if_supported<T: Default>(result: Result<T>) -> Result<T> {
+fn if_supported<T: Default>(mode: ReadMode, result: Result<T>) -> Result<T> {
+    let is_tolerated = |error: &RegistryError| match mode {
+        ReadMode::Once => error
+            .status()
+            .is_some_and(|status| status != 429 && (400..500).contains(&status)),
+        ReadMode::Repeatedly => !is_outage(error),
+    };
     match result {
-        Err(error) if !is_outage(&error) => Ok(T::default()),
+        Err(error) if is_tolerated(&error) => Ok(T::default()),
         result => result,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use futures_util::future::BoxFuture;
+
+    use super::*;
+
+    /// A registry with one version of one subject, which fails the requests for one path.
+    struct FailingRegistry {
+        path: &'static str,
+        status: u16,
+    }
+
+    impl RegistryTransport for FailingRegistry {
+        fn get<'a>(
+            &'a self,
+            path: &'a [&'a str],
+            _query: &'a [(&'a str, &'a str)],
+        ) -> BoxFuture<'a, Result<Vec<u8>>> {
+            let response = match path.join("/").as_str() {
+                path if path == self.path => Err(RegistryError::Status(self.status)),
+                "subjects" => Ok(r#"["a"]"#),
+                "subjects/a/versions" => Ok("[1]"),
+                "subjects/a/versions/1" => Ok(r#"{"id": 3, "schema": "{}"}"#),
+                "schemas/ids/3" => Ok(r#"{"maxId": 500}"#),
+                _ => Err(RegistryError::Status(404)),
+            };
+            std::future::ready(response.map(Vec::from)).boxed()
+        }
+    }
+
+    /// Returns the highest id, unless the read has reported an error.
+    fn highest_id(mode: ReadMode, path: &'static str, status: u16) -> Option<i32> {
+        let mut source = SourceRegistry::new(Box::new(FailingRegistry { path, status }), mode);
+        source.read_all(|_, _| {}).now_or_never().unwrap().ok()?;
+        let highest = source.snapshot.highest_ids[&ContextName::DEFAULT];
+        source.unreadable.is_empty().then_some(highest)
+    }
+
+    #[test]
+    fn single_read_tolerates_only_requests_that_the_source_does_not_support() {
+        assert_eq!(highest_id(ReadMode::Once, "schemas", 403), Some(500));
+        assert_eq!(highest_id(ReadMode::Once, "schemas/ids/3", 400), Some(3));
+        for (path, status) in [
+            ("schemas", 500),
+            ("schemas/ids/3", 500),
+            ("subjects/a/versions", 404),
+        ] {
+            assert_eq!(highest_id(ReadMode::Once, path, status), None, "{path}");
+            assert!(
+                highest_id(ReadMode::Repeatedly, path, status).is_some(),
+                "{path}"
+            );
+        }
     }
 }

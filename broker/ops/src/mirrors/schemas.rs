@@ -14,7 +14,7 @@ use trimaran_api::controller::RegistryConfig;
 use trimaran_api::rest::mirrors::MirrorOptions;
 use trimaran_api::rest::registry_snapshot::{SourceVersion, VersionKey};
 use trimaran_kafka_client::{
-    Properties, RegistryClient, RegistryError, SourceRegistry, version_range,
+    Properties, ReadMode, RegistryClient, RegistryError, SourceRegistry, version_range,
 };
 use trimaran_metadata::SchemasImage;
 use trimaran_metadata::record::{Mirror, MirrorScope, SourceCredentials};
@@ -64,7 +64,7 @@ impl SchemaMirror {
         let client = client.map_err(|error| invalid(error.to_string()))?;
         Ok(Some(Self {
             ops: ops.clone(),
-            source: SourceRegistry::new(Box::new(client)),
+            source: SourceRegistry::new(Box::new(client), ReadMode::Repeatedly),
             rejected_versions: BTreeMap::new(),
             rejected_configs: Vec::new(),
             copied: None,

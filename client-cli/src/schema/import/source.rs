@@ -13,7 +13,7 @@ use reqwest::Url;
 use serde_json::Value;
 use trimaran_api::rest::registry_snapshot::Snapshot;
 use trimaran_api::rpc::CallError;
-use trimaran_kafka_client::{RegistryError, RegistryTransport, SourceRegistry};
+use trimaran_kafka_client::{ReadMode, RegistryError, RegistryTransport, SourceRegistry};
 
 use super::start_phase;
 use crate::connection::{Connection, Credentials, Login, Material, Overrides, ServerAddress};
@@ -53,11 +53,16 @@ impl SourceOptions {
             connection: connection.map_err(|failure| source_failure(failure.message()))?,
             base_path,
         };
-        let mut source = SourceRegistry::new(Box::new(transport));
-        let result = read_everything(&mut source, bar).await;
-        result.map_err(|error| source_failure(&describe(&error)))?;
+        let mut source = SourceRegistry::new(Box::new(transport), ReadMode::Once);
+        start_phase(bar, "reading subjects", 0);
+        let show_progress = |done: usize, total: usize| {
+            bar.set_length(total as u64);
+            bar.set_position(done as u64);
+        };
+        let result = source.read_all(show_progress).await;
+        result.map_err(|error| source_failure(&error.to_string()))?;
         if let Some((name, error)) = source.unreadable.first_key_value() {
-            return Err(source_failure(&format!("'{name}': {}", describe(error))));
+            return Err(source_failure(&format!("'{name}': {error}")));
         }
         let mut snapshot = source.snapshot;
         snapshot.configs.retain(|_, config| !config.is_empty());
@@ -94,15 +99,6 @@ impl SourceOptions {
     }
 }
 
-/// Describes an error without its remedy, which names a mirror's settings.
-fn describe(error: &RegistryError) -> String {
-    match error {
-        RegistryError::Network(cause) => cause.clone(),
-        RegistryError::Status(status) => format!("the server responded with status {status}"),
-        RegistryError::TooLarge | RegistryError::Malformed => error.to_string(),
-    }
-}
-
 fn source_failure(cause: &str) -> Failure {
     let cause = printable(cause);
     Failure::failed(format!("cannot read the source registry: {cause}")).try_next(
@@ -126,22 +122,6 @@ fn parse_url(text: &str) -> Result<(ServerAddress, String)> {
         Failure::usage("the source is not a valid http:// or https:// URL")
             .try_next("trimaran schema import http://HOST:8081")
     })
-}
-
-async fn read_everything(
-    source: &mut SourceRegistry,
-    bar: &ProgressBar,
-) -> Result<(), RegistryError> {
-    source.list_subjects().await?;
-    source.list_aliases().await?;
-    let total = source.unread_count();
-    start_phase(bar, "reading subjects", total);
-    while source.unread_count() > 0 {
-        source.read_next().await?;
-        bar.set_position((total - source.unread_count()) as u64);
-    }
-    // Records may carry the id of a version that the source has removed or does not show to the caller.
-    source.find_new_ids().await
 }
 
 /// Sends the reader's requests with the retries and the credentials of a [`Connection`].
@@ -173,7 +153,10 @@ impl SourceConnection {
         match response.await {
             Ok(body) => Ok(body.to_string().into_bytes()),
             Err(error) => Err(match &error.cause {
-                CallError::Refused(refusal) => RegistryError::Status(refusal.status.as_u16()),
+                CallError::Refused(refusal) => RegistryError::Explained {
+                    status: refusal.status.as_u16(),
+                    message: refusal.body.message.clone(),
+                },
                 CallError::Unreadable { .. } => RegistryError::Malformed,
                 _ => unsent(Failure::from_read_error(&error)),
             }),

@@ -354,8 +354,14 @@ fn programs_of_one_role_explain_the_settings_that_they_reject() {
         (
             Broker,
             "zookeeper.connect",
-            "there is no ZooKeeper; remove this key",
+            "controller.quorum.bootstrap.servers",
         ),
+        (
+            Broker,
+            "ssl.client.authentication",
+            "ssl.client.auth selects",
+        ),
+        (Controller, "zookeeper.connect", "controller.quorum.voters"),
         (Broker, "num.io.threads", "num.network.threads"),
         (Broker, "sasl.kerberos.service.name", "Kerberos principal"),
         (

@@ -115,7 +115,7 @@ impl RoleProgram {
     pub fn explain(self, mut error: ConfigError) -> ConfigError {
         if let ConfigError::UnknownKeys { keys } = &mut error {
             for unknown in keys {
-                if let Some(advice) = rule(&unknown.key).and_then(|rule| self.advice(rule)) {
+                if let Some(advice) = self.advice(&unknown.key) {
                     unknown.advice = Some(advice);
                 }
             }
@@ -123,23 +123,41 @@ impl RoleProgram {
         error
     }
 
-    fn advice(self, rule: Rule) -> Option<String> {
-        let reason = match (rule, self) {
+    /// Names what this program has instead of a key that the server would skip or resolve itself.
+    fn replacement(self, key: &str) -> Option<&'static str> {
+        match (key, self) {
+            ("bootstrap.servers" | "zookeeper.connect", Self::Broker) => {
+                Some("controller.quorum.bootstrap.servers lists the controllers")
+            }
+            ("controller.quorum.bootstrap.servers" | "zookeeper.connect", Self::Controller) => {
+                Some("controller.quorum.voters lists the controllers")
+            }
+            ("security.protocol", _) => Some(
+                "a listener's name in 'listeners', or listener.security.protocol.map, selects its protocol",
+            ),
+            _ => None,
+        }
+    }
+
+    fn advice(self, key: &str) -> Option<String> {
+        if let Some(replacement) = self.replacement(key) {
+            return Some(format!("{replacement}; remove this key"));
+        }
+        let reason = match (rule(key)?, self) {
             (Rule::Broker, Self::Controller) => "this setting belongs in the broker configuration",
             (Rule::Controller, Self::Broker) => {
                 "this setting belongs in the controller configuration"
             }
             // The program reads these in some configurations, so its parser knows the remedy.
             (Rule::Broker | Rule::Controller | Rule::Both, _) => return None,
+            // That advice describes a broker.
+            (Rule::Foreign(_), Self::Controller) => return None,
             (Rule::Server | Rule::Convert(_), _) => {
                 "'trimaran server' accepts this setting of Kafka, but this program does not"
             }
             (Rule::Skip(reason) | Rule::Report(reason), _) => reason,
             (Rule::ReportUnless(_, reason) | Rule::Only(_, reason), _) => reason,
-            (Rule::Foreign(advice) | Rule::Reject(advice), _) => {
-                // Further sentences describe the server's listeners and roles.
-                return advice.split(". ").next().map(str::to_owned);
-            }
+            (Rule::Foreign(advice) | Rule::Reject(advice), _) => return Some(advice.to_owned()),
         };
         Some(format!("{reason}; remove this key"))
     }

@@ -327,6 +327,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Foreign("quotas are stored in the cluster; use 'trimaran quota set'"),
         "quota.consumer.default quota.producer.default"),
     (Foreign("run 'trimaran topic create', or let clients create the topics"), "create.topics"),
+    (Foreign("http.authentication selects how HTTP clients log in"), "authentication.method"),
+    (Foreign("ssl.client.auth selects whether clients need a certificate"), "ssl.client.authentication"),
     (Foreign("this feature of Confluent Platform is not supported"), "confluent."),
 
     // Settings that cannot be honoured.
