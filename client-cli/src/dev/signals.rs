@@ -46,7 +46,6 @@ impl Signals {
         std::thread::spawn(move || {
             runtime.block_on(signals.next());
             std::thread::sleep(grace);
-            #[expect(clippy::exit, reason = "the main thread is blocked")]
             std::process::exit(130);
         });
         Ok(())
