@@ -7,6 +7,7 @@ mod group;
 mod search;
 mod start;
 
+use std::io::{BufWriter, Stdout, Write};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -71,7 +72,8 @@ pub(crate) struct ConsumeArguments {
     #[arg(long)]
     pub(crate) follow: bool,
     /// Read as a member of this consumer group: resume from its committed offsets, share partitions
-    /// with other members, and commit the records that were printed.
+    /// with other members, and commit the records that were printed. A record in a pipe counts as printed,
+    /// so use --count instead of head.
     #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["partition", "from_time"])]
     pub(crate) group: Option<String>,
     /// Print only the records that match: key=KEY, header.NAME, header.NAME=VALUE, value.PATH,
@@ -152,7 +154,30 @@ impl ConsumeArguments {
             let message = "--key-format has no effect, because --format value writes no keys";
             return Err(Failure::usage(message).try_next("the same command with --format json"));
         }
-        let mut sink = Sink {
+        if let Some(group) = &self.group {
+            let buffer = Printer::new(printer.format(), Vec::new());
+            let mut sink = self.sink(connection, format, buffer);
+            return group::run(connection, &self, group, &mut sink).await;
+        }
+        let mut sink = self.sink(connection, format, printer);
+        if !self.filters.is_empty() {
+            return search::run(connection, &self, &mut sink).await;
+        }
+        let partitions = self.partitions(connection).await?;
+        if self.follow {
+            return follow::run(connection, &self, &partitions, &mut sink).await;
+        }
+        self.read_all(connection, &partitions, &mut sink).await
+    }
+
+    fn sink<W: Write>(
+        &self,
+        connection: &Connection,
+        format: RecordFormat,
+        printer: Printer<W>,
+    ) -> Sink<W> {
+        let is_json = format == RecordFormat::Json;
+        Sink {
             printer,
             format,
             data_formats: DataFormats {
@@ -164,18 +189,7 @@ impl ConsumeArguments {
                 .then(|| RecordDecoder::new(connection, &self.topic, is_json, !self.avro_json)),
             has_reported_mismatch: false,
             remaining: self.count.unwrap_or(u64::MAX),
-        };
-        if let Some(group) = &self.group {
-            return group::run(connection, &self, group, &mut sink).await;
         }
-        if !self.filters.is_empty() {
-            return search::run(connection, &self, &mut sink).await;
-        }
-        let partitions = self.partitions(connection).await?;
-        if self.follow {
-            return follow::run(connection, &self, &partitions, &mut sink).await;
-        }
-        self.read_all(connection, &partitions, &mut sink).await
     }
 
     /// Reads the partitions one after another, each up to its end offset.
@@ -308,8 +322,8 @@ fn no_progress_error(
 
 /// Prints records until the requested count is reached.
 #[derive(Debug)]
-struct Sink {
-    printer: Printer,
+struct Sink<W: Write = BufWriter<Stdout>> {
+    printer: Printer<W>,
     format: RecordFormat,
     data_formats: DataFormats,
     decoder: Option<RecordDecoder>,
@@ -317,7 +331,7 @@ struct Sink {
     remaining: u64,
 }
 
-impl Sink {
+impl<W: Write> Sink<W> {
     /// Applies `--decode` to those of the records that [`Sink::write`] will print.
     async fn decode(&mut self, records: &mut [ReadRecord]) -> Result {
         let count = usize::try_from(self.remaining).unwrap_or(usize::MAX);

@@ -1,7 +1,5 @@
 //! [`Signals`]: the shutdown signals.
 
-use std::time::Duration;
-
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::failure::{Failure, Result};
@@ -29,26 +27,6 @@ impl Signals {
                 Some(catch(SignalKind::hangup())?)
             },
         })
-    }
-
-    /// Ends the process if it outlives a signal by `grace`. A command whose output is blocked cannot react to
-    /// the signal itself, so this needs a thread of its own.
-    pub(crate) fn exit_after(grace: Duration) -> Result {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        let runtime =
-            runtime.map_err(|error| Failure::failed(format!("cannot catch signals: {error}")))?;
-        let mut signals = {
-            let _context = runtime.enter();
-            Self::install()?
-        };
-        std::thread::spawn(move || {
-            runtime.block_on(signals.next());
-            std::thread::sleep(grace);
-            std::process::exit(130);
-        });
-        Ok(())
     }
 
     /// Waits for the next signal.

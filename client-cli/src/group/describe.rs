@@ -51,10 +51,23 @@ pub(super) fn format_description(description: &GroupDescription) -> String {
         return format!("{head}\n\n{NO_OFFSETS_MESSAGE}");
     }
     let header: Vec<_> = HEADER.into_iter().chain(["CONSUMER"]).collect();
-    format!(
+    let mut text = format!(
         "{head}\n\n{}",
         table(&header, lags.iter().map(row).collect())
-    )
+    );
+    for lag in lags.iter().filter(|lag| is_beyond_end(lag)) {
+        text += &format!(
+            "\nwarning: the committed offset of {}-{} is beyond its end, so the group may skip new records; \
+             move it back with 'trimaran group seek'",
+            lag.topic_name, lag.partition_id
+        );
+    }
+    text
+}
+
+fn is_beyond_end(lag: &LagData) -> bool {
+    let offsets = lag.current_offset.zip(lag.log_end_offset);
+    offsets.is_some_and(|(committed, end)| committed > end)
 }
 
 fn row(lag: &LagData) -> Vec<String> {
@@ -64,4 +77,25 @@ fn row(lag: &LagData) -> Vec<String> {
         consumer => consumer.to_owned(),
     });
     row
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_committed_offset_after_the_end_is_beyond_it() {
+        for (committed, expected) in [(None, false), (Some(7), false), (Some(8), true)] {
+            let lag = json!({
+                "kind": "KafkaConsumerLag", "metadata": { "self": "x" },
+                "cluster_id": "AAAAAAAAAAAAAAAAAAAAAg", "consumer_group_id": "g", "topic_name": "t",
+                "partition_id": 0, "current_offset": committed, "log_end_offset": 7,
+                "lag": 0, "lag_seconds": null, "consumer_id": "", "instance_id": null, "client_id": "",
+            });
+            let lag = serde_json::from_value(lag).unwrap();
+            assert_eq!(is_beyond_end(&lag), expected, "{committed:?}");
+        }
+    }
 }

@@ -9,7 +9,7 @@ mod tables;
 
 pub(crate) use ages::{milliseconds, timestamp};
 pub(crate) use format::OutputFormat;
-pub(crate) use printer::{Printer, notice};
+pub(crate) use printer::{Printer, notice, write_in_background};
 pub(crate) use progress::{byte_progress_bar, progress_bar};
 pub(crate) use report::{Report, counted};
 pub(crate) use tables::{printable, table};

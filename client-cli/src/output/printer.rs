@@ -1,6 +1,8 @@
 //! [`Printer`] writes to standard output. A closed pipe ends the command silently.
 
+use std::fs::File;
 use std::io::{BufWriter, Stdout, Write};
+use std::os::fd::AsFd as _;
 
 use serde::Serialize;
 
@@ -24,8 +26,14 @@ impl Printer {
     }
 }
 
+impl Printer<Vec<u8>> {
+    /// Removes and returns what has been written.
+    pub(crate) fn take_output(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.out)
+    }
+}
+
 impl<W: Write> Printer<W> {
-    #[cfg(test)]
     pub(crate) fn new(format: OutputFormat, out: W) -> Self {
         Self { format, out }
     }
@@ -45,7 +53,7 @@ impl<W: Write> Printer<W> {
     pub(crate) fn raw(&mut self, bytes: &[u8]) -> Result {
         self.out
             .write_all(bytes)
-            .map_err(|error| Self::failure(&error))
+            .map_err(|error| write_failure(&error))
     }
 
     /// Writes a value as pretty-printed JSON.
@@ -64,7 +72,7 @@ impl<W: Write> Printer<W> {
 
     /// Flushes the buffered output.
     pub(crate) fn flush(&mut self) -> Result {
-        self.out.flush().map_err(|error| Self::failure(&error))
+        self.out.flush().map_err(|error| write_failure(&error))
     }
 
     /// Writes a result in the selected format and flushes it. `text` renders the table format.
@@ -79,13 +87,27 @@ impl<W: Write> Printer<W> {
         }
         self.flush()
     }
+}
 
-    fn failure(error: &std::io::Error) -> Failure {
-        if error.kind() == std::io::ErrorKind::BrokenPipe {
-            Failure::output_closed()
-        } else {
-            Failure::failed(format!("cannot write the output: {error}"))
-        }
+/// Writes to standard output on another thread, so that a slow reader does not block the caller's other work.
+/// The process can exit while the write is blocked, because it does not hold the lock of standard output.
+pub(crate) async fn write_in_background(bytes: Vec<u8>) -> Result {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || {
+        let output = std::io::stdout().as_fd().try_clone_to_owned();
+        sender.send(output.and_then(|output| File::from(output).write_all(&bytes)))
+    });
+    let result = receiver
+        .await
+        .unwrap_or_else(|error| Err(std::io::Error::other(error)));
+    result.map_err(|error| write_failure(&error))
+}
+
+fn write_failure(error: &std::io::Error) -> Failure {
+    if error.kind() == std::io::ErrorKind::BrokenPipe {
+        Failure::output_closed()
+    } else {
+        Failure::failed(format!("cannot write the output: {error}"))
     }
 }
 

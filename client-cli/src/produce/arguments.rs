@@ -19,7 +19,7 @@ use crate::failure::{Failure, Result};
     trimaran produce orders orders.csv --key-field id --encode\n  \
     trimaran produce orders export.json --encoding windows-1252\n  \
     echo 'k1:some text' | trimaran produce notes --format text --key-separator :\n  \
-    trimaran produce orders --tombstone --key 42\n  \
+    trimaran produce orders --tombstone --key 42 --key-format json-string\n  \
     trimaran consume orders --format json | trimaran produce copy-of-orders")]
 pub(crate) struct ProduceArguments {
     /// The topic.
@@ -142,6 +142,13 @@ impl ProduceArguments {
             KeySource::None | KeySource::Field(_) => None,
         };
         Ok(ProduceRecord::new(key, None).with_headers(self.headers.iter().cloned()))
+    }
+
+    /// Returns whether every key is text, even if it looks like JSON.
+    pub(super) fn has_text_keys(&self) -> bool {
+        let has_keys =
+            self.key.is_some() || self.key_field.is_some() || self.key_separator.is_some();
+        has_keys && self.key_format == Some(KeyFormat::Text)
     }
 
     /// Returns whether the input is a regular file.

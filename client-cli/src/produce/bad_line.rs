@@ -36,6 +36,9 @@ pub(crate) enum BadLine {
     /// The line is not in the output format of `trimaran consume --format json`.
     #[error("line {line} is not a record as 'trimaran consume --format json' writes it: {cause}")]
     InvalidConsumedRecord { line: u64, cause: String },
+    /// The input is the output of `trimaran consume --format json`, which has its own notation for null.
+    #[error("--null-marker does not apply to the output of 'trimaran consume --format json'")]
+    NullMarkerForExport,
     /// The record exceeds the topic's size limit.
     #[error("line {line} is longer than a record may be under the topic's max.message.bytes")]
     TooLong { line: u64 },
@@ -119,6 +122,7 @@ impl BadLine {
             }
             Self::NoArray { .. } => "the same command without --format json-array",
             Self::InvalidConsumedRecord { .. } => "to send the lines as values: --format json",
+            Self::NullMarkerForExport => "the same command without --null-marker",
             Self::TooLong { .. } => {
                 "shorten the line or raise the topic's max.message.bytes; if it is an array whose \
                  elements are records: --format json-array"

@@ -58,6 +58,8 @@ struct PartEncoder {
     message_indexes: Vec<u32>,
     utc_offset: Option<UtcOffset>,
     is_avro_json: bool,
+    /// Whether the input is text, even if it looks like JSON.
+    is_text: bool,
     /// The subject and the version, for messages.
     label: String,
 }
@@ -68,6 +70,7 @@ impl SchemaOptions {
         &self,
         registry: Registry<'_>,
         topic: &TopicName,
+        has_text_keys: bool,
     ) -> Result<RecordEncoder> {
         let latest = async |part: &str| {
             let subject = format!("{topic}-{part}");
@@ -90,8 +93,12 @@ impl SchemaOptions {
             None if self.encode => latest("key").await?,
             None => None,
         };
+        let mut key = PartEncoder::load(self, registry, key, self.key_message.as_deref()).await?;
+        if let Some(key) = &mut key {
+            key.is_text = has_text_keys;
+        }
         Ok(RecordEncoder {
-            key: PartEncoder::load(self, registry, key, self.key_message.as_deref()).await?,
+            key,
             value: PartEncoder::load(self, registry, value, self.value_message.as_deref()).await?,
         })
     }
@@ -123,6 +130,7 @@ impl PartEncoder {
         let (subject, version) = (data.subject.unwrap_or_default(), data.version);
         Ok(Some(Self {
             id: data.id,
+            is_text: false,
             utc_offset: options.utc_offset,
             is_avro_json: options.avro_json && data.schema_type == SchemaType::Avro,
             schema,
@@ -158,6 +166,11 @@ impl PartEncoder {
         let as_string = || self.encode_json(&serde_json::Value::from(text.as_str()).to_string());
         if serde_json::from_str::<&RawValue>(&text).is_err() {
             return as_string();
+        }
+        if self.is_text
+            && let Ok(bytes) = as_string()
+        {
+            return Ok(bytes);
         }
         match self.encode_json(&text) {
             // A text key such as 42 is also valid JSON.
@@ -260,6 +273,7 @@ mod tests {
     fn avro(id: i32, text: &str) -> Option<PartEncoder> {
         Some(PartEncoder {
             is_avro_json: false,
+            is_text: false,
             utc_offset: None,
             id,
             schema: Schema::parse(SchemaType::Avro, text, &[]).unwrap(),
@@ -304,6 +318,18 @@ mod tests {
             let expected = ProduceRecord::new(bytes(b"\0\0\0\0\x01\x0442"), expected_value);
             let emitted = emit(&encoder, &ProduceRecord::new(key, value));
             assert_eq!(emitted, Ok(expected.borrowed().to_json()));
+        }
+    }
+
+    #[test]
+    fn text_key_that_looks_like_json_stays_a_string() {
+        let mut key = avro(1, r#"["string","long"]"#);
+        key.as_mut().unwrap().is_text = true;
+        let encoder = RecordEncoder { key, value: None };
+        for text in ["123", "\"q\""] {
+            let record = ProduceRecord::new(Some(Datum::Text(text.to_owned())), json("1"));
+            let control = ProduceRecord::new(Some(Datum::json_string(text)), json("1"));
+            assert_eq!(emit(&encoder, &record), emit(&encoder, &control), "{text}");
         }
     }
 

@@ -121,7 +121,11 @@ impl ProduceArguments {
 
     /// Starts reading the input.
     async fn batches(&self, connection: &Connection) -> Result<Batches> {
-        let encoder = Box::pin(self.schemas.encoder(Registry::new(connection), &self.topic));
+        let registry = Registry::new(connection);
+        let encoder = Box::pin(
+            self.schemas
+                .encoder(registry, &self.topic, self.has_text_keys()),
+        );
         if self.tombstone {
             let (record, encoder) = (self.tombstone()?, encoder.await?);
             return Batches::start(None, move |on_record| {

@@ -39,13 +39,16 @@ impl RedriveArguments {
         let mut signals = Signals::install()?;
         let result = tokio::select! {
             result = self.redrive(connection, &mut sums, &bar) => result,
-            () = signals.next() => Err(Failure::interrupted("interrupted")),
+            () = signals.next() => {
+                let message = format!("interrupted; up to {STEP_RECORDS_MAX} more dead letters may have been processed");
+                Err(Failure::interrupted(message).try_next("the same command, to process the rest"))
+            }
         };
         bar.finish_and_clear();
         // The requests before a failure stay in effect, so their sums are printed too.
         if result.is_ok() || processed(&sums) > 0 {
             let printed = printer.result(&sums, format_sums);
-            return result.and(printed).and(check_none_kept(&sums));
+            return result.and(check_none_kept(&sums)).and(printed);
         }
         result
     }

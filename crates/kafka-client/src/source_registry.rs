@@ -9,11 +9,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
+use std::time::Duration;
 
 use futures_util::future::join_all;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
+use tokio::time::Instant;
 use trimaran_api::rest::registry_snapshot::{Snapshot, SourceVersion, VersionKey};
 use trimaran_api::rest::schemas::{SchemaBody, SubjectVersionData};
 use trimaran_types::limits::SCHEMA_REGISTRY_BYTES_MAX;
@@ -26,9 +29,10 @@ const SCANNED_SUBJECTS: usize = 2;
 const CONCURRENT_SUBJECTS: usize = 8;
 /// The number of new ids that a poll looks up in one context.
 const PROBED_IDS_MAX: usize = 16;
-/// One read of a subject ends after this many versions or bytes, so that a cancellation loses little.
+/// One read of a subject ends after this many versions, bytes or seconds, so that a cancellation loses little.
 const READ_VERSIONS_MAX: usize = 20;
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
+const READ_TIME_MAX: Duration = Duration::from_secs(2);
 /// The maximum size of the names in a list of subjects or aliases.
 const NAMES_BYTES_MAX: usize = 16 * 1024 * 1024;
 
@@ -60,6 +64,8 @@ pub struct SourceRegistry {
     pub revision: u64,
     /// The names whose latest read failed.
     pub unreadable: BTreeMap<String, RegistryError>,
+    /// The contexts with versions for which the source has not reported its highest id.
+    pub without_highest_id: BTreeSet<ContextName>,
     /// The subjects in the latest list.
     pub subjects: BTreeSet<String>,
     aliases: BTreeSet<String>,
@@ -92,6 +98,7 @@ impl SourceRegistry {
             changed_configs: BTreeSet::new(),
             revision: 0,
             unreadable: BTreeMap::new(),
+            without_highest_id: BTreeSet::new(),
             subjects: BTreeSet::new(),
             aliases: BTreeSet::new(),
             stale: BTreeSet::new(),
@@ -101,8 +108,7 @@ impl SourceRegistry {
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &[&str], query: &[(&str, &str)]) -> Result<T> {
-        let body = self.client.get(path, query).await?;
-        serde_json::from_slice(&body).map_err(|_| RegistryError::Malformed)
+        parse(&self.client.get(path, query).await?)
     }
 
     /// Lists the subjects, and selects those that the next [`read`](Self::read) covers. Some registries
@@ -134,6 +140,11 @@ impl SourceRegistry {
         self.stale.extend(turn);
         self.unreadable
             .retain(|name, _| subjects.contains(name) || self.aliases.contains(name));
+        for (name, error) in &self.unreadable {
+            if is_gateway_error(error) {
+                self.stale.insert(name.clone());
+            }
+        }
         self.subjects = subjects;
         Ok(())
     }
@@ -195,6 +206,9 @@ impl SourceRegistry {
             );
             let schema: Value = if_supported(self.mode, self.get(&path, &query).await)?;
             let reported = schema["maxId"].as_i64().and_then(|it| it.try_into().ok());
+            if reported.is_none() && used > 0 {
+                self.without_highest_id.insert(context.clone());
+            }
             let highest = used.max(reported.unwrap_or(0));
             for _ in 0..PROBED_IDS_MAX {
                 let known = self.snapshot.highest_ids.get(&context);
@@ -236,11 +250,14 @@ impl SourceRegistry {
         let names = self.stale.iter().take(CONCURRENT_SUBJECTS);
         let names: Vec<String> = names.cloned().collect();
         let contents = join_all(names.iter().map(|name| self.read_subject(name))).await;
+        let is_reachable = contents.iter().any(Result::is_ok);
         for (name, content) in names.into_iter().zip(contents) {
             let is_partial = content.as_ref().is_ok_and(|content| content.is_partial);
             match content.and_then(|content| self.store(&name, content)) {
                 Ok(()) => self.unreadable.remove(&name),
-                Err(error) if is_outage(&error) => return Err(error),
+                Err(error) if is_outage(&error) && !(is_reachable && is_gateway_error(&error)) => {
+                    return Err(error);
+                }
                 Err(error) => self.unreadable.insert(name.clone(), error),
             };
             if !is_partial || self.unreadable.contains_key(&name) {
@@ -264,6 +281,7 @@ impl SourceRegistry {
     }
 
     async fn read_subject(&self, name: &str) -> Result<SubjectContent> {
+        let started = Instant::now();
         let is_context = is_context(name);
         let (path, query) = (
             ["config", name],
@@ -274,26 +292,36 @@ impl SourceRegistry {
             config: if_present(self.get(path, &query).await)?,
             ..SubjectContent::default()
         };
-        // The source would respond with the versions of an alias's target.
         let alias = content.config.get("alias").and_then(Value::as_str);
-        let must_have_versions = self.mode == ReadMode::Once && self.subjects.contains(name);
-        if is_context || (alias.is_some_and(|target| !target.is_empty()) && !must_have_versions) {
+        let is_alias = alias.is_some_and(|target| !target.is_empty());
+        let is_listed = self.subjects.contains(name);
+        if is_context || (is_alias && !is_listed) {
             return Ok(content);
         }
-        // In this order, a version that is registered between the requests does not appear deleted.
+        // All versions are read before the live ones, so that one that is registered between the requests
+        // does not appear deleted.
+        if is_alias {
+            content.versions = self.search_versions(name, true).await?;
+            let live = self.search_versions(name, false).await?;
+            content.live = live.into_keys().collect();
+            return Ok(content);
+        }
         let path = ["subjects", name, "versions"];
         let all: BTreeSet<i32> = match self.get(&path, &[WITH_DELETED]).await {
-            result if must_have_versions => result?,
+            result if is_listed => result?,
             result => if_present(result)?,
         };
-        content.live = if_present(self.get(&path, &[]).await)?;
+        if !all.is_empty() {
+            content.live = self.live_versions(name).await?;
+        }
         // A subject can be removed and created again, so one unchanged version must confirm the older ones.
         let (mut is_confirmed, mut count, mut bytes) = (false, 0, 0);
         for number in all.into_iter().rev() {
             let known = self.snapshot.versions.get(&(name.to_owned(), number));
+            let is_long = bytes >= READ_BYTES_MAX || started.elapsed() >= READ_TIME_MAX;
             if is_confirmed && known.is_some() {
                 content.versions.insert(number, None);
-            } else if count >= READ_VERSIONS_MAX || bytes >= READ_BYTES_MAX && count > 1 {
+            } else if count >= READ_VERSIONS_MAX || is_long && count > 1 {
                 content.is_partial = true;
             } else {
                 let path = ["subjects", name, "versions", &number.to_string()];
@@ -305,6 +333,60 @@ impl SourceRegistry {
             }
         }
         Ok(content)
+    }
+
+    /// Returns the numbers of the versions that are not soft-deleted. A registry responds with 404 if there are
+    /// none. A second request confirms that, because a proxy's 404 would otherwise delete the subject.
+    async fn live_versions(&self, subject: &str) -> Result<BTreeSet<i32>> {
+        match self.get(&["subjects", subject, "versions"], &[]).await {
+            Err(error) if error.status() == Some(404) => {
+                let path = ["subjects", subject, "versions", "latest"];
+                let latest: Option<IgnoredAny> = if_present(self.get(&path, &[]).await)?;
+                latest.map_or(Ok(BTreeSet::new()), |_| Err(error))
+            }
+            result => result,
+        }
+    }
+
+    /// Returns the versions of a subject that is also an alias. The paths under `subjects` would lead to the
+    /// alias's target.
+    async fn search_versions(
+        &self,
+        subject: &str,
+        with_deleted: bool,
+    ) -> Result<BTreeMap<i32, Option<SchemaBody>>> {
+        #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+        struct Entry {
+            subject: String,
+            version: i32,
+        }
+        let mut seen = BTreeSet::new();
+        let mut versions = BTreeMap::new();
+        loop {
+            let count = seen.len();
+            let query = [
+                ("subjectPrefix", subject),
+                ("deleted", &with_deleted.to_string()),
+                ("offset", &count.to_string()),
+                ("limit", "100"),
+            ];
+            let page: Vec<Box<RawValue>> = self.get(&["schemas"], &query).await?;
+            for json in page {
+                let entry: Entry = parse(json.get().as_bytes())?;
+                if entry.subject == subject {
+                    let mut body: SchemaBody = parse(json.get().as_bytes())?;
+                    body.deleted = None;
+                    versions.insert(entry.version, Some(body));
+                }
+                seen.insert(entry);
+            }
+            if seen.len() == count {
+                return Ok(versions);
+            }
+            if seen.len() * size_of::<Entry>() > NAMES_BYTES_MAX {
+                return Err(RegistryError::TooLarge);
+            }
+        }
     }
 
     fn store(&mut self, name: &str, content: SubjectContent) -> Result<()> {
@@ -366,6 +448,10 @@ pub fn version_range(subject: &str) -> RangeInclusive<VersionKey> {
     (subject.to_owned(), i32::MIN)..=(subject.to_owned(), i32::MAX)
 }
 
+fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T> {
+    serde_json::from_slice(json).map_err(|_| RegistryError::Malformed)
+}
+
 fn is_context(name: &str) -> bool {
     ContextName::split(name).1.is_empty()
 }
@@ -384,7 +470,13 @@ fn check_size(names: &BTreeSet<String>) -> Result<()> {
 /// Returns whether other requests would fail too.
 const fn is_outage(error: &RegistryError) -> bool {
     matches!(error, RegistryError::Network(_))
-        || matches!(error.status(), Some(401 | 429 | 502..=504))
+        || matches!(error.status(), Some(401 | 408 | 429))
+        || is_gateway_error(error)
+}
+
+/// Returns whether a proxy has got no response, which may concern one subject or the whole registry.
+const fn is_gateway_error(error: &RegistryError) -> bool {
+    matches!(error.status(), Some(502..=504))
 }
 
 fn if_present<T: Default>(result: Result<T>) -> Result<T> {
@@ -397,9 +489,7 @@ fn if_present<T: Default>(result: Result<T>) -> Result<T> {
 /// Tolerates the failure of a request that not every registry serves, or permits to every login.
 fn if_supported<T: Default>(mode: ReadMode, result: Result<T>) -> Result<T> {
     let is_tolerated = |error: &RegistryError| match mode {
-        ReadMode::Once => error
-            .status()
-            .is_some_and(|status| status != 429 && (400..500).contains(&status)),
+        ReadMode::Once => matches!(error.status(), Some(400..500)) && !is_outage(error),
         ReadMode::Repeatedly => !is_outage(error),
     };
     match result {
@@ -412,6 +502,7 @@ fn if_supported<T: Default>(mode: ReadMode, result: Result<T>) -> Result<T> {
 mod tests {
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
+    use serde_json::json;
 
     use super::*;
 
@@ -425,13 +516,19 @@ mod tests {
         fn get<'a>(
             &'a self,
             path: &'a [&'a str],
-            _query: &'a [(&'a str, &'a str)],
+            query: &'a [(&'a str, &'a str)],
         ) -> BoxFuture<'a, Result<Vec<u8>>> {
-            let response = match path.join("/").as_str() {
+            let mut path = path.join("/");
+            if path == "subjects/a/versions" && query.contains(&WITH_DELETED) {
+                path += "?deleted";
+            }
+            let response = match path.as_str() {
                 path if path == self.path => Err(RegistryError::Status(self.status)),
                 "subjects" => Ok(r#"["a"]"#),
-                "subjects/a/versions" => Ok("[1]"),
-                "subjects/a/versions/1" => Ok(r#"{"id": 3, "schema": "{}"}"#),
+                "subjects/a/versions" | "subjects/a/versions?deleted" => Ok("[1]"),
+                "subjects/a/versions/1" | "subjects/a/versions/latest" => {
+                    Ok(r#"{"id": 3, "schema": "{}"}"#)
+                }
                 "schemas/ids/3" => Ok(r#"{"maxId": 500}"#),
                 _ => Err(RegistryError::Status(404)),
             };
@@ -439,10 +536,15 @@ mod tests {
         }
     }
 
+    fn read_all(mode: ReadMode, path: &'static str, status: u16) -> Result<SourceRegistry> {
+        let mut source = SourceRegistry::new(Box::new(FailingRegistry { path, status }), mode);
+        source.read_all(|_, _| {}).now_or_never().unwrap()?;
+        Ok(source)
+    }
+
     /// Returns the highest id, unless the read has reported an error.
     fn highest_id(mode: ReadMode, path: &'static str, status: u16) -> Option<i32> {
-        let mut source = SourceRegistry::new(Box::new(FailingRegistry { path, status }), mode);
-        source.read_all(|_, _| {}).now_or_never().unwrap().ok()?;
+        let source = read_all(mode, path, status).ok()?;
         let highest = source.snapshot.highest_ids[&ContextName::DEFAULT];
         source.unreadable.is_empty().then_some(highest)
     }
@@ -451,16 +553,74 @@ mod tests {
     fn single_read_tolerates_only_requests_that_the_source_does_not_support() {
         assert_eq!(highest_id(ReadMode::Once, "schemas", 403), Some(500));
         assert_eq!(highest_id(ReadMode::Once, "schemas/ids/3", 400), Some(3));
-        for (path, status) in [
-            ("schemas", 500),
-            ("schemas/ids/3", 500),
-            ("subjects/a/versions", 404),
-        ] {
+        for (path, status) in [("schemas", 500), ("schemas/ids/3", 500)] {
             assert_eq!(highest_id(ReadMode::Once, path, status), None, "{path}");
             assert!(
                 highest_id(ReadMode::Repeatedly, path, status).is_some(),
                 "{path}"
             );
         }
+    }
+
+    #[test]
+    fn every_read_reports_a_failure_that_would_leave_a_gap() {
+        for (path, status) in [
+            ("schemas/ids/3", 401),
+            ("schemas/ids/3", 408),
+            ("subjects/a/versions?deleted", 404),
+            ("subjects/a/versions", 404),
+        ] {
+            for mode in [ReadMode::Once, ReadMode::Repeatedly] {
+                assert_eq!(highest_id(mode, path, status), None, "{path}, {status}");
+            }
+        }
+    }
+
+    #[test]
+    fn unreported_highest_id_is_recorded() {
+        for (path, expected) in [("schemas/ids/3", 1), ("schemas", 0)] {
+            let source = read_all(ReadMode::Once, path, 403).unwrap();
+            assert_eq!(source.without_highest_id.len(), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn gateway_error_for_one_subject_does_not_end_the_read() {
+        let source = read_all(ReadMode::Repeatedly, "subjects/a/versions/1", 504).unwrap();
+        assert!(source.unreadable.contains_key("a"));
+        assert!(source.snapshot.configs.contains_key(&None));
+    }
+
+    /// A registry with twenty versions of one subject, which takes half a second for each request.
+    struct SlowRegistry;
+
+    impl RegistryTransport for SlowRegistry {
+        fn get<'a>(
+            &'a self,
+            path: &'a [&'a str],
+            _query: &'a [(&'a str, &'a str)],
+        ) -> BoxFuture<'a, Result<Vec<u8>>> {
+            let response = match path {
+                ["subjects"] => json!(["a"]),
+                ["subjects", "a", "versions"] => (1..=20).collect(),
+                ["subjects", "a", "versions", number] => {
+                    json!({ "id": number.parse::<i32>().unwrap(), "schema": "{}" })
+                }
+                _ => json!({}),
+            };
+            let delay = tokio::time::sleep(Duration::from_millis(500));
+            delay.map(move |()| Ok(response.to_string().into())).boxed()
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn cancelled_reads_of_a_slow_registry_make_progress() {
+        let mut source = SourceRegistry::new(Box::new(SlowRegistry), ReadMode::Repeatedly);
+        source.list_subjects().await.unwrap();
+        for _ in 0..10 {
+            let result = tokio::time::timeout(Duration::from_secs(9), source.read()).await;
+            result.ok().transpose().unwrap();
+        }
+        assert_eq!(source.snapshot.versions.len(), 20);
     }
 }

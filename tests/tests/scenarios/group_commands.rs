@@ -66,6 +66,42 @@ async fn terminated_consumer_leaves_its_group(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn consumer_with_blocked_output_keeps_its_partition_and_commits() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        let (rest, admin) = cluster.clients()?;
+        let consume = ["consume", TOPIC, "--group", "slow"];
+        let error = cluster
+            .trimaran(&consume)
+            .await
+            .err()
+            .context("a missing topic was read")?;
+        ensure!(format!("{error:#}").contains("UNKNOWN_TOPIC"), "{error:#}");
+        admin.create_topic(TOPIC, 1, 1, &[]).await?;
+        // The record is larger than a pipe's buffer.
+        let records = json!({ "records": [{ "value": "AAAA".repeat(100_000) }] });
+        let sent = rest.post(&format!("/topics/{TOPIC}"), &records).await?;
+        ensure!(sent.status == 200, "{sent}");
+        let mut command = cluster.command(&cluster.broker_addresses())?;
+        let mut blocked = command.args(consume).stdout(Stdio::piped()).spawn()?;
+        let mut output = blocked.stdout.take().context("no output")?;
+        timeout(TIMEOUT, output.read_u8()).await??;
+
+        // This command waits for longer than a member's session.
+        let error = cluster
+            .trimaran(&consume)
+            .await
+            .err()
+            .context("a second member succeeded")?;
+        ensure!(format!("{error:#}").contains("other members"), "{error:#}");
+        timeout(TIMEOUT, output.read_to_end(&mut Vec::new())).await??;
+        let status = timeout(TIMEOUT, blocked.wait()).await??;
+        ensure!(status.success(), "{status}");
+        ensure!(cluster.trimaran(&consume).await?.is_empty());
+        Ok(())
+    });
+}
+
 async fn run_json(cluster: &Cluster, arguments: &[&str]) -> Result<Value> {
     let output = cluster.trimaran(&[arguments, &["--json"]].concat()).await?;
     serde_json::from_str(&output).with_context(|| output)

@@ -1,7 +1,7 @@
 //! The most up-to-date replica loses its log while all brokers are down. It must not return as an empty
 //! leader, even if the log had no recovery point yet, or the broker restarts repeatedly.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -15,6 +15,7 @@ use trimaran_types::BrokerId;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "lost";
 const FIRST_SEGMENT: &str = "00000000000000000000.log";
+const LOSS_MARKER: &str = "accept-data-loss";
 
 #[test]
 fn replica_with_missing_directory_never_leads_and_is_rebuilt() {
@@ -159,18 +160,8 @@ fn operator_can_continue_with_the_intact_beginning_of_the_only_replica() {
             cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
             cluster.restart(broker).await?;
         }
-        cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
-        std::fs::write(&segment, backup)?;
-        cluster.restart(broker).await?;
-        cluster
-            .wait_for_health(1, "CRITICAL", &["accept-data-loss"])
-            .await?;
-
-        cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
-        std::fs::write(dir.join("accept-data-loss"), "")?;
-        cluster.restart(broker).await?;
-        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
-        let offset = write_one(&rest, TOPIC, 0).await?.0;
+        restart_after(cluster, || std::fs::write(&segment, backup)).await?;
+        let offset = accept_loss_and_write(cluster, &dir).await?;
         ensure!(offset == 1, "the log continues at {offset}");
         Ok(())
     });
@@ -181,33 +172,114 @@ fn accepted_loss_ends_the_only_replica_before_damage_that_valid_batches_follow()
     // A byte of the base offset, which no checksum covers, and one of the checksummed header.
     for (damaged_byte, intact_records) in [(6, 1), (30, 2)] {
         scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
-            let (rest, admin) = cluster.clients()?;
-            let broker = NodeName::Broker(1);
-            admin.create_topic(TOPIC, 1, 1, &[]).await?;
-            let dir = wait_for_replica_dir(cluster, broker).await?;
-            for _ in 0..4 {
-                write_one(&rest, TOPIC, 0).await?;
-            }
-            cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
-            let segment = dir.join(FIRST_SEGMENT);
-            let mut bytes = std::fs::read(&segment)?;
-            let third_batch = bytes.len() / 2;
-            bytes[third_batch + damaged_byte] ^= 1;
-            std::fs::write(&segment, bytes)?;
-            cluster.restart(broker).await?;
-            cluster
-                .wait_for_health(1, "CRITICAL", &["accept-data-loss"])
-                .await?;
-
-            cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
-            std::fs::write(dir.join("accept-data-loss"), "")?;
-            cluster.restart(broker).await?;
-            admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
-            let offset = write_one(&rest, TOPIC, 0).await?.0;
+            let dir = write_four_batches(cluster, &[]).await?;
+            let in_third_batch = |length| length / 2 + damaged_byte;
+            restart_after(cluster, || damage_first_segment(&dir, in_third_batch)).await?;
+            let offset = accept_loss_and_write(cluster, &dir).await?;
             ensure!(offset == intact_records, "the log continues at {offset}");
             Ok(())
         });
     }
+}
+
+/// Creates a topic with one replica, and writes each of four records as its own batch.
+async fn write_four_batches(cluster: &Cluster, settings: &[(&str, &str)]) -> Result<PathBuf> {
+    let (rest, admin) = cluster.clients()?;
+    admin.create_topic(TOPIC, 1, 1, settings).await?;
+    for _ in 0..4 {
+        write_one(&rest, TOPIC, 0).await?;
+    }
+    wait_for_replica_dir(cluster, NodeName::Broker(1)).await
+}
+
+/// Restarts the only broker after a change to its files.
+async fn restart_after(
+    cluster: &mut Cluster,
+    change: impl FnOnce() -> std::io::Result<()>,
+) -> Result<()> {
+    let broker = NodeName::Broker(1);
+    cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+    change()?;
+    cluster.restart(broker).await
+}
+
+/// Waits until the only replica is offline, accepts the loss, and returns the offset of the next record.
+async fn accept_loss_and_write(cluster: &mut Cluster, dir: &Path) -> Result<i64> {
+    cluster
+        .wait_for_health(1, "CRITICAL", &[LOSS_MARKER])
+        .await?;
+    restart_after(cluster, || std::fs::write(dir.join(LOSS_MARKER), "")).await?;
+    let (rest, admin) = cluster.clients()?;
+    admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+    Ok(write_one(&rest, TOPIC, 0).await?.0)
+}
+
+fn damage_first_segment(dir: &Path, position: impl FnOnce(usize) -> usize) -> std::io::Result<()> {
+    let segment = dir.join(FIRST_SEGMENT);
+    let mut bytes = std::fs::read(&segment)?;
+    let position = position(bytes.len());
+    bytes[position] ^= 1;
+    std::fs::write(&segment, bytes)
+}
+
+#[test]
+fn loss_marker_of_a_replica_in_service_is_removed_and_deletes_nothing() {
+    scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
+        let dir = write_four_batches(cluster, &[("segment.ms", "1")]).await?;
+        let segment = dir.join(FIRST_SEGMENT);
+        let length = std::fs::metadata(&segment)?.len();
+        restart_after(cluster, || {
+            damage_first_segment(&dir, |_| 30)?;
+            std::fs::write(dir.join(LOSS_MARKER), "")
+        })
+        .await?;
+        cluster
+            .wait_for_health(1, "CRITICAL", &[LOSS_MARKER])
+            .await?;
+        ensure!(!dir.join(LOSS_MARKER).exists());
+        ensure!(std::fs::metadata(&segment)?.len() == length);
+        let offset = accept_loss_and_write(cluster, &dir).await?;
+        ensure!(offset == 0, "the log continues at {offset}");
+        Ok(())
+    });
+}
+
+#[test]
+fn accepted_loss_keeps_the_start_offset() {
+    scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
+        let dir = write_four_batches(cluster, &[]).await?;
+        let delete = [
+            "topic",
+            "delete-records",
+            TOPIC,
+            "--partition",
+            "0",
+            "--before",
+            "3",
+        ];
+        cluster.trimaran(&delete).await?;
+        restart_after(cluster, || {
+            damage_first_segment(&dir, |length| length / 4 + 30)
+        })
+        .await?;
+        let offset = accept_loss_and_write(cluster, &dir).await?;
+        ensure!(offset == 3, "the log continues at {offset}");
+        Ok(())
+    });
+}
+
+#[test]
+fn accepted_loss_replaces_an_unreadable_topic_id_and_keeps_all_records() {
+    scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
+        let dir = write_four_batches(cluster, &[]).await?;
+        restart_after(cluster, || {
+            std::fs::write(dir.join("partition.metadata"), "")
+        })
+        .await?;
+        let offset = accept_loss_and_write(cluster, &dir).await?;
+        ensure!(offset == 4, "the log continues at {offset}");
+        Ok(())
+    });
 }
 
 #[test]

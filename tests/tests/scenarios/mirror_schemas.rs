@@ -165,6 +165,23 @@ fn schemas_follow_until_the_promotion_and_after_the_reversal() {
     });
 }
 
+#[test]
+fn versions_of_a_subject_that_is_also_an_alias_are_copied() {
+    run(&ClusterSpec::new(1, 1), async |a, b| {
+        register(a, "old", record("Old", "a")).await?;
+        register(a, "new", record("New", "a")).await?;
+        succeed(a, "PUT /config/old", json!({ "alias": "new" })).await?;
+        create(b, check_body(a, &registry_url(a))).await?;
+        for line in [ALL_VERSIONS, "GET /config/old"] {
+            wait_until_equal(a, b, line).await?;
+        }
+        b.trimaran(&["mirror", "verify", "m"]).await?;
+        succeed(b, PROMOTE, json!({ "quiet_ms": 100 }))
+            .await
+            .map(drop)
+    });
+}
+
 /// Makes `a` follow `b`, and then promotes it again.
 async fn reverse(a: &Cluster, b: &Cluster) -> Result<()> {
     let mut body = check_body(b, &registry_url(b));
@@ -363,6 +380,36 @@ fn unchanged_registry_costs_few_requests_and_a_new_schema_arrives_at_once() {
         // Rereading the subjects in turn would reach this one only after minutes.
         register(source, "s079", record("R", "new")).await?;
         wait_until_equal(source, destination, "GET /subjects/s079/versions/2").await
+    });
+}
+
+#[test]
+fn unreadable_subject_fails_the_verification_and_does_not_block_the_others() {
+    run(&ClusterSpec::new(1, 1), async |source, destination| {
+        for subject in ["a", "b", "c"] {
+            register(source, subject, record("R", subject)).await?;
+        }
+        let (http, registry) = (source.http().clone(), registry_url(source));
+        let (url, _) = serve(move |uri: Uri| {
+            let forwarding = forward(http.clone(), registry.clone(), uri.clone());
+            async move {
+                match uri.path() {
+                    "/subjects/a/versions" => StatusCode::GATEWAY_TIMEOUT.into_response(),
+                    "/subjects/b/versions" => StatusCode::NOT_FOUND.into_response(),
+                    _ => forwarding.await,
+                }
+            }
+        })
+        .await?;
+        create(destination, check_body(source, &url)).await?;
+        wait_until_equal(source, destination, "GET /subjects/c/versions/1").await?;
+        wait_for_errors(destination, &["subject 'a'", "subject 'b'"]).await?;
+        let result = succeed(destination, "POST /v1/mirrors/m/verify", json!({})).await?;
+        ensure!(
+            result["mismatches"][0]["subject"] == "the schemas",
+            "{result}"
+        );
+        Ok(())
     });
 }
 

@@ -470,6 +470,43 @@ fn import_copies_contexts_and_options_and_never_frees_an_id() {
 }
 
 #[test]
+fn repeated_import_copies_versions_behind_an_alias_and_removes_outdated_settings() {
+    let spec = ClusterSpec::new(1, 1);
+    scenario(&spec, async |cluster| {
+        let other = Cluster::start(&spec).await?;
+        let (source, target) = (Shell(&other), Shell(cluster));
+        let url = other.url(&other.broker_addresses()[0], "");
+        let import = format!("schema import {url}");
+        source.register("old", "a.avsc", "\"int\"").await?;
+        source.register("old", "a.avsc", "\"long\"").await?;
+        source.register("older", "a.avsc", "\"float\"").await?;
+        source.succeed("schema delete old 1").await?;
+        source
+            .succeed("schema config old --set alias=older")
+            .await?;
+        for change in ["--set none", "--unset"] {
+            let line = format!("schema compatibility older {change}");
+            source.succeed(&line).await?;
+            target.succeed(&import).await?;
+            for line in [
+                "schema show --id 1",
+                "schema show --id 2",
+                "schema show old",
+                "schema compatibility older",
+            ] {
+                let (expected, actual) = (source.json(line).await?, target.json(line).await?);
+                ensure!(actual == expected, "`{line}`: {actual}, not {expected}");
+            }
+        }
+        target.succeed("schema config old --unset alias").await?;
+        target.expect("schema show old --raw", 0, "long").await?;
+        target
+            .expect("schema list old --deleted", 0, "deleted")
+            .await
+    });
+}
+
+#[test]
 fn logical_types_round_trip_with_the_schema_of_the_topics_context() {
     scenario(&ClusterSpec::new(1, 1), async |cluster| {
         let shell = Shell(cluster);

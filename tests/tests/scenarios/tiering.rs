@@ -272,15 +272,19 @@ fn outdated_leader_replaces_uploaded_records_only_if_the_topic_accepts_their_los
 fn missing_objects_are_errors_until_the_operator_gives_them_up() {
     with_bucket(1, async |cluster, bucket| {
         fill_bucket(cluster, 1).await?;
-        let first = objects(bucket, ".segment").remove(0);
-        std::fs::remove_file(&first)?;
-        let name = first.file_name().context("no name")?.to_string_lossy();
-        let response = read(cluster, TOPIC, "0").await?;
-        ensure!(
-            response.to_string().contains(&format!("{name} is missing")),
-            "{response}"
-        );
-        cluster.wait_for_output("health", &[&name]).await?;
+        // A small segment is uploaded again as it grows, so several objects may begin at offset 0.
+        let mut names = Vec::new();
+        for object in objects(bucket, ".segment") {
+            let name = object.file_name().context("no name")?.to_string_lossy();
+            if name.starts_with(&format!("{:020}", 0)) {
+                std::fs::remove_file(&object).ok();
+                names.push(name.into_owned());
+            }
+        }
+        let response = read(cluster, TOPIC, "0").await?.to_string();
+        let is_reported = |name: &&String| response.contains(&format!("{name} is missing"));
+        let name = names.iter().find(is_reported).context(response.clone())?;
+        cluster.wait_for_output("health", &[name]).await?;
 
         cluster.kill(NodeName::Broker(1))?;
         std::fs::remove_file(objects(bucket, "manifest").remove(0))?;

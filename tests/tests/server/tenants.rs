@@ -180,6 +180,13 @@ fn redrive_keeps_the_letters_that_it_must_not_or_cannot_send_back() -> Result<()
                 .to_string(),
             &["2 dead letters are kept", "--trust-headers"],
         );
+        let (reader, closed_output) = std::io::pipe()?;
+        drop(reader);
+        let mut command = bank.command("queue redrive bank")?;
+        assert_eq!(
+            command.stdout(closed_output).status().await?.code(),
+            Some(1)
+        );
         assert_eq!(
             redrive(json!({ "trust_headers": true })).await?,
             json!([1, 1, 0])

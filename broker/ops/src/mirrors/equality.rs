@@ -39,7 +39,7 @@ pub(super) struct Findings {
 }
 
 impl Findings {
-    fn add(&mut self, subject: String, cause: impl Into<String>) {
+    pub(super) fn add(&mut self, subject: String, cause: impl Into<String>) {
         self.mismatches.insert(subject, cause.into());
     }
 
@@ -117,11 +117,7 @@ impl<'a> Comparison<'a> {
             let mut findings = Box::pin(self.compare_definitions(source)).await?;
             Box::pin(self.compare_groups(source, &mut findings)).await?;
             if let Some(schemas) = &mut schemas {
-                let (different, problems) = schemas.compare().await;
-                for subject in different {
-                    findings.add(subject, "it is missing here, or differs from the source's");
-                }
-                findings.not_compared.extend(problems);
+                schemas.compare(&mut findings).await;
             }
             // An item that was equal earlier has only changed in the source since.
             findings.mismatches.retain(|subject, _| {

@@ -22,6 +22,7 @@ use trimaran_types::KafkaError;
 use trimaran_types::limits::IMPORTED_SCHEMA_ID_MAX;
 use trimaran_types::schemas::{ContextName, SchemaId, SchemaVersion, SubjectName};
 
+use super::equality::Findings;
 use super::{conflict, invalid};
 use crate::schemas::messages::{self, ConfigField};
 use crate::schemas::{ImportedIdentity, SchemaOps, SchemaSubmission, VersionSelector};
@@ -128,9 +129,9 @@ impl SchemaMirror {
         (subjects, self.problems(result, "compared"))
     }
 
-    /// Returns the source's versions that differ here, and what could not be compared. It changes nothing.
-    pub(super) async fn compare(&mut self) -> (Vec<String>, Vec<String>) {
-        let mut different = Vec::new();
+    /// Adds the source's versions that differ here to `findings`. A source that fails to serve its schemas
+    /// counts as different too. It changes nothing.
+    pub(super) async fn compare(&mut self, findings: &mut Findings) {
         let comparing = async {
             self.source.list_subjects().await.map_err(source_error)?;
             self.source.read().await.map_err(source_error)?;
@@ -145,14 +146,21 @@ impl SchemaMirror {
                     && is_imported(&self.ops, key, version)
                         .await
                         .or_else(|error| rejection(error).map(|_| false))?;
-                different.extend(
-                    (!is_equal).then(|| format!("version {} of {}", key.1, owner_text(&key.0))),
-                );
+                if !is_equal {
+                    let version = format!("version {} of {}", key.1, owner_text(&key.0));
+                    findings.add(version, "it is missing here, or differs from the source's");
+                }
             }
             Ok(())
         };
         let result = timeout(SYNC_TIMEOUT, Box::pin(comparing)).await.ok();
-        (different, self.problems(result, "compared"))
+        let has_failed = matches!(result, Some(Err(_))) || !self.source.unreadable.is_empty();
+        let problems = self.problems(result, "compared");
+        if has_failed {
+            findings.add("the schemas".to_owned(), problems.join(". "));
+        } else {
+            findings.not_compared.extend(problems);
+        }
     }
 
     /// Returns `None` after a timeout.

@@ -5,8 +5,10 @@ use std::io::BufRead;
 use super::text_lines::TextLines;
 use super::{BadLine, InputOptions, KeySource, RecordCallback, StopReason};
 use crate::produce::bad_line::excerpt;
+use crate::produce::key_field::find_field;
 use crate::produce::property::Property;
 use crate::produce::{Datum, Header, ProduceRecord};
+use crate::record_json::is_exported_record;
 
 /// The syntax of the headers, key and null marker on a line.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -138,6 +140,10 @@ fn parse_record(
     is_json: bool,
 ) -> Result<ProduceRecord, BadLine> {
     let parts = &options.parts;
+    let is_detected = line == 1 && options.format.is_none() && !parts.has_keys_or_headers();
+    if is_detected && is_exported_record(text) {
+        return Err(BadLine::NullMarkerForExport);
+    }
     let (mut headers, mut rest) = (Vec::new(), text);
     if let Some(syntax) = &parts.headers {
         let (header_list, remainder) = split(rest, &syntax.delimiter, "headers", line)?;
@@ -159,7 +165,8 @@ fn parse_record(
             key.map(|key| parts.key_format.key(key, line)).transpose()?
         }
         (None, KeySource::Constant(key)) => Some(key.clone()),
-        (None, _) => None,
+        (None, KeySource::Field(field)) => return keyed_by_field(text, line, field, options),
+        (None, KeySource::None) => None,
     };
     let value = parts.unless_null(rest);
     let value = value.map(|value| match is_json {
@@ -168,6 +175,25 @@ fn parse_record(
     });
     let headers = headers.into_iter().chain(options.headers.iter().cloned());
     Ok(ProduceRecord::keyed(key, value.transpose()?, line)?.with_headers(headers))
+}
+
+/// Builds a record from a line of JSON. It has no key if the field is null or equals the null marker.
+fn keyed_by_field(
+    text: &str,
+    line: u64,
+    field: &str,
+    options: &InputOptions,
+) -> Result<ProduceRecord, BadLine> {
+    let text = options.parts.unless_null(text);
+    let text = text.ok_or_else(|| BadLine::no_key(line, field))?.trim();
+    let value = serde_json::from_str(text).map_err(|error| BadLine::json(line, text, &error))?;
+    let key: Option<String> =
+        find_field(text, field).and_then(|key| serde_json::from_str(key.get()).ok());
+    if key.is_some() && key == options.parts.null_marker {
+        let record = ProduceRecord::new(None, Some(Datum::Json(value)));
+        return Ok(record.with_headers(options.headers.iter().cloned()));
+    }
+    options.record(line, value)
 }
 
 fn split<'a>(
@@ -195,6 +221,36 @@ mod tests {
             parts,
             ..InputOptions::with_format(format)
         }
+    }
+
+    fn with_null_marker() -> InputOptions {
+        let mut parts = LineParts::default();
+        parts.apply_overrides(None, Some("NULL".to_owned()));
+        options_with(None, parts)
+    }
+
+    #[test]
+    fn key_field_applies_together_with_a_null_marker() {
+        let mut options = with_null_marker();
+        options.keys = KeySource::Field("k".to_owned());
+        let parse =
+            |text| parse_record(text, 1, &options, true).map(|record| record.borrowed().to_json());
+        assert_eq!(
+            parse(r#"{"k":"a"}"#).unwrap(),
+            r#"{"key":"a","value":{"k":"a"}}"#
+        );
+        assert_eq!(
+            parse(r#"{"k":"NULL"}"#).unwrap(),
+            r#"{"value":{"k":"NULL"}}"#
+        );
+        assert_eq!(parse("NULL"), Err(BadLine::no_key(1, "k")));
+    }
+
+    #[test]
+    fn export_is_rejected_together_with_a_null_marker() {
+        let export = r#"{"partition":0,"offset":0,"timestamp":1,"key":null,"key_type":null,"value":1,"value_type":"JSON","headers":[]}"#;
+        let result = parse_record(export, 1, &with_null_marker(), true);
+        assert_eq!(result.unwrap_err(), BadLine::NullMarkerForExport);
     }
 
     fn parts(key_separator: &str, key_format: KeyFormat) -> LineParts {

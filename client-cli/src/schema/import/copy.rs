@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
 use trimaran_api::rest::registry_snapshot::{Snapshot, SourceVersion, VersionKey};
+use trimaran_kafka_client::version_range;
 use trimaran_types::schemas::RegistryMode;
 
 use super::start_phase;
@@ -123,10 +124,21 @@ pub(super) async fn copy(
     registry: Registry<'_>,
     bar: &ProgressBar,
 ) -> Result<ImportSummary> {
-    let ordered = snapshot.in_dependency_order();
+    let mut ordered = snapshot.in_dependency_order();
     let existing = existing_versions(registry).await?;
     let mut summary = ImportSummary::default();
     let mut copied: BTreeSet<VersionKey> = BTreeSet::new();
+    let subjects: BTreeSet<&str> = ordered.iter().map(|(key, _)| key.0.as_str()).collect();
+    start_phase(bar, "checking aliases", subjects.len());
+    // An alias would redirect the registrations and deletions to another subject.
+    let mut redirected = BTreeSet::new();
+    for &subject in &subjects {
+        bar.inc(1);
+        if !summary.check(Some(subject), None, remove_alias(registry, subject).await)? {
+            redirected.insert(subject);
+        }
+    }
+    ordered.retain(|(key, _)| !redirected.contains(key.0.as_str()));
     start_phase(bar, "importing versions", ordered.len());
     for &(key, version) in &ordered {
         bar.inc(1);
@@ -157,9 +169,33 @@ pub(super) async fn copy(
     start_phase(bar, "copying the configuration", snapshot.configs.len());
     for (subject, config) in &snapshot.configs {
         bar.inc(1);
-        copy_config(registry, subject.as_deref(), config, &mut summary).await?;
+        // After a conflict, the subject of this name may be unrelated to the source's.
+        let replaces = subject.as_deref().is_some_and(|subject| {
+            let mut versions = snapshot.versions.range(version_range(subject));
+            subjects.contains(subject) && versions.all(|(key, _)| copied.contains(key))
+        });
+        if replaces || !config.is_empty() {
+            copy_config(registry, subject.as_deref(), config, replaces, &mut summary).await?;
+        }
     }
     Ok(summary)
+}
+
+/// Removes the subject's alias, if it has one. The copy of the configuration restores that of the source.
+async fn remove_alias(registry: Registry<'_>, subject: &str) -> Result {
+    let path = Setting::LEVEL.path(Some(subject))?;
+    let current: Value = match optional(registry.get(&path, &[]).await) {
+        Ok(current) => current.unwrap_or_default(),
+        // The registration reports a name that the registry does not accept.
+        Err(failure) if is_rejection(&failure) => return Ok(()),
+        Err(failure) => return Err(failure),
+    };
+    if current["alias"].is_null() {
+        return Ok(());
+    }
+    let body = json!({ "alias": null });
+    let request = registry.send::<_, IgnoredAny>(Method::PUT, &path, &[], Some(&body));
+    request.await.map(drop)
 }
 
 /// Returns the registry's versions, and whether each is soft-deleted.
@@ -176,11 +212,13 @@ async fn register(registry: Registry<'_>, subject: &str, version: &SourceVersion
     request.await.map(drop)
 }
 
-/// Sets each field separately, so that an unsupported one does not block the others.
+/// Sets each field separately, so that an unsupported one does not block the others. If `replaces`, it also
+/// removes the fields that `config` lacks.
 async fn copy_config(
     registry: Registry<'_>,
     subject: Option<&str>,
     config: &Map<String, Value>,
+    replaces: bool,
     summary: &mut ImportSummary,
 ) -> Result {
     let path = Setting::LEVEL.path(subject)?;
@@ -188,16 +226,24 @@ async fn copy_config(
         Ok(current) => current.unwrap_or_default(),
         Err(failure) => return summary.check(subject, None, Err(failure)).map(drop),
     };
-    for (name, value) in config
-        .iter()
-        .filter(|(name, value)| current[name] != **value)
-    {
+    let mut changes = config.clone();
+    if let Some(fields) = current.as_object().filter(|_| replaces) {
+        for name in fields.keys() {
+            changes.entry(name).or_insert(Value::Null);
+        }
+    }
+    changes.retain(|name, value| current[name] != *value);
+    for (name, value) in &changes {
         let is_level = name == "compatibilityLevel";
         let body = json!({ (if is_level { "compatibility" } else { name }): value });
         let result = registry
             .send::<_, IgnoredAny>(Method::PUT, &path, &[], Some(&body))
             .await;
         let is_changed = summary.check(subject, None, result.map(drop))?;
+        // The registry shows a level for every subject with options, even if the subject has none of its own.
+        if is_level && value.is_null() && !config.is_empty() {
+            continue;
+        }
         *if is_level {
             &mut summary.levels
         } else {

@@ -64,8 +64,14 @@ impl SourceOptions {
         if let Some((name, error)) = source.unreadable.first_key_value() {
             return Err(source_failure(&format!("'{name}': {error}")));
         }
+        for context in &source.without_highest_id {
+            let warning = format!(
+                "warning: the source does not report the highest id of context '{context}', so only the ids up to \
+                 the highest copied one are reserved"
+            );
+            bar.suspend(|| notice(&printable(&warning)));
+        }
         let mut snapshot = source.snapshot;
-        snapshot.configs.retain(|_, config| !config.is_empty());
         for version in snapshot.versions.values_mut() {
             version.body.deleted = version.is_deleted.then_some(true);
         }

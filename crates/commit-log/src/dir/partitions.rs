@@ -9,8 +9,8 @@ use trimaran_types::{
 };
 
 use super::{LogDir, LogDirError, io_error_at};
-use crate::disk::{Disk, OpenMode, ignore_not_found};
-use crate::segment::names::SegmentFile;
+use crate::disk::{Disk, OpenMode, atomic_file, ignore_not_found};
+use crate::segment::names::{PARTITION_METADATA, SegmentFile};
 use crate::segment::partition_metadata;
 
 /// Longest file name of the usual file systems, in bytes.
@@ -202,32 +202,53 @@ impl LogDir {
         Ok(moved.into_iter().next())
     }
 
-    /// If the log's directory has the file `accept-data-loss`, forgets how far the log was synced and removes
-    /// that file. A recovery from offset 0 then keeps the intact beginning. Returns whether the file existed.
+    /// Returns whether the log's directory has the file `accept-data-loss`.
+    pub fn has_loss_marker(&self, partition: &TopicPartition) -> bool {
+        // Opening the log reports a directory that cannot be read.
+        let entries = self.context.disk.list(&self.partition_dir(partition));
+        entries.is_ok_and(|entries| entries.iter().any(|entry| entry.name == ACCEPT_DATA_LOSS))
+    }
+
+    /// Durably removes the file `accept-data-loss`.
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn accept_loss_if_marked(
+    pub fn remove_loss_marker(&self, partition: &TopicPartition) -> Result<(), LogDirError> {
+        let marker = self.partition_dir(partition).join(ACCEPT_DATA_LOSS);
+        let removed = self.context.disk.remove_file(&marker);
+        removed.map_err(io_error_at(&marker))?;
+        self.sync_log(partition)
+    }
+
+    /// Forgets how far the log was synced, replaces an unreadable topic id, and removes the file
+    /// `accept-data-loss`. A recovery from offset 0 then keeps the intact beginning.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn accept_loss(
         &self,
         topic_id: TopicId,
         partition: &TopicPartition,
-    ) -> Result<bool, LogDirError> {
-        let (disk, dir) = (&self.context.disk, self.partition_dir(partition));
-        // Opening the log reports a directory that cannot be read.
-        let entries = disk.list(&dir).unwrap_or_default();
-        if !entries.iter().any(|entry| entry.name == ACCEPT_DATA_LOSS) {
-            return Ok(false);
-        }
+    ) -> Result<(), LogDirError> {
         tracing::warn!(%partition, "an operator has accepted the loss of this log's damaged or missing records");
+        let disk = self.context.disk.as_ref();
+        let path = self.partition_dir(partition).join(PARTITION_METADATA);
+        let stored = atomic_file::read_text(disk, &path).map_err(io_error_at(&path))?;
+        if stored
+            .as_deref()
+            .and_then(partition_metadata::parse)
+            .is_none()
+        {
+            let content = partition_metadata::format(topic_id);
+            atomic_file::replace(disk, &path, content.as_bytes())
+                .map_err(|error| self.handle_write_error(&path, error))?;
+        }
         let points = &self.context.recovery_points;
         points
             .remove(std::slice::from_ref(partition))
             .and_then(|()| points.remove_flushed_end(topic_id, partition))
             .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
-        let marker = dir.join(ACCEPT_DATA_LOSS);
-        disk.remove_file(&marker).map_err(io_error_at(&marker))?;
-        self.sync_log(partition)?;
-        Ok(true)
+        self.remove_loss_marker(partition)
     }
 
     /// Deletes a closed log's records from `position` in the segment `file` onwards. Only a log whose loss an

@@ -121,11 +121,11 @@ pub(super) enum LogOrigin {
     /// The log existed when this process started.
     FromLastRun,
     /// The log is being created or was parked, so the last shutdown is irrelevant. If this log was
-    /// synced earlier
-    /// and is now missing, that counts as corruption.
+    /// synced earlier and is now missing, that counts as corruption.
     New,
-    /// The log existed at start-up but the metadata marks it as lost, so it is verified in full.
-    MarkedLost,
+    /// The log existed at start-up, but the metadata or an operator says that it is damaged, so it is
+    /// verified in full.
+    Suspect,
     /// An operator has accepted the loss of the log's damaged records, so it ends at the first of them.
     LossAccepted,
     /// The log's owner has panicked, so it is verified in full.
@@ -561,7 +561,7 @@ pub(super) fn open_log(
             params.log_start = params.log_start.filter(|_| dir.is_registered(topic));
             params.clean_shutdown = false;
         }
-        LogOrigin::MarkedLost | LogOrigin::LossAccepted | LogOrigin::Abandoned => {
+        LogOrigin::Suspect | LogOrigin::LossAccepted | LogOrigin::Abandoned => {
             params.recovery_point = Offset::ZERO;
             params.clean_shutdown = false;
         }
@@ -577,7 +577,18 @@ pub(super) fn open_log(
             tracing::warn!(partition = %topic, %error, "deleted the damaged records and all later ones");
             continue;
         }
-        return opened.map_err(failed);
+        let (mut log, report) = opened.map_err(failed)?;
+        // Damage among deleted records must not make new records reuse the offsets before the log's start.
+        if origin == LogOrigin::LossAccepted
+            && let Some(start) = params.log_start.filter(|start| *start > log.log_end())
+        {
+            log.truncate_fully_and_start_at(start).map_err(|error| {
+                let source = io::Error::other(error);
+                let path = log_dir.clone();
+                failed(OpenError::Io { path, source })
+            })?;
+        }
+        return Ok((log, report));
     }
 }
 

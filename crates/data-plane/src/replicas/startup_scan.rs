@@ -150,23 +150,22 @@ impl Replicas {
     ) -> Result<LogToOpen, LogDirError> {
         let (local_id, defaults) = (self.context.broker_id, &self.context.log_defaults);
         let is_spare = is_spare(state, local_id);
+        let is_lost = is_marked_lost(state, local_id);
+        let mut candidates = state.isr.iter().chain(&state.eligible_leader_replicas);
+        let has_substitute = candidates.any(|replica| *replica != local_id);
         let mut origin = LogOrigin::FromLastRun;
-        if is_marked_lost(state, local_id) {
-            match log_dir.dir.accept_loss_if_marked(id.topic_id, &topic) {
-                Ok(true) => origin = LogOrigin::LossAccepted,
-                Ok(false) if is_spare => origin = LogOrigin::MarkedLost,
-                Ok(false) => {}
+        if log_dir.dir.has_loss_marker(&topic) {
+            match apply_loss_marker(log_dir, id.topic_id, &topic, is_lost, has_substitute) {
+                Ok(marked_origin) => origin = marked_origin,
                 Err(error) => self.fail_directory(log_dir, error)?,
             }
+        } else if is_lost && is_spare {
+            origin = LogOrigin::Suspect;
         }
         Ok(LogToOpen {
             settings: TopicSettings::from_image(image, &topic.topic, state, defaults),
             is_spare,
-            has_substitute: state
-                .isr
-                .iter()
-                .chain(&state.eligible_leader_replicas)
-                .any(|replica| *replica != local_id),
+            has_substitute,
             origin,
             topic,
             id,
@@ -309,6 +308,33 @@ impl Replicas {
         }
         Ok(())
     }
+}
+
+/// Removes the file `accept-data-loss`, and returns how to recover the log.
+///
+/// The file applies only to a replica that is recorded as lost. Any other may have acknowledged records since
+/// the file was created. If that is the last replica, it is verified, so that its damage is recorded.
+fn apply_loss_marker(
+    log_dir: &DataDir,
+    topic_id: TopicId,
+    topic: &TopicPartition,
+    is_lost: bool,
+    has_substitute: bool,
+) -> Result<LogOrigin, LogDirError> {
+    if is_lost {
+        log_dir.dir.accept_loss(topic_id, topic)?;
+        return Ok(LogOrigin::LossAccepted);
+    }
+    log_dir.dir.remove_loss_marker(topic)?;
+    tracing::warn!(
+        partition = %topic,
+        "removed the file accept-data-loss without cutting the log, because the replica was in service; \
+         create it again if the replica is now reported as damaged"
+    );
+    Ok(match has_substitute {
+        true => LogOrigin::FromLastRun,
+        false => LogOrigin::Suspect,
+    })
 }
 
 /// Returns whether the replica may be discarded: the partition does not rely on it, and another

@@ -122,16 +122,21 @@ impl User {
 
     /// Runs `trimaran` with the words of `line`, and returns its output. A failure includes that output.
     pub(crate) async fn run(&self, line: &str) -> Result<String> {
+        let output = self.command(line)?.output().await?;
+        let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(output.status.success(), "trimaran {line}: {text}");
+        Ok(text)
+    }
+
+    /// Returns a `trimaran` command that runs as this user.
+    pub(crate) fn command(&self, line: &str) -> Result<tokio::process::Command> {
         let mut command = tokio::process::Command::new(find_binary("trimaran")?);
         command
             .args(line.split(' '))
             .env("TRIMARAN_SERVER", self.rest.url(&self.address, ""))
             .env("TRIMARAN_USER", self.name)
             .env("TRIMARAN_PASSWORD", PASSWORD);
-        let output = command.output().await?;
-        let text = String::from_utf8([output.stdout, output.stderr].concat())?;
-        ensure!(output.status.success(), "trimaran {line}: {text}");
-        Ok(text)
+        Ok(command)
     }
 
     /// Waits until the output of `trimaran health` contains all of `parts`.

@@ -343,7 +343,7 @@ fn describe(failure: &Failure, subjects: &str, partitions: usize) -> Problem {
                 "the only in-sync replica of {subjects} is damaged; some records cannot be read"
             ),
             "check the disk and run `trimaran log verify`; restore the partition's folder from a copy, \
-             then restart the broker",
+             then restart the broker; without a copy, see \"A damaged log\" in docs/operate/recovery.md",
         ),
         FailureKind::FollowerStalled => (
             kinds::REPLICATION,
