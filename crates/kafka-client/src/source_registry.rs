@@ -12,7 +12,7 @@ use std::ops::{Bound, RangeInclusive};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
@@ -341,8 +341,12 @@ impl SourceRegistry {
         match self.get(&["subjects", subject, "versions"], &[]).await {
             Err(error) if error.status() == Some(404) => {
                 let path = ["subjects", subject, "versions", "latest"];
-                let latest: Option<IgnoredAny> = if_present(self.get(&path, &[]).await)?;
-                latest.map_or(Ok(BTreeSet::new()), |_| Err(error))
+                let latest: Value = if_present(self.get(&path, &[]).await)?;
+                // The registry may respond with a subject of the same name in another context.
+                match latest["subject"] == subject {
+                    true => Err(error),
+                    false => Ok(BTreeSet::new()),
+                }
             }
             result => result,
         }
@@ -527,7 +531,7 @@ mod tests {
                 "subjects" => Ok(r#"["a"]"#),
                 "subjects/a/versions" | "subjects/a/versions?deleted" => Ok("[1]"),
                 "subjects/a/versions/1" | "subjects/a/versions/latest" => {
-                    Ok(r#"{"id": 3, "schema": "{}"}"#)
+                    Ok(r#"{"subject": "a", "id": 3, "schema": "{}"}"#)
                 }
                 "schemas/ids/3" => Ok(r#"{"maxId": 500}"#),
                 _ => Err(RegistryError::Status(404)),
