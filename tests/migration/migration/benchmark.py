@@ -1,4 +1,5 @@
 """Measures a mirror and MirrorMaker 2 in one run. Both copy from one Kafka broker to one Trimaran broker.
+With --rebalances, compares the cost of a streams group's rebalance on those two brokers instead.
 
 The figures mean something only with optimised programs (`make build`, and TRIMARAN_BIN_DIR) on an idle machine.
 """
@@ -18,6 +19,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from launcher import Process, bin_directory, exit_on_sigterm, properties, scratch_directory
 
 from migration.kafka import KafkaCluster, java
+from migration.rebalance import measure_rebalances
 from migration.trimaran import MIRROR, TrimaranCluster, run_trimaran
 
 JVM = ("-Xmx1g",)
@@ -144,11 +146,15 @@ def main() -> None:
     parser = argparse.ArgumentParser("tests/migration/check --benchmark", description=__doc__)
     parser.add_argument("--megabytes", type=int, default=1000, help="the size of the measured copy; default: %(default)s")
     parser.add_argument("--partitions", type=int, default=1000, help="the partitions to promote; default: %(default)s")
+    parser.add_argument("--rebalances", action="store_true", help="measure streams groups instead of mirrors")
     options = parser.parse_args()
     exit_on_sigterm()
     print(f"Programs in {bin_directory()}, {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}", flush=True)
     with scratch_directory() as directory, KafkaCluster(directory / "kafka", "4.4", jvm=JVM) as kafka:
         kafka.wait_until_ready()
+        if options.rebalances:
+            measure_rebalances(directory, kafka)
+            return
         measure_copy(directory, kafka, "mirror", mirror, options.megabytes)
         measure_copy(directory, kafka, "MirrorMaker", mirror_maker, options.megabytes)
         for megabytes in (options.megabytes, 4 * options.megabytes):
