@@ -123,7 +123,7 @@ pub(super) enum LogOrigin {
     /// The log is being created or was parked, so the last shutdown is irrelevant. If this log was
     /// synced earlier and is now missing, that counts as corruption.
     New,
-    /// The log existed at start-up, but the metadata or an operator says that it is damaged, so it is
+    /// The log existed at start-up, but the metadata or an operator reports it as damaged, so it is
     /// verified in full.
     Suspect,
     /// An operator has accepted the loss of the log's damaged records, so it ends at the first of them.
