@@ -44,8 +44,10 @@ impl MetadataVersion {
     pub const V10: Self = Self(10);
     /// Adds each partition's replica history, without which no replica discards committed records.
     pub const V11: Self = Self(11);
+    /// Adds what keeps the surviving copies of a record when disks or clocks are wrong.
+    pub const V12: Self = Self(12);
     /// The newest level that this release supports.
-    pub const LATEST: Self = Self::V11;
+    pub const LATEST: Self = Self::V12;
 
     /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {
