@@ -162,7 +162,7 @@ fn tiering_config(remote: &RemoteConfig, store: Arc<dyn Store>) -> TieringConfig
     }
 }
 
-/// Starts the tasks that report unreachable, slow and silent brokers, and leaders that lack moved records.
+/// Starts the tasks that report unreachable, slow and silent brokers, and records that leaders lack.
 fn watch_peers(
     replicas: &Arc<Replicas>,
     fetchers: &Arc<Fetchers>,
@@ -172,6 +172,11 @@ fn watch_peers(
     let probes = Arc::clone(fetchers).probe_peers(Arc::clone(replicas));
     tasks.run_forever("peer probes", stop, probes);
     tasks.run_forever("moved logs", stop, Arc::clone(replicas).watch_moved_logs());
+    tasks.run_forever(
+        "saved tails",
+        stop,
+        Arc::clone(replicas).watch_saved_tails(),
+    );
     if replicas.context().replication.detects_stragglers {
         let fetchers = Arc::clone(fetchers);
         let watch = Arc::clone(replicas).watch_stragglers(move || fetchers.silent_leaders());

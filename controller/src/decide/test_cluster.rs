@@ -213,6 +213,7 @@ impl TestCluster {
             offline_directories: Vec::new(),
             damaged_replicas: Vec::new(),
             restored_replicas: Vec::new(),
+            holding_replicas: Vec::new(),
             replicas_lacking_space: Vec::new(),
             peers: PeerReachability::default(),
             stragglers: StragglingLeaders::default(),
@@ -260,6 +261,24 @@ impl TestCluster {
     pub(super) fn unfence(&mut self, broker: u32) {
         let request = self.heartbeat_request(broker);
         assert!(!self.heartbeat(&request).is_fenced);
+        self.elect_after_waiting();
+    }
+
+    /// Runs the elections that wait for a comparison, as if no broker had reported its logs in time.
+    pub(super) fn elect_after_waiting(&mut self) {
+        loop {
+            let leaderless = self.image.leaderless_partitions();
+            let logs = partitions::ComparedLogs {
+                image: self.image.clone().into(),
+                partitions: leaderless.map(|it| (it.id(), true)).collect(),
+                ends: BTreeMap::new(),
+            };
+            let decision = partitions::elect_by_comparison(&self.image, &logs);
+            if decision.records.is_empty() {
+                return;
+            }
+            self.commit(decision);
+        }
     }
 
     pub(super) fn fence(&mut self, broker: u32) {

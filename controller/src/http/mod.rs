@@ -34,6 +34,6 @@ pub(crate) use access::AccessControl;
 pub(crate) use app::{App, Node};
 pub(crate) use can_stop::stop_reasons;
 pub(crate) use codec::REQUEST_BYTES_MAX;
-pub(crate) use partitions::fetch_loads;
+pub(crate) use partitions::{fetch_loads, fetch_replica_ends};
 pub(crate) use router::router;
 pub(crate) use status::readiness_reasons;

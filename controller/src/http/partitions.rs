@@ -200,7 +200,7 @@ async fn resolve_kept_records(
 }
 
 /// Fetches the log ends of `partitions` from their active brokers.
-async fn fetch_replica_ends(
+pub(crate) async fn fetch_replica_ends(
     node: &Node,
     image: &MetadataImage,
     partitions: Vec<PartitionRef<'_>>,

@@ -13,6 +13,7 @@ use trimaran_metadata::settings::{HealingMode, MaintenanceSettings};
 use trimaran_metadata::{BrokersImage, PartitionState};
 use trimaran_types::TopicIdPartition;
 
+use super::comparisons::compare_logs;
 use super::disks::judge_voter_disks;
 use crate::config::{controller_name, pinning_headers};
 use crate::decide::rebalance::{Healer, HealingMove, Observations, start_moves};
@@ -34,7 +35,7 @@ pub(super) async fn maintain(node: Arc<Node>) {
         tokio::select! {
             () = stopping.cancelled() => return,
             changed = active_term.changed() => if changed.is_err() { return },
-            _ = async { tokio::join!(heal(&node), watch_voters(&node), judge_voter_disks(&node)) }, if is_active => {}
+            _ = async { tokio::join!(heal(&node), watch_voters(&node), judge_voter_disks(&node), compare_logs(&node)) }, if is_active => {}
         }
     }
 }

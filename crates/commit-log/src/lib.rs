@@ -33,9 +33,9 @@ pub use dir::read_buffers::ReadBuffers;
 pub use dir::tail_budget::TailBudget;
 pub use dir::unsynced_budget::{UnsyncedBudget, UnsyncedLimits};
 pub use dir::{
-    CleanShutdown, DiscoveredLog, InvalidMetaProperties, LogDir, LogDirError, LogOpenParams,
-    MetaProperties, RecoveryPoints, RetireReason, StoredFlushedEnds, UncomparedStray, parked_name,
-    parse_partition_dir,
+    CleanShutdown, DiscoveredLog, InvalidMetaProperties, LastRecords, LogDir, LogDirError,
+    LogOpenParams, MetaProperties, RecoveryPoints, RetireReason, SavedTail, StoredFlushedEnds,
+    UncomparedStray, parked_name, parse_partition_dir,
 };
 pub use disk::{
     DirFailed, DirHealth, Disk, DiskDir, DiskEntry, DiskFile, FLUSH_PANICKED, OpenMode,

@@ -39,11 +39,11 @@ pub trait Network: Debug + Send + Sync {
         timeout: Duration,
     ) -> BoxFuture<'a, Option<Vec<(TopicIdPartition, u64)>>>;
 
-    /// Returns what the broker `leader` has at `offset` of a partition, or `None` if it does not
-    /// respond within `timeout`, or cannot tell because the record has expired or was compacted.
+    /// Returns what a partition's leader, given with its epoch, has at `offset`. Returns `None` if it does
+    /// not respond within `timeout`, leads in another epoch, or has not committed the offset yet.
     fn leader_record<'a>(
         &'a self,
-        leader: BrokerId,
+        leader: (BrokerId, LeaderEpoch),
         address: &'a str,
         partition: TopicIdPartition,
         offset: Offset,
@@ -82,8 +82,10 @@ pub trait Network: Debug + Send + Sync {
 pub enum LeaderRecord {
     /// The log ends before the offset.
     Missing,
-    /// Retention, compaction or a deletion has removed the offset.
-    Removed,
+    /// The log starts after the offset.
+    Deleted,
+    /// Compaction has removed the record.
+    Compacted,
     /// The log has a committed record of this leader epoch.
     InEpoch(LeaderEpoch),
 }

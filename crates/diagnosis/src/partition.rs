@@ -21,6 +21,10 @@ pub(crate) fn explain_partition(facts: &ClusterFacts, partition: PartitionRef<'_
         "{name} {leader_text}, {in_sync} of {replica_count} replicas in sync; last change {since}: {}",
         state.last_change.reason
     ));
+    if state.leader.is_some() && !state.history.holders.is_empty() {
+        explain_kept_records(facts, &name, state, &mut explanation);
+        return explanation;
+    }
     for broker in state
         .replicas
         .iter()
@@ -34,6 +38,34 @@ pub(crate) fn explain_partition(facts: &ClusterFacts, partition: PartitionRef<'_
         explain_fault_tolerance(facts, partition, &mut explanation);
     }
     explanation
+}
+
+/// Explains that the leader lacks committed records, and how to choose between the logs.
+fn explain_kept_records(
+    facts: &ClusterFacts,
+    name: &str,
+    state: &PartitionState,
+    explanation: &mut Explanation,
+) {
+    let holders = &state.history.holders;
+    explanation.add_cause(format!(
+        "broker {} keeps committed records that are missing on the leader",
+        list(holders)
+    ));
+    explanation
+        .add_effect("writes are rejected, because they would reuse the offsets of those records");
+    for holder in holders
+        .iter()
+        .filter(|it| !facts.image.brokers.is_active(**it))
+    {
+        explanation.add_command(facts.start_broker_command(*holder));
+    }
+    if !state.history.is_recovering {
+        explanation.add_command(format!("trimaran elect --recover {name}"));
+    }
+    explanation.add_command(format!(
+        "trimaran elect --discard {name}   (gives up those records)"
+    ));
 }
 
 /// Adds the reason why the replica on `broker` is not in the ISR.
@@ -125,6 +157,17 @@ fn explain_leaderless(
              lead",
             list(&holders)
         )),
+    }
+    if state
+        .history
+        .restarted
+        .iter()
+        .any(|it| facts.image.brokers.is_active(*it))
+    {
+        explanation.add_cause(
+            "a broker that has crashed may have an outdated disk, so the election waits up to a \
+             minute to compare its log with those of the other replicas",
+        );
     }
     let missing = holders.into_iter().chain(last);
     for holder in missing.filter(|replica| !facts.image.brokers.is_active(*replica)) {

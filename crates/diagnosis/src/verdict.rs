@@ -50,6 +50,9 @@ pub struct PartitionCounts {
     pub under_replicated: usize,
     /// Partitions with a leader and enough in-sync replicas, whose writes time out.
     pub timing_out: usize,
+    /// Partitions with enough in-sync replicas, whose leader rejects writes because it lacks committed records.
+    #[serde(default)]
+    pub lacking_records: usize,
 }
 
 /// The health of a cluster, with explanations of its problems.
@@ -168,7 +171,7 @@ fn format_brief(explanation: &Explanation) -> String {
 impl PartitionCounts {
     /// The number of partitions that cannot be written.
     const fn unusable(&self) -> usize {
-        self.leaderless + self.under_min_isr + self.timing_out
+        self.leaderless + self.under_min_isr + self.timing_out + self.lacking_records
     }
 }
 
@@ -265,7 +268,9 @@ fn count_partitions(facts: &ClusterFacts) -> (PartitionCounts, Vec<Explanation>)
         } else {
             let is_under_min_isr = state.isr.len() < minimum;
             partitions.under_min_isr += usize::from(is_under_min_isr);
-            is_under_min_isr
+            let lacks_records = !is_under_min_isr && !state.history.holders.is_empty();
+            partitions.lacking_records += usize::from(lacks_records);
+            is_under_min_isr || lacks_records
         };
         if is_unusable && explained.len() < EXPLAINED_PARTITIONS_MAX {
             explained.push(explain_partition(facts, partition));

@@ -278,7 +278,7 @@ pub struct ReplicaSize {
 
 /// The end of one replica's log. It is an element of the response to `POST /v1/replica/ends`, whose
 /// request body is a list of partitions. The response omits replicas that are not open.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaEnd {
     /// The partition.
     pub partition: TopicIdPartition,
@@ -294,6 +294,49 @@ pub struct ReplicaEnd {
     /// The offset from which the replica keeps committed records that its leader lacks.
     #[serde(default)]
     pub kept_from: Option<Offset>,
+    /// The stored log start offset. Earlier releases omit it.
+    #[serde(default)]
+    pub log_start: Option<Offset>,
+    /// The log's latest leader epochs with their start offsets, oldest first.
+    #[serde(default)]
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+    /// Whether the replica is out of service because it has lost its oldest segments.
+    #[serde(default)]
+    pub lacks_start: bool,
+}
+
+impl ReplicaEnd {
+    /// Returns the end of a log that has never had a record.
+    pub const fn empty(partition: TopicIdPartition) -> Self {
+        Self {
+            partition,
+            last_epoch: None,
+            log_end: Offset::ZERO,
+            last_timestamp: None,
+            high_watermark: Some(Offset::ZERO),
+            kept_from: None,
+            log_start: Some(Offset::ZERO),
+            epochs: Vec::new(),
+            lacks_start: false,
+        }
+    }
+
+    /// Returns whether this log is known to continue `other`: it has all of its records, or has deleted
+    /// them, and it has no record that `other` has deleted.
+    pub fn continues(&self, other: &Self) -> bool {
+        let (Some(start), Some(other_start)) = (self.log_start, other.log_start) else {
+            return false;
+        };
+        // Two logs that have a record of the same epoch at an offset are equal up to there (KIP-101).
+        let at_end = self
+            .epochs
+            .iter()
+            .rfind(|(_, first)| *first < other.log_end);
+        let has_last_record = at_end.map(|(epoch, _)| *epoch) == other.last_epoch;
+        self.log_end >= other.log_end
+            && start >= other_start
+            && (start >= other.log_end || (has_last_record && other.last_epoch.is_some()))
+    }
 }
 
 /// A follower's full fetch request: one long poll for many partitions of one leader (KIP-595).

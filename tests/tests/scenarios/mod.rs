@@ -82,6 +82,7 @@ mod stored_data;
 mod stragglers;
 mod summaries;
 pub(crate) mod support_bundle;
+mod surviving_copies;
 mod tiering;
 mod top;
 mod topic_settings;

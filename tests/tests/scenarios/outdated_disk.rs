@@ -1,5 +1,5 @@
-//! A broker starts from an old copy of its disk and wins a clean election. The other replica keeps
-//! the committed records until the operator recovers or discards them.
+//! A broker starts from an old copy of its disk and wins a clean election, because the other replica is
+//! down. That one keeps the committed records until the operator recovers or discards them.
 
 use std::process::Command;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use trimaran_api::controller::BrokerState;
 use trimaran_tests::client::{Admin, KafkaConnection, end_offset, write_one};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
-use trimaran_types::{Offset, PartitionIndex};
+use trimaran_types::{BrokerId, Offset, PartitionIndex};
 
 use super::tiering::{wait_for_backup, with_bucket};
 use super::transactions::{Identity, TOPIC, TransactionalProducer, committed_values};
@@ -44,7 +44,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         admin.wait_for_full_isr(topic, TIMEOUT).await?;
     }
 
-    lead_from_the_copy(cluster, &admin).await?;
+    lead_from_the_copy(cluster, &admin, &TOPICS).await?;
     write_until(&admin, "written", Offset(1)).await?;
     cluster.restart(INTACT).await?;
     let advice = [
@@ -52,6 +52,10 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         "trimaran elect --recover idle-0 written-0",
     ];
     cluster.wait_for_health(1, "CRITICAL", &advice).await?;
+    until("the leader to reject writes", TIMEOUT, async || {
+        Ok(write_one(&rest, "written", 0).await.err())
+    })
+    .await?;
 
     let dry_run = cluster
         .trimaran(&["elect", "--discard", "--dry-run", "idle-0"])
@@ -93,7 +97,7 @@ fn records_are_kept_although_the_leader_has_their_offsets_only_in_the_bucket() {
         write_until(&admin, TOPIC, Offset(3)).await?;
         cluster.restart(OUTDATED).await?;
         admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
-        lead_from_the_copy(cluster, &admin).await?;
+        lead_from_the_copy(cluster, &admin, &[TOPIC]).await?;
         write_until(&admin, TOPIC, Offset(9)).await?;
         let tiering = [
             "topic",
@@ -129,7 +133,7 @@ fn records_are_kept_although_the_leader_has_their_offsets_only_in_the_bucket() {
 }
 
 #[test]
-fn moved_log_whose_offsets_the_leader_has_deleted_is_an_ordinary_stray_log() {
+fn moved_log_whose_offsets_the_leader_has_deleted_is_deleted() {
     scenario(&ClusterSpec::new(1, 2), async |cluster| {
         let (_, admin) = cluster.clients()?;
         admin
@@ -149,7 +153,13 @@ fn moved_log_whose_offsets_the_leader_has_deleted_is_an_ordinary_stray_log() {
             .trimaran(&["topic", "delete-records", TOPIC, "--partition=0", &before])
             .await?;
         cluster.restart(NodeName::Broker(2)).await?;
-        cluster.wait_for_health(1, "HEALTHY", &["stray"]).await?;
+        until("the deletion of the moved log", TIMEOUT, async || {
+            let logs = std::fs::read_dir(cluster.node(INTACT)?.data_path().join("logs"))?;
+            let mut names = logs.flatten().map(|entry| entry.file_name());
+            Ok((!names.any(|name| name.to_string_lossy().starts_with(TOPIC))).then_some(()))
+        })
+        .await?;
+        cluster.wait_for_health(1, "HEALTHY", &[]).await?;
         Ok(())
     });
 }
@@ -184,7 +194,7 @@ fn transactions_keep_their_outcomes_or_are_reported_as_hanging() {
         cluster.restart(OUTDATED).await?;
         admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
 
-        lead_from_the_copy(cluster, &admin).await?;
+        lead_from_the_copy(cluster, &admin, &[TOPIC]).await?;
         committed.end(true).await?;
         aborted.end(false).await?;
         let leader = cluster.node(OUTDATED)?.address().to_owned();
@@ -235,7 +245,7 @@ fn outdated_leader_does_not_abort_a_transaction_whose_marker_is_not_uploaded() {
         // Only the checkpoint has all three offsets.
         wait_for_backup(cluster, &[3]).await?;
         admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
-        lead_from_the_copy(cluster, &admin).await?;
+        lead_from_the_copy(cluster, &admin, &[TOPIC]).await?;
         cluster
             .wait_for_health(3, "CRITICAL", &["in the bucket that its leader lacks"])
             .await?;
@@ -272,7 +282,7 @@ fn transaction_that_is_ongoing_in_a_recovered_coordinator_cannot_commit() {
         let ongoing = OpenTransaction::begin(cluster, "ongoing", 0).await?;
         cluster.restart(OUTDATED).await?;
         admin.wait_for_full_isr(STATE_TOPIC, TIMEOUT).await?;
-        lead_from_the_copy(cluster, &admin).await?;
+        lead_from_the_copy(cluster, &admin, &[STATE_TOPIC]).await?;
         cluster.restart(INTACT).await?;
         let advice = ["trimaran elect --recover __transaction_state-0"];
         cluster.wait_for_health(3, "CRITICAL", &advice).await?;
@@ -367,7 +377,12 @@ async fn wait_for_values(cluster: &Cluster, partition: i64, expected: &[&str]) -
     .await
 }
 
-async fn move_to(admin: &Admin, topic: &str, partition: u32, brokers: &[u32]) -> Result<()> {
+pub(super) async fn move_to(
+    admin: &Admin,
+    topic: &str,
+    partition: u32,
+    brokers: &[u32],
+) -> Result<()> {
     admin.reassign(topic, partition, brokers).await?;
     admin
         .wait_for_replicas(topic, partition, brokers, TIMEOUT)
@@ -375,7 +390,7 @@ async fn move_to(admin: &Admin, topic: &str, partition: u32, brokers: &[u32]) ->
     Ok(())
 }
 
-async fn stop_and_copy_disk(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
+pub(super) async fn stop_and_copy_disk(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
     stop(cluster, admin, 1).await?;
     copy_disk(cluster)
 }
@@ -390,10 +405,25 @@ pub(super) fn copy_disk(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Makes broker 1 the only in-sync replica, and restarts it from the copy of its disk.
-async fn lead_from_the_copy(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
+/// Makes broker 1 the only in-sync replica, restarts it from the copy of its disk, and waits until it leads `topics`.
+pub(super) async fn lead_from_the_copy(
+    cluster: &mut Cluster,
+    admin: &Admin,
+    topics: &[&str],
+) -> Result<()> {
     stop(cluster, admin, 2).await?;
-    restart_from_the_copy(cluster).await
+    restart_from_the_copy(cluster).await?;
+    for topic in topics {
+        until("the outdated broker to lead", TIMEOUT, async || {
+            let partitions = admin.topic(topic).await?.partitions;
+            Ok(partitions
+                .iter()
+                .all(|it| it.leader == Some(BrokerId(1)))
+                .then_some(()))
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn restart_from_the_copy(cluster: &mut Cluster) -> Result<()> {
@@ -405,7 +435,7 @@ pub(super) async fn restart_from_the_copy(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-async fn stop(cluster: &mut Cluster, admin: &Admin, broker: u32) -> Result<()> {
+pub(super) async fn stop(cluster: &mut Cluster, admin: &Admin, broker: u32) -> Result<()> {
     cluster
         .node_mut(NodeName::Broker(broker))?
         .terminate(TIMEOUT)
@@ -417,7 +447,7 @@ async fn stop(cluster: &mut Cluster, admin: &Admin, broker: u32) -> Result<()> {
 }
 
 /// Writes until a record at or after `offset` is acknowledged, and returns the end of the log.
-async fn write_until(admin: &Admin, topic: &str, offset: Offset) -> Result<Offset> {
+pub(super) async fn write_until(admin: &Admin, topic: &str, offset: Offset) -> Result<Offset> {
     until("acknowledged records", TIMEOUT, async || {
         let written = write_one(admin.rest(), topic, 0).await?;
         Ok((written >= offset).then_some(Offset(written.0 + 1)))

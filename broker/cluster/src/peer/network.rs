@@ -100,7 +100,7 @@ impl Network for NodeNetwork {
 
     fn leader_record<'a>(
         &'a self,
-        leader: BrokerId,
+        (leader, leader_epoch): (BrokerId, LeaderEpoch),
         address: &'a str,
         partition: TopicIdPartition,
         offset: Offset,
@@ -113,11 +113,14 @@ impl Network for NodeNetwork {
         async move {
             let request = get(paths::PARTITION_OFFSETS);
             let offsets: PartitionOffsets = self.peers.call(leader, address, request).await.ok()?;
+            if offsets.leader_epoch != leader_epoch {
+                return None;
+            }
             if offset >= offsets.log_end {
                 return Some(LeaderRecord::Missing);
             }
             if offset < offsets.log_start {
-                return Some(LeaderRecord::Removed);
+                return Some(LeaderRecord::Deleted);
             }
             let query = ReadQuery {
                 offset,
@@ -131,7 +134,7 @@ impl Network for NodeNetwork {
             let bytes = response.bytes_unless_stalled(timeout).await.ok()?;
             let header = BatchHeader::parse(&bytes).ok()?;
             if header.base_offset > offset {
-                return Some(LeaderRecord::Removed);
+                return Some(LeaderRecord::Compacted);
             }
             header.leader_epoch.map(LeaderRecord::InEpoch)
         }

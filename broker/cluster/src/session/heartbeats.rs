@@ -269,6 +269,7 @@ impl Session {
             offline_directories,
             damaged_replicas: damage.damaged.clone(),
             restored_replicas: damage.restored.clone(),
+            holding_replicas: damage.holding.clone(),
             replicas_lacking_space: damage.lacking_space.clone(),
             peers: damage.peers.clone(),
             log_dirs: damage.log_dirs.clone(),

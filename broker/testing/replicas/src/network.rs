@@ -11,7 +11,7 @@ use trimaran_data_plane::network::{
 };
 use trimaran_replication::leader::{IsrProposal, IsrResponse};
 use trimaran_types::{
-    BrokerEpoch, BrokerId, MetadataOffset, Offset, TopicIdPartition, TopicPartition,
+    BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, TopicPartition,
 };
 
 /// Controllers that only confirm leaderships, and brokers that never respond.
@@ -41,7 +41,7 @@ impl Network for TestNetwork {
 
     fn leader_record<'a>(
         &'a self,
-        _: BrokerId,
+        _: (BrokerId, LeaderEpoch),
         _: &'a str,
         _: TopicIdPartition,
         _: Offset,

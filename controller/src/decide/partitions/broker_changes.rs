@@ -136,8 +136,27 @@ fn departure_change(
     } else if is_lost {
         builder.with_lost(broker).build()
     } else {
-        builder.build()
+        let change = builder.build();
+        change.or_else(|| restart_change(view, partition, broker, reason))
     }
+}
+
+/// Returns the change that records the unclean restart of a replica that stays eligible.
+fn restart_change(
+    view: &MetadataImage,
+    partition: PartitionRef<'_>,
+    broker: BrokerId,
+    reason: ChangeReason,
+) -> Option<PartitionChange> {
+    let state = partition.state;
+    let is_unrecorded = reason == ChangeReason::ReplicaUncleanRestart
+        && view.metadata_version() >= MetadataVersion::V12
+        && state.replicas.len() > 1
+        && !state.history.restarted.contains(&broker);
+    is_unrecorded.then(|| PartitionChange {
+        reason_broker: Some(broker),
+        ..PartitionChange::new(partition.topic.topic_id, partition.partition, reason)
+    })
 }
 
 /// Returns the elections that unfencing `broker` makes possible, and whether all of them fit into
@@ -200,6 +219,8 @@ pub(in crate::decide) fn restoration_change(
         ChangeReason::Elected,
         None,
     )
+    // A parked log was closed with its high watermark, so it keeps every record that this leader lacks.
+    .after_comparison(None)
     .with_isr(isr)
     .build();
     rebase_change(

@@ -26,7 +26,8 @@
 
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{
-    ChangeReason, LeaderRecovery, MetadataImage, PartitionRef, PartitionState, directory_for,
+    ChangeReason, LeaderRecovery, MetadataImage, MetadataVersion, PartitionRef, PartitionState,
+    directory_for,
 };
 use trimaran_types::{BrokerId, DirectoryId, TopicName};
 
@@ -43,6 +44,7 @@ pub(super) struct ChangeBuilder<'a> {
     requested_leader: Option<BrokerId>,
     is_unclean_requested: bool,
     most_up_to_date: Option<BrokerId>,
+    is_compared: bool,
     is_leader_request: bool,
     reason: ChangeReason,
     reason_broker: Option<BrokerId>,
@@ -69,6 +71,7 @@ impl<'a> ChangeBuilder<'a> {
             requested_leader: None,
             is_unclean_requested: false,
             most_up_to_date: None,
+            is_compared: false,
             is_leader_request: false,
             reason,
             reason_broker,
@@ -113,6 +116,12 @@ impl<'a> ChangeBuilder<'a> {
     /// Prefers `most_up_to_date`.
     pub(super) const fn with_unclean(mut self, most_up_to_date: Option<BrokerId>) -> Self {
         self.is_unclean_requested = true;
+        self.after_comparison(most_up_to_date)
+    }
+
+    /// Allows the elections that wait for a comparison of the logs. Prefers `most_up_to_date`.
+    pub(super) const fn after_comparison(mut self, most_up_to_date: Option<BrokerId>) -> Self {
+        self.is_compared = true;
         self.most_up_to_date = most_up_to_date;
         self
     }
@@ -169,9 +178,16 @@ impl<'a> ChangeBuilder<'a> {
         let state = self.partition.state;
         let mut eligible = self.eligible_for(&isr);
         let last_known = self.last_known(&isr);
+        // A replica that joins from another directory is electable in the same change.
+        let with_directories = self
+            .directories_for(&isr)
+            .map(|directories| PartitionState {
+                directories,
+                ..state.clone()
+            });
         let elected = Election {
             brokers: &self.view.brokers,
-            state,
+            state: with_directories.as_ref().unwrap_or(state),
             isr: &isr,
             eligible: &eligible,
             last_known,
@@ -183,6 +199,9 @@ impl<'a> ChangeBuilder<'a> {
                     .unclean_leader_election_enabled(&self.partition.topic.name),
             is_requested: self.is_unclean_requested,
             most_up_to_date: self.most_up_to_date,
+            needs_comparison: !self.is_compared
+                && state.replicas.len() > 1
+                && self.view.metadata_version() >= MetadataVersion::V12,
         }
         .run();
         let leader = match elected {

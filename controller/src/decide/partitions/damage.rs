@@ -1,4 +1,4 @@
-//! Handles a broker's reports that a replica's log is corrupt, missing or restored.
+//! Handles a broker's reports that a replica's log is corrupt, missing or restored, or keeps records.
 //!
 //! One decision removes a damaged replica from the ISR and the eligible leader replicas, runs any
 //! election and marks the replica as lost (KIP-858). The mark is in the metadata log, so no later
@@ -20,6 +20,7 @@ use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicIdPartition};
 use super::broker_changes::collect_within_budget;
 use super::change_builder::ChangeBuilder;
 use super::election::is_marked_lost;
+use super::kept_records::record_holder;
 use crate::decide::budget::RecordBudget;
 
 /// Returns the changes that the replica reports in one heartbeat require, up to `budget`. The
@@ -54,7 +55,16 @@ pub(in crate::decide) fn replica_report_changes(
         .iter()
         .filter_map(hosted)
         .filter_map(|partition_ref| restore_replica(view, partition_ref, broker));
-    collect_within_budget(lost_changes.chain(restored_changes), budget).0
+    let holding = request.holding_replicas.iter().take(REPLICAS_REPORTED_MAX);
+    let holding: BTreeMap<TopicIdPartition, LeaderEpoch> = holding
+        .filter(|(partition, _)| !damaged.contains_key(partition) && !restored.contains(partition))
+        .copied()
+        .collect();
+    let holder_changes = holding
+        .iter()
+        .filter_map(|(partition, epoch)| record_holder(view, hosted(partition)?, broker, *epoch));
+    let changes = lost_changes.chain(restored_changes).chain(holder_changes);
+    collect_within_budget(changes, budget).0
 }
 
 fn find_hosted_partition(

@@ -181,7 +181,10 @@ fn most_up_to_date_replica(
     ends: &ReplicaEnds,
 ) -> Option<BrokerId> {
     let state = partition_ref.state;
-    let end_of = |replica: BrokerId| ends.get(&(partition_ref.id(), replica));
+    let end_of = |replica: BrokerId| {
+        let end = ends.get(&(partition_ref.id(), replica));
+        end.filter(|end| !end.lacks_start)
+    };
     let is_established = |replica: BrokerId| {
         is_usable(&view.brokers, state, replica) && !state.adding_replicas.contains(&replica)
     };

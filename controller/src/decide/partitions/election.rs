@@ -7,6 +7,8 @@
 //! the topic allows unclean elections. Inactive brokers are never elected (KAFKA-19522), nor are
 //! lost replicas, whose broker reported their log as corrupt or missing, unless an operator requests it
 //! and the broker reports the log's end.
+//!
+//! An election that would rely on a disk that may be outdated waits for `comparison`.
 
 use trimaran_metadata::{BrokersImage, PartitionState};
 use trimaran_types::{BrokerId, DirectoryId};
@@ -31,9 +33,10 @@ pub(super) struct Election<'a> {
     pub(super) unclean_allowed: bool,
     /// Whether an operator has requested the unclean election.
     pub(super) is_requested: bool,
-    /// The preferred candidate for an unclean election: the replica with the latest record, if
-    /// known.
+    /// The preferred candidate if the ISR is empty: the replica with the latest record, if known.
     pub(super) most_up_to_date: Option<BrokerId>,
+    /// Whether the logs must be compared before a replica leads whose disk may be outdated.
+    pub(super) needs_comparison: bool,
 }
 
 /// The elected leader and the rule that elected it.
@@ -61,6 +64,7 @@ impl Election<'_> {
         let candidates = requested_leader
             .into_iter()
             .chain(self.state.leader)
+            .chain(self.most_up_to_date.filter(|_| self.isr.is_empty()))
             .chain(self.state.replicas.iter().copied());
         for candidate in candidates {
             if !self.is_acceptable(candidate) {
@@ -69,9 +73,14 @@ impl Election<'_> {
             if self.isr.contains(&candidate) {
                 return ElectionResult::FromIsr(candidate);
             }
-            if self.isr.is_empty() && self.eligible.contains(&candidate) {
+            let is_doubtful =
+                self.needs_comparison && self.state.history.restarted.contains(&candidate);
+            if self.isr.is_empty() && self.eligible.contains(&candidate) && !is_doubtful {
                 return ElectionResult::FromEligible(candidate);
             }
+        }
+        if self.needs_comparison {
+            return ElectionResult::NoLeader;
         }
         if let Some(last) = self.last_known
             && self.isr.is_empty()
@@ -92,10 +101,7 @@ impl Election<'_> {
         if !self.unclean_allowed {
             return ElectionResult::NoLeader;
         }
-        let is_new = |replica: &BrokerId| {
-            self.state.adding_replicas.contains(replica)
-                || self.state.history.never_in_sync.contains(replica)
-        };
+        let is_new = |replica: &BrokerId| is_new(self.state, *replica);
         // A new replica may still wait for space or a leader, without a log. Its election would erase the
         // partition, so only an operator may choose it.
         let may_lead = |replica: &BrokerId| self.is_requested || !is_new(replica);
@@ -132,6 +138,11 @@ pub(super) fn is_usable(brokers: &BrokersImage, state: &PartitionState, replica:
     brokers.is_active(replica)
         && !is_marked_lost(state, replica)
         && has_assigned_directory(brokers, state, replica)
+}
+
+/// Returns whether the replica has never been in sync, so that it may have no log.
+pub(super) fn is_new(state: &PartitionState, replica: BrokerId) -> bool {
+    state.adding_replicas.contains(&replica) || state.history.never_in_sync.contains(&replica)
 }
 
 /// Returns whether the broker still has the directory in which the replica was last in sync.

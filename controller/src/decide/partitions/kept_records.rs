@@ -1,12 +1,14 @@
-//! An operator's decision about the committed records that a replica keeps because its leader lacks
-//! them (ADR 0060): [`recover_kept_records`] or [`discard_kept_records`].
+//! The committed records that a replica keeps because its leader lacks them (ADR 0060).
+//!
+//! [`record_holder`] stops the partition's writes until an operator decides, with
+//! [`recover_kept_records`] or [`discard_kept_records`].
 
 use std::collections::BTreeMap;
 
 use trimaran_api::controller::{PossibleLoss, UncleanElection};
 use trimaran_api::replica::{MissingMarker, ReplicaEnd};
 use trimaran_metadata::record::{Annotation, DeferredMarker, PartitionChange};
-use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
+use trimaran_metadata::{ChangeReason, MetadataImage, MetadataVersion, PartitionRef};
 use trimaran_types::limits::METADATA_ENTRY_RECORDS_MAX;
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
@@ -33,10 +35,11 @@ pub(crate) struct ReportedLogs {
 struct Conflict<'a> {
     partition: PartitionRef<'a>,
     name: String,
-    /// The replicas that keep records. The one with the latest record is first.
+    /// The running replicas that keep records, of which the first has the latest record. If there is none,
+    /// the replicas that the metadata names.
     holders: Vec<BrokerId>,
-    /// The lowest offset from which a replica keeps records.
-    from: Offset,
+    /// The lowest offset from which a running replica keeps records.
+    from: Option<Offset>,
     leader_end: Option<&'a ReplicaEnd>,
 }
 
@@ -66,11 +69,13 @@ impl<'a> Conflict<'a> {
         holders.sort_by_key(|broker| {
             std::cmp::Reverse(end_of(*broker).map(|end| (end.last_epoch, end.log_end)))
         });
-        let Some(from) = holders.iter().filter_map(kept_from).min() else {
-            let message =
-                format!("no reachable replica of {name} keeps records that its leader lacks");
-            return Err(DecisionError::new(KafkaError::ElectionNotNeeded, message));
-        };
+        let from = holders.iter().filter_map(kept_from).min();
+        if holders.is_empty() {
+            holders.clone_from(&state.history.holders);
+        }
+        if holders.is_empty() {
+            return Err(no_holder_error(&name));
+        }
         Ok(Self {
             partition,
             name,
@@ -103,6 +108,38 @@ impl<'a> Conflict<'a> {
     }
 }
 
+fn no_holder_error(name: &str) -> DecisionError {
+    let message = format!("no reachable replica of {name} keeps records that its leader lacks");
+    DecisionError::new(KafkaError::ElectionNotNeeded, message)
+}
+
+/// Returns the change that records that `broker` keeps committed records which the leader of `leader_epoch`
+/// lacks, unless the report is outdated or already applied.
+pub(super) fn record_holder(
+    view: &MetadataImage,
+    partition: PartitionRef<'_>,
+    broker: BrokerId,
+    leader_epoch: LeaderEpoch,
+) -> Option<PartitionChange> {
+    let state = partition.state;
+    if view.metadata_version() < MetadataVersion::V12
+        || state.leader_epoch != leader_epoch
+        || state.leader.is_none_or(|leader| leader == broker)
+        || state.history.holders.contains(&broker)
+    {
+        return None;
+    }
+    // The replica has stopped fetching, so it cannot stay in sync.
+    let mut isr = state.isr.clone();
+    isr.retain(|member| *member != broker);
+    let reason = ChangeReason::RecordsKept;
+    let change = ChangeBuilder::new(view, partition, reason, Some(broker)).with_isr(isr);
+    Some(change.build().unwrap_or_else(|| PartitionChange {
+        reason_broker: Some(broker),
+        ..PartitionChange::new(partition.topic.topic_id, partition.partition, reason)
+    }))
+}
+
 /// Elects the replica that keeps the latest committed records.
 ///
 /// The election is not recorded as unclean. If the deposed leader has committed other records at
@@ -122,10 +159,11 @@ pub(crate) fn recover_kept_records(
         from,
         ..
     } = &conflict;
+    let from = from.ok_or_else(|| no_holder_error(name))?;
     let leader = conflict.holders[0];
     let high_watermark = conflict.leader_end.and_then(|end| end.high_watermark);
     let has_manifest = partition.topic.remote_state(partition.partition).is_some();
-    if has_manifest && high_watermark.is_none_or(|committed| committed > *from) {
+    if has_manifest && high_watermark.is_none_or(|committed| committed > from) {
         let message = format!(
             "the bucket may have other records of {name} from offset {from}, which would replace \
              the kept ones; save those with `trimaran log dump --records --json` on broker {leader}, then use --discard"
@@ -194,7 +232,7 @@ pub(crate) fn discard_kept_records(
     }
     let change = conflict.elect(view, leader, ChangeReason::ElectedUncleanly);
     let loss = PossibleLoss {
-        from_offset: Some(conflict.from),
+        from_offset: conflict.from,
         since: None,
         held_by: conflict.holders,
     };

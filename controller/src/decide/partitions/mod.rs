@@ -8,6 +8,7 @@
 //! - `reassign` starts and cancels reassignments.
 //! - `elect_leaders` runs the elections for leaderless partitions, and the preferred and unclean
 //!   elections.
+//! - `comparison` elects the best log when no disk is known to be current.
 //! - `kept_records` lets an operator choose between two logs with different committed records.
 //!
 //! All but the last use `change_builder` to turn a target ISR into a record. It
@@ -16,6 +17,7 @@
 mod alter;
 mod broker_changes;
 mod change_builder;
+mod comparison;
 mod damage;
 mod elect_leaders;
 mod election;
@@ -30,6 +32,7 @@ pub(super) use broker_changes::{
     RestartLoss, departure_changes, restoration_change, unfence_changes, urgent_departure_changes,
 };
 pub(super) use change_builder::min_isr_changes;
+pub(crate) use comparison::{ComparedLogs, Comparisons, elect_by_comparison};
 pub(super) use damage::replica_report_changes;
 pub(crate) use elect_leaders::{
     ReplicaEnds, UncleanElectionOutcome, elect_leaderless, elect_preferred, elect_unclean,

@@ -9,8 +9,8 @@ use trimaran_metadata::{ListenerEndpoint, MetadataVersion};
 use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::heartbeat::{DirectoryReport, PeerReachability};
 use trimaran_types::{
-    BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
-    TopicId, TopicIdPartition,
+    BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset,
+    PartitionIndex, TopicId, TopicIdPartition,
 };
 
 use crate::problems::Problem;
@@ -87,6 +87,10 @@ pub struct HeartbeatRequest {
     /// `damaged_replicas`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restored_replicas: Vec<TopicIdPartition>,
+    /// The replicas that keep committed records, each with the epoch of the leader that lacks them.
+    /// They are limited and repeated like `damaged_replicas`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holding_replicas: Vec<(TopicIdPartition, LeaderEpoch)>,
     /// The replicas whose appends have failed for some seconds because the disk is full, with
     /// leaders first. The controller moves their leadership to an ISR member that has free space,
     /// if there is one, and elects none of them. The limit is [`REPLICAS_REPORTED_MAX`], and a full

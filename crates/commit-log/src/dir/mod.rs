@@ -8,6 +8,7 @@
 //! data_dir/logs/<id>-<n>.future/    an incomplete copy of a log in another directory
 //! data_dir/logs/<topic>-<n>.<id>-delete, -stray, -damaged, -distrusted
 //!                                   retired logs; only -delete may be removed
+//! data_dir/logs/<topic>-<n>.<id>_…-tail   records that a replica has saved before a truncation
 //! data_dir/logs/*-offset-checkpoint, flushed-ends, reserved-space, flush-journal.*, .kafka_cleanshutdown
 //! ```
 //!
@@ -32,6 +33,7 @@ pub(crate) mod preallocation_budget;
 pub(crate) mod read_buffers;
 mod recovery_points;
 mod registered_logs;
+pub(crate) mod saved_tails;
 pub(crate) mod tail_budget;
 pub(crate) mod unsynced_budget;
 
@@ -51,9 +53,12 @@ pub(crate) use flushed_ends::FlushedEndSlot;
 pub use flushed_ends::StoredFlushedEnds;
 pub use meta_properties::{InvalidMetaProperties, MetaProperties};
 pub use parking::parked_name;
-pub use partitions::{DiscoveredLog, RetireReason, UncomparedStray, parse_partition_dir};
+pub use partitions::{
+    DiscoveredLog, LastRecords, RetireReason, UncomparedStray, parse_partition_dir,
+};
 pub(crate) use recovery_points::RECOVERY_POINTS;
 pub use recovery_points::RecoveryPoints;
+pub use saved_tails::SavedTail;
 
 use crate::dir::context::LogContext;
 use crate::dir::journal::{Journal, JournalLimits, ReplayedJournal, retire_distrusted_logs};

@@ -31,6 +31,15 @@ pub struct DiscoveredLog {
     pub dir: PathBuf,
 }
 
+/// The records by which a log is compared with another, each as its offset and its leader epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LastRecords {
+    /// The log's last record. It is unknown for a log that an earlier release has set aside.
+    pub last: Option<(Offset, LeaderEpoch)>,
+    /// The last record that is known to be committed.
+    pub committed: Option<(Offset, LeaderEpoch)>,
+}
+
 /// The reason why a log is retired, which determines the suffix of its new name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RetireReason {
@@ -41,9 +50,8 @@ pub enum RetireReason {
     Stray,
     /// A stray log that has committed records which its partition lacks.
     CommittedStray,
-    /// A stray log that is still to be compared with its leader. Its name includes the offset and the
-    /// leader epoch of its last committed record.
-    UncomparedStray(Offset, LeaderEpoch),
+    /// A stray log that is still to be compared with its leader. Its name includes its last records.
+    UncomparedStray(LastRecords),
     /// The log is corrupt and will be replicated again. It is kept until an operator removes it.
     Damaged,
     /// An earlier release found a corrupt journal that may have held more of this log's data, so
@@ -70,8 +78,8 @@ impl RetireReason {
 pub struct UncomparedStray {
     /// Its partition.
     pub id: TopicIdPartition,
-    /// The offset and the leader epoch of its last committed record.
-    pub last_committed: (Offset, LeaderEpoch),
+    /// Its last records.
+    pub records: LastRecords,
     /// Its former name, which may be shortened.
     name: TopicPartition,
     dir_name: String,
@@ -83,14 +91,18 @@ impl UncomparedStray {
         let name = parse_partition_dir(name)?;
         let mut fields = fields.split('_');
         let topic_id = TopicId::from_uuid(fields.next()?.parse().ok()?);
-        let epoch = LeaderEpoch(fields.next_back()?.parse().ok()?);
-        let offset = Offset(fields.next_back()?.parse().ok()?);
+        let mut next_record = || {
+            let epoch = LeaderEpoch(fields.next_back()?.parse().ok()?);
+            Some((Offset(fields.next_back()?.parse().ok()?), epoch))
+        };
+        let committed = Some(next_record()?).filter(|(offset, _)| *offset >= Offset::ZERO);
+        let last = next_record();
         Some(Self {
             id: TopicIdPartition {
                 topic_id,
                 partition: name.partition,
             },
-            last_committed: (offset, epoch),
+            records: LastRecords { last, committed },
             name,
             dir_name: dir_name.to_owned(),
         })
@@ -115,14 +127,24 @@ pub fn parse_partition_dir(name: &str) -> Option<TopicPartition> {
 /// Builds a name like `topic-3.<unique>-delete`. As in Kafka, a long topic name is shortened.
 fn retired_name(partition: &TopicPartition, unique: &str, reason: RetireReason) -> String {
     let last_record = match reason {
-        RetireReason::UncomparedStray(offset, epoch) => format!("_{offset}_{epoch}"),
+        RetireReason::UncomparedStray(LastRecords { last, committed }) => {
+            let committed = committed.unwrap_or((Offset(-1), LeaderEpoch::FIRST));
+            let records = last.into_iter().chain([committed]);
+            records.fold(String::new(), |text, (offset, epoch)| {
+                format!("{text}_{offset}_{epoch}")
+            })
+        }
         _ => String::new(),
     };
-    let end = format!(
-        "-{}.{unique}{last_record}{}",
-        partition.partition,
-        reason.suffix()
-    );
+    set_aside_name(
+        partition,
+        &format!("{unique}{last_record}{}", reason.suffix()),
+    )
+}
+
+/// Returns the name of a partition's directory followed by a dot and `extension`, shortened to fit.
+pub(super) fn set_aside_name(partition: &TopicPartition, extension: &str) -> String {
+    let end = format!("-{}.{extension}", partition.partition);
     let topic = partition.topic.as_str();
     let topic_bytes = topic
         .len()
@@ -449,18 +471,27 @@ mod tests {
     }
 
     #[test]
-    fn name_of_an_uncompared_stray_has_its_partition_and_last_record() {
+    fn name_of_an_uncompared_stray_has_its_partition_and_last_records() {
         let id = "f".repeat(32);
-        let reason = RetireReason::UncomparedStray(Offset(49), LeaderEpoch(3));
-        for (topic, unique) in [
-            ("a.b_c".to_owned(), id.clone()),
-            ("t".repeat(249), format!("{id}_2")),
+        let (last, committed) = ((Offset(60), LeaderEpoch(4)), (Offset(49), LeaderEpoch(3)));
+        for (last, committed) in [
+            (Some(last), Some(committed)),
+            (Some(last), None),
+            (None, Some(committed)),
         ] {
-            let partition = parse_partition_dir(&format!("{topic}-12")).unwrap();
-            let stray = UncomparedStray::parse(&retired_name(&partition, &unique, reason)).unwrap();
-            assert_eq!(stray.id.topic_id.as_uuid().simple().to_string(), id);
-            assert_eq!(stray.id.partition, PartitionIndex(12));
-            assert_eq!(stray.last_committed, (Offset(49), LeaderEpoch(3)));
+            let records = LastRecords { last, committed };
+            for (topic, unique) in [
+                ("a.b_c".to_owned(), id.clone()),
+                ("t".repeat(249), format!("{id}_2")),
+            ] {
+                let partition = parse_partition_dir(&format!("{topic}-12")).unwrap();
+                let name =
+                    retired_name(&partition, &unique, RetireReason::UncomparedStray(records));
+                let stray = UncomparedStray::parse(&name).unwrap();
+                assert_eq!(stray.id.topic_id.as_uuid().simple().to_string(), id);
+                assert_eq!(stray.id.partition, PartitionIndex(12));
+                assert_eq!(stray.records, records);
+            }
         }
     }
 }

@@ -14,6 +14,7 @@ pub(crate) mod reader;
 mod record_times;
 mod recover;
 pub(crate) mod retention;
+mod save_tail;
 mod shared;
 mod swap;
 mod sync;
@@ -108,6 +109,8 @@ pub struct Log {
     txn_checksums_on_disk: Option<TxnIndexChecksums>,
     active: ActiveSegment,
     log_start: Offset,
+    /// The stored start, while the segments between it and `log_start` are missing.
+    lost_from: Option<Offset>,
     log_end: Offset,
     flush: FlushState,
     flush_sizes: FlushSizes,
@@ -123,6 +126,17 @@ impl Log {
     /// Returns the log start offset, which is the first readable offset.
     pub const fn log_start(&self) -> Offset {
         self.log_start
+    }
+
+    /// Returns the offset from which the log has lost its oldest segments, although nothing has deleted them.
+    pub const fn lost_from(&self) -> Option<Offset> {
+        self.lost_from
+    }
+
+    /// Gives up the lost oldest segments, so that the log begins at its first remaining one.
+    pub fn accept_lost_start(&mut self) {
+        self.lost_from = None;
+        self.record_log_start();
     }
 
     /// Returns the log end offset, which the next appended record receives.
@@ -210,16 +224,18 @@ impl Log {
         if to <= self.log_start {
             return;
         }
-        self.log_start = to;
+        (self.log_start, self.lost_from) = (to, None);
         self.epochs.advance_start(to);
         self.shared.write().log_start = to;
         self.record_log_start();
     }
 
-    /// Records the log start offset for the directory's next checkpoint.
+    /// Records the log start offset for the directory's next checkpoint. Lost segments stay within it, so that
+    /// the next start misses them too.
     fn record_log_start(&self) {
         if let Some(partition) = &self.topic_partition {
-            self.context().log_starts.set(partition, self.log_start);
+            let start = self.lost_from.unwrap_or(self.log_start);
+            self.context().log_starts.set(partition, start);
         }
     }
 

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
 use trimaran_types::{
-    BrokerId, MonotonicTime, PartitionIndex, Timestamp, TopicId, TopicIdPartition,
+    BrokerId, LeaderEpoch, MonotonicTime, PartitionIndex, Timestamp, TopicId, TopicIdPartition,
 };
 
 use super::remote::RemoteShared;
@@ -151,6 +151,12 @@ pub struct Alarms {
     pub(crate) failed: Alarm,
     /// A replica is out of disk space.
     pub(crate) out_of_space: Alarm,
+    /// The replicas that keep committed records, each with the epoch of the leader that lacks them.
+    pub(crate) holding: Mutex<BTreeMap<TopicIdPartition, LeaderEpoch>>,
+    /// Notified when `holding` gains an entry. Only `Replicas::watch_replicas` may wait for it.
+    pub(crate) holding_changed: Notify,
+    /// Notified when a replica has saved a tail. Only `Replicas::watch_saved_tails` may wait for it.
+    pub(crate) tail_saved: Notify,
 }
 
 /// Raises the `failed` alarm when the owner exits, including by a panic.

@@ -83,6 +83,15 @@ pub enum PartitionError {
         /// The partition.
         partition: Arc<str>,
     },
+    /// Another replica keeps committed records whose offsets the append would reuse.
+    #[error(
+        "{partition}: the leader lacks committed records that another replica keeps; nothing was \
+         written: see `trimaran health`"
+    )]
+    LacksCommittedRecords {
+        /// The partition.
+        partition: Arc<str>,
+    },
     /// The append would open a transaction that its coordinator must verify first.
     #[error(
         "{partition}: the partition is not known to be part of the transaction; nothing was written"
@@ -267,7 +276,9 @@ impl PartitionError {
             | Self::DiskIsBehind { .. }
             | Self::TooManyDeletions { .. }
             | Self::TooManySearches { .. } => KafkaError::ThrottlingQuotaExceeded,
-            Self::ReplicasBeingCreated { .. } => KafkaError::NotEnoughReplicas,
+            Self::ReplicasBeingCreated { .. } | Self::LacksCommittedRecords { .. } => {
+                KafkaError::NotEnoughReplicas
+            }
             Self::UnverifiedTransaction { .. } => KafkaError::InvalidTxnState,
             Self::NoBatches { .. } | Self::UnexpectedEnd { .. } => KafkaError::InvalidRequest,
             Self::InvalidRecord { .. } => KafkaError::InvalidRecord,

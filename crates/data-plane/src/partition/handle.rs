@@ -117,6 +117,7 @@ impl PartitionStart {
             lag: 0,
             is_fetch_rejected: false,
             kept_from: None,
+            lost_from: self.log.lost_from(),
             first_unstable: self.log.first_unstable_offset(),
             flushed_end: self.log.flushed_end(),
             log_end,

@@ -46,7 +46,7 @@ pub use topic_settings::{LogDefaults, TopicSettings, batch_bytes_max, honoured_v
 pub(crate) use dir_shared::RetentionRequests;
 pub(crate) use mailbox::{Event, FetchReply, Fetched, FollowerRequest, IsrResponded};
 pub(crate) use parked_fetches::{FetchWaiter, RESEND_BOUNDS_AFTER};
-pub(crate) use read::to_ranges;
+pub(crate) use read::{describe_end, to_ranges};
 pub(crate) use remote::{CheckpointCut, Deposed, RemoteEvent, remote_error};
 
 #[cfg(test)]

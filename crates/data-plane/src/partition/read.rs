@@ -14,13 +14,40 @@ use trimaran_commit_log::{AbortedTransaction, FileRange, LogReader, ReadError, w
 use trimaran_records::BatchHeader;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::replica::{AbortedRange, Isolation, ReadBounds, ReadQuery, ReplicaEnd};
-use trimaran_types::{KafkaError, LeaderEpoch, Offset};
+use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::error::{PartitionError, not_serving};
 use super::handle::PartitionHandle;
 use super::status::{LocalReplicaStatus, PartitionRole};
 use crate::blocking;
 use crate::blocking::BlockingTaskError;
+
+/// The number of leader epochs that a replica reports for a comparison of the logs.
+const EPOCHS_REPORTED_MAX: usize = 32;
+
+/// Describes the end of a log, without the state of its replica. May block on the disk.
+pub(crate) fn describe_end(partition: TopicIdPartition, log: &LogReader) -> ReplicaEnd {
+    let (log_start, log_end, epochs) = (log.log_start(), log.log_end(), log.epochs());
+    let last = Offset(log_end.0.saturating_sub(1)).max(log_start);
+    let batch = log.read(last, log_end, 1).ok();
+    let header = batch.and_then(|bytes| BatchHeader::parse(&bytes).ok());
+    let entries = epochs.entries();
+    let latest = &entries[entries.len().saturating_sub(EPOCHS_REPORTED_MAX)..];
+    ReplicaEnd {
+        partition,
+        last_epoch: epochs.latest(),
+        log_end,
+        last_timestamp: header.map(|header| header.max_timestamp),
+        high_watermark: None,
+        kept_from: None,
+        log_start: Some(log_start),
+        epochs: latest
+            .iter()
+            .map(|entry| (entry.epoch, entry.start))
+            .collect(),
+        lacks_start: false,
+    }
+}
 
 /// The result of a read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -201,28 +228,13 @@ impl PartitionHandle {
     /// Returns the log end offset and details of the last batch. May block on the disk.
     #[must_use]
     pub fn end(&self) -> ReplicaEnd {
-        let reader = self.reader();
-        let log_end = reader.log_end();
-        let last = Offset(log_end.0.saturating_sub(1)).max(reader.log_start());
-        let batch = reader.read(last, log_end, 1).ok();
-        let header = batch.and_then(|bytes| BatchHeader::parse(&bytes).ok());
+        let end = describe_end(self.id(), self.reader());
         let status = self.status();
         ReplicaEnd {
             high_watermark: Some(status.high_watermark),
             kept_from: status.kept_from,
-            partition: self.id(),
-            last_epoch: reader.last_epoch(),
-            log_end,
-            last_timestamp: header.map(|header| header.max_timestamp),
+            ..end
         }
-    }
-
-    /// Returns the offset and the leader epoch of the last committed record. Blocks.
-    pub(crate) fn last_committed_record(&self) -> Option<(Offset, LeaderEpoch)> {
-        let end = self.status().high_watermark;
-        let last = end.plus(-1);
-        let batch = self.reader().read(last, end, 1).ok()?;
-        Some((last, BatchHeader::parse(&batch).ok()?.leader_epoch?))
     }
 
     fn check_readable(

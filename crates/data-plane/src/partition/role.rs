@@ -45,6 +45,8 @@ pub struct Assignment {
     pub is_new: bool,
     /// Whether the leader was elected uncleanly and may be missing acknowledged records.
     pub may_lack_records: bool,
+    /// Whether another replica keeps committed records that the leader lacks, so that writes are rejected.
+    pub lacks_committed_records: bool,
     /// What justifies a follower's truncation of committed records.
     pub evidence: TruncationEvidence,
     /// The replicas that may have committed records which the leader lacks.
@@ -94,7 +96,9 @@ impl Assignment {
                 unclean_epoch: unclean_epoch.filter(|_| !state.history.exempt.contains(&local_id)),
                 is_compacted: settings.log.compacted,
                 is_recovering: state.history.is_recovering,
+                empty_isr_epoch: state.history.empty_isr_epoch,
             },
+            lacks_committed_records: !state.history.holders.is_empty(),
             uncompared: state.history.uncompared.clone(),
             state: CommittedState {
                 replicas: state.replicas.clone(),

@@ -51,6 +51,8 @@ pub struct LocalReplicaStatus {
     pub is_fetch_rejected: bool,
     /// The offset from which this replica keeps committed records that its leader lacks.
     pub kept_from: Option<Offset>,
+    /// The offset from which the log has lost its oldest segments, up to `local_start`.
+    pub lost_from: Option<Offset>,
     /// The first offset of the earliest transaction that is open or whose marker is not yet
     /// committed.
     pub first_unstable: Option<Offset>,

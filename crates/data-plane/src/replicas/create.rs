@@ -14,6 +14,7 @@ use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
 use super::damage::Damage;
+use super::lost_start::LostStartRule;
 use super::open_all::damage_of;
 use super::startup_scan::{is_relied_on, is_spare};
 use super::table::{OpenFailure, Replica};
@@ -247,7 +248,7 @@ impl Replicas {
         // An abandoned log counts as restored once it is open, so an empty one must not take its place.
         let is_abandoned = origin == LogOrigin::Abandoned;
         let is_spare = is_spare(state, local_id) && !is_abandoned;
-        let must_exist = self.must_have_log(state);
+        let (must_exist, lost_start) = (self.must_have_log(state), LostStartRule::of(state));
         let settings =
             TopicSettings::from_image(image, &topic.topic, state, &self.context.log_defaults);
         let replicas = Arc::clone(self);
@@ -261,7 +262,14 @@ impl Replicas {
             if must_exist {
                 require_log(&log_dir.dir, &name)?;
             }
-            let log = replicas.open_and_record(log_dir, &name, id, &settings, origin, is_spare)?;
+            let mut log =
+                replicas.open_and_record(log_dir, &name, id, &settings, origin, is_spare)?;
+            lost_start
+                .apply(&name, &mut log)
+                .map_err(|cause| CreateError::Open {
+                    partition: name.clone(),
+                    cause,
+                })?;
             Ok((log, settings, log_dir.id()))
         });
         let opened = opened.await.map_err(|_| CreateError::Panicked {

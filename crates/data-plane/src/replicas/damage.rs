@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use trimaran_metadata::PartitionState;
 use trimaran_types::heartbeat::DamageCause;
+use trimaran_types::replica::ReplicaEnd;
 use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicPartition};
 
 use super::panics::AbandonedLog;
@@ -40,6 +41,8 @@ pub(super) struct Damage {
     pub(super) stage: DamageStage,
     /// Set if the owner has panicked, and nothing is known to be wrong with the log.
     pub(super) abandoned: Option<AbandonedLog>,
+    /// The end of the log, if it has lost only its oldest segments.
+    pub(super) end: Option<Box<ReplicaEnd>>,
 }
 
 impl Damage {
@@ -51,6 +54,7 @@ impl Damage {
             cause,
             stage,
             abandoned: None,
+            end: None,
         }
     }
 
@@ -107,7 +111,10 @@ impl Damage {
                 self.name
             );
         }
-        let cause = self.cause.description();
+        let cause = match self.end {
+            Some(_) => "its log has lost its oldest segments",
+            None => self.cause.description(),
+        };
         let remedy = match state {
             Some(state)
                 if self.must_be_reported(state, local_id)
@@ -168,6 +175,7 @@ impl Replicas {
             cause,
             stage: DamageStage::Stopping,
             abandoned: has_panicked.then(|| self.schedule_reopening(handle)),
+            end: None,
         };
         if !self.table.set_damaged(handle, damage) {
             return false;
@@ -223,11 +231,14 @@ impl Replicas {
         }
     }
 
-    /// Takes corrupt and failed replicas out of service, until dropped.
+    /// Takes corrupt and failed replicas out of service, and reports those that keep records, until dropped.
     pub async fn watch_replicas(self: Arc<Self>) {
         loop {
             tokio::select! {
                 () = self.table.suspicion.notified() => {}
+                () = self.shared.alarms.holding_changed.notified() => {
+                    self.update_report(&self.context.current_image());
+                }
                 () = tokio::time::sleep(REPLICA_CHECK_INTERVAL) => {}
             }
             for handle in self.table.suspects() {

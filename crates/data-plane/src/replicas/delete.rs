@@ -20,7 +20,7 @@ impl Replicas {
         self.retire(partitions, RetireReason::Delete).await;
     }
 
-    /// Stops replicas and renames their logs to stray logs, which only an operator deletes.
+    /// Stops replicas and renames their logs to stray logs, unless their leaders have all their records.
     pub(crate) async fn keep_as_strays(self: &Arc<Self>, partitions: &[TopicIdPartition]) {
         for (reason, partitions) in self.classify_replicas(partitions).await {
             self.retire(&partitions, reason).await;

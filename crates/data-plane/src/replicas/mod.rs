@@ -21,6 +21,7 @@ mod failure_watch;
 mod fetch;
 mod follower_session;
 mod leader_proof;
+mod lost_start;
 mod moved_logs;
 mod open_all;
 mod overview;
@@ -28,6 +29,7 @@ mod panics;
 mod parking;
 mod read_delegation;
 mod report;
+mod saved_tails;
 mod send_window;
 mod shutdown;
 mod space_watch;
@@ -91,6 +93,7 @@ pub struct Replicas {
     closed_high_watermarks: Mutex<BTreeMap<TopicIdPartition, Offset>>,
     /// The in-sync replicas for which the disks had no log when this process started.
     uncreated_at_startup: Mutex<Vec<TopicPartition>>,
+    saved_tails: saved_tails::SavedTails,
     moves: dir_moves::DirMoves,
     admission: admission::Admission,
     /// `log.dir.min.free.percent`.
@@ -123,6 +126,7 @@ impl Replicas {
             marker_writer: OnceLock::new(),
             closed_high_watermarks: Mutex::default(),
             uncreated_at_startup: Mutex::default(),
+            saved_tails: Mutex::default(),
             moves: dir_moves::DirMoves::default(),
             admission: admission::Admission::default(),
             min_free_percent: AtomicU8::new(0),

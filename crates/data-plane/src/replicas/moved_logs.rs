@@ -1,16 +1,19 @@
-//! Compares with their leaders the logs that were moved away while this broker was down or cut off, if the metadata
-//! does not prove that the other replicas have their records (ADR 0060).
+//! Compares with their leaders the logs that were moved away while this broker was down or cut off (ADR 0060).
+//!
+//! A log is deleted once its leader is known to have all its records, and kept as a stray log if the leader lacks
+//! any. A comparison without a result is repeated.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use trimaran_commit_log::{RetireReason, UncomparedStray};
-use trimaran_metadata::{MetadataImage, MetadataVersion, PartitionRef};
+use trimaran_commit_log::{LastRecords, LogReader, RetireReason, UncomparedStray};
+use trimaran_metadata::{MetadataImage, PartitionRef};
 use trimaran_types::{DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
 
 use super::create::{LogOrigin, open_log};
+use super::startup_scan::has_moved;
 use super::{DataDir, Replicas};
 use crate::network::LeaderRecord;
 use crate::partition::TopicSettings;
@@ -23,9 +26,7 @@ const COMPARISON_TIME_MAX: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The names of logs, by their directories.
-type LogsByDirectory = BTreeMap<DirectoryId, Vec<TopicPartition>>;
-/// The offset and the leader epoch of a log's last committed record.
-type LastRecord = (Offset, LeaderEpoch);
+pub(super) type LogsByDirectory = BTreeMap<DirectoryId, Vec<TopicPartition>>;
 
 impl Replicas {
     /// Groups the stray logs that were found at start-up by the way in which they are set aside.
@@ -36,16 +37,7 @@ impl Replicas {
     ) -> BTreeMap<RetireReason, LogsByDirectory> {
         let deadline = tokio::time::Instant::now() + COMPARISON_TIME_MAX;
         let classify = |directory: DirectoryId, name: TopicPartition| async move {
-            let replicas = Arc::clone(self);
-            let log = name.clone();
-            let read = trimaran_runtime::spawn_blocking(move || {
-                let image = replicas.context.current_image();
-                replicas.read_moved_log(&image, replicas.dirs.get(directory)?, &log)
-            });
-            let reason = match read.await.ok().flatten() {
-                Some((id, last)) => self.compare(image, id, last, deadline).await,
-                None => RetireReason::Stray,
-            };
+            let reason = self.classify_stray(image, directory, &name, deadline).await;
             (reason, directory, name)
         };
         let mut comparisons = Vec::new();
@@ -61,6 +53,42 @@ impl Replicas {
         classified
     }
 
+    async fn classify_stray(
+        self: &Arc<Self>,
+        image: &MetadataImage,
+        directory: DirectoryId,
+        name: &TopicPartition,
+        deadline: tokio::time::Instant,
+    ) -> RetireReason {
+        let topic_id = self
+            .dirs
+            .get(directory)
+            .and_then(|dir| dir.dir.stored_topic_id(name));
+        let partition = topic_id.and_then(|topic_id| {
+            let partition = name.partition;
+            image.partition_ref(TopicIdPartition {
+                topic_id,
+                partition,
+            })
+        });
+        // This spares the recovery of the log.
+        if let Some(partition) = partition.filter(|it| it.topic.name == name.topic)
+            && tokio::time::Instant::now() < deadline
+            && self.is_move_confirmed(image, partition).await
+        {
+            return RetireReason::Delete;
+        }
+        let (replicas, log) = (Arc::clone(self), name.clone());
+        let read = trimaran_runtime::spawn_blocking(move || {
+            let image = replicas.context.current_image();
+            replicas.read_moved_log(&image, replicas.dirs.get(directory)?, &log)
+        });
+        match read.await.ok().flatten() {
+            Some((id, records)) => self.compare_before(image, id, records, deadline).await,
+            None => RetireReason::Stray,
+        }
+    }
+
     /// Groups replicas that this broker has lost by the way in which their logs are set aside.
     pub(super) async fn classify_replicas(
         &self,
@@ -70,12 +98,12 @@ impl Replicas {
         let deadline = tokio::time::Instant::now() + COMPARISON_TIME_MAX;
         let classify = |id: TopicIdPartition| async move {
             let handle = self.table.get(id)?;
-            if handle.status().kept_from.is_some() {
+            let status = handle.status();
+            if status.kept_from.is_some() {
                 return Some(RetireReason::CommittedStray);
             }
-            let read = trimaran_runtime::spawn_blocking(move || handle.last_committed_record());
-            let last = read.await.ok()??;
-            Some(self.compare(image, id, last, deadline).await)
+            let records = last_records(handle.reader(), status.high_watermark);
+            Some(self.compare_before(image, id, records, deadline).await)
         };
         let comparisons: Vec<_> = partitions.iter().copied().map(classify).collect();
         let results = stream::iter(comparisons).buffered(CONCURRENT_COMPARISONS_MAX);
@@ -112,14 +140,7 @@ impl Replicas {
         let mut results = Vec::new();
         for stray in listed.await.ok().flatten().unwrap_or_default() {
             let image = self.context.current_image();
-            let reason = match image.partition_ref(stray.id) {
-                Some(partition) => {
-                    self.query_leader(&image, partition, stray.last_committed)
-                        .await
-                }
-                None if image.deleted_topics.get(stray.id.topic_id).is_some() => None,
-                None => Some(RetireReason::Stray),
-            };
+            let reason = self.compare(&image, stray.id, stray.records).await;
             results.extend(reason.map(|reason| (stray, reason)));
         }
         if !results.is_empty() {
@@ -133,7 +154,11 @@ impl Replicas {
     }
 
     /// Renames stray logs for the results of their comparisons. Blocks.
-    fn reclassify(&self, directory: DirectoryId, results: &[(UncomparedStray, RetireReason)]) {
+    fn reclassify(
+        self: &Arc<Self>,
+        directory: DirectoryId,
+        results: &[(UncomparedStray, RetireReason)],
+    ) {
         for (stray, reason) in results {
             if let Some(dir) = self.dirs.get(directory)
                 && let Err(error) = dir.dir.reclassify(stray, *reason)
@@ -142,67 +167,106 @@ impl Replicas {
             }
         }
         self.dirs.count_strays();
+        self.remove_deleted_in(directory);
     }
 
-    /// Compares a log with its leader, or postpones that, since a deleted topic has none. Without a
-    /// response, only the history can show that the records were copied.
+    /// Compares a log with its leader, or postpones that if it has no result before `deadline`.
+    async fn compare_before(
+        &self,
+        image: &MetadataImage,
+        id: TopicIdPartition,
+        records: LastRecords,
+        deadline: tokio::time::Instant,
+    ) -> RetireReason {
+        if records.last.is_none() && image.live_or_deleted_topic(id.topic_id).is_some() {
+            // The log is empty.
+            return RetireReason::Delete;
+        }
+        let compared = tokio::time::timeout_at(deadline, self.compare(image, id, records)).await;
+        compared
+            .ok()
+            .flatten()
+            .unwrap_or(RetireReason::UncomparedStray(records))
+    }
+
+    /// Returns what becomes of a log with these last `records`, or `None` if that cannot be decided yet. A deleted
+    /// topic has no leader, and one whose ISR is below the minimum may still need the log.
     async fn compare(
         &self,
         image: &MetadataImage,
         id: TopicIdPartition,
-        last @ (offset, epoch): LastRecord,
-        deadline: tokio::time::Instant,
-    ) -> RetireReason {
-        if image.deleted_topics.get(id.topic_id).is_some()
-            || tokio::time::Instant::now() >= deadline
-        {
-            return RetireReason::UncomparedStray(offset, epoch);
-        }
+        records: LastRecords,
+    ) -> Option<RetireReason> {
         let Some(partition) = image.partition_ref(id) else {
-            return RetireReason::Stray;
+            let is_restorable = image.deleted_topics.get(id.topic_id).is_some();
+            return (!is_restorable).then_some(RetireReason::Stray);
         };
-        let is_unexplained = image.metadata_version() >= MetadataVersion::V11
-            && !partition
-                .state
-                .history
-                .removed
-                .contains(&self.context.broker_id);
-        match self.query_leader(image, partition, last).await {
-            Some(reason) => reason,
-            None if is_unexplained => RetireReason::CommittedStray,
-            None => RetireReason::Stray,
+        if self.is_move_confirmed(image, partition).await {
+            return Some(RetireReason::Delete);
         }
+        // Two logs that have a record of the same epoch at an offset are equal up to there.
+        let is_covered =
+            |found, epoch| found == LeaderRecord::InEpoch(epoch) || found == LeaderRecord::Deleted;
+        if let Some((offset, epoch)) = records.last
+            && is_covered(self.query_leader(image, partition, offset).await?, epoch)
+        {
+            let minimum = image.min_insync_replicas(&partition.topic.name, partition.state);
+            return (partition.state.isr.len() >= minimum).then_some(RetireReason::Delete);
+        }
+        let Some((offset, epoch)) = records.committed else {
+            return Some(RetireReason::Stray);
+        };
+        let found = self.query_leader(image, partition, offset).await?;
+        Some(
+            match is_covered(found, epoch) || found == LeaderRecord::Compacted {
+                true => RetireReason::Stray,
+                false => RetireReason::CommittedStray,
+            },
+        )
     }
 
-    /// Queries the leader for a record. Two logs that have one of the same epoch at an offset are equal up to
-    /// there. Returns `None` without a response.
+    /// Returns whether the history shows that the other replicas got all records of this broker's log, and their
+    /// leader still runs. After a failure of that one, the history may not show yet that its disk has lost some.
+    async fn is_move_confirmed(&self, image: &MetadataImage, partition: PartitionRef<'_>) -> bool {
+        let name = TopicPartition {
+            topic: partition.topic.name.clone(),
+            partition: partition.partition,
+        };
+        has_moved(
+            image,
+            partition.topic.topic_id,
+            &name,
+            self.context.broker_id,
+        ) && self
+            .query_leader(image, partition, Offset(i64::MAX))
+            .await
+            .is_some()
+    }
+
+    /// Queries the leader that `image` names for a record. Returns `None` without a response.
     async fn query_leader(
         &self,
         image: &MetadataImage,
         partition: PartitionRef<'_>,
-        (offset, epoch): LastRecord,
-    ) -> Option<RetireReason> {
+        offset: Offset,
+    ) -> Option<LeaderRecord> {
         let leader = partition.state.leader?;
         let address = &image.brokers.get(leader)?.inter_node_address;
+        let leader = (leader, partition.state.leader_epoch);
         let network = &self.context.network;
-        let record = network
+        network
             .leader_record(leader, address, partition.id(), offset, QUERY_TIMEOUT)
-            .await?;
-        if record == LeaderRecord::InEpoch(epoch) || record == LeaderRecord::Removed {
-            Some(RetireReason::Stray)
-        } else {
-            Some(RetireReason::CommittedStray)
-        }
+            .await
     }
 
-    /// Opens a log briefly, and returns its partition and its last committed record. Returns `None` if the log was
-    /// not moved away, has no committed record, or cannot be read. Blocks.
+    /// Opens a log briefly, and returns its partition and its last records. Returns `None` if the log was
+    /// not moved away, or cannot be read. Blocks.
     pub(super) fn read_moved_log(
         &self,
         image: &MetadataImage,
         dir: &DataDir,
         name: &TopicPartition,
-    ) -> Option<(TopicIdPartition, LastRecord)> {
+    ) -> Option<(TopicIdPartition, LastRecords)> {
         let id = TopicIdPartition {
             topic_id: dir.dir.stored_topic_id(name)?,
             partition: name.partition,
@@ -213,12 +277,27 @@ impl Replicas {
             return None;
         }
         let when_parked = self.closed_high_watermarks.lock().remove(&id);
-        let high_watermark = dir.dir.high_watermark(name).max(when_parked)?;
+        let high_watermark = dir.dir.high_watermark(name).max(when_parked);
         let settings =
             TopicSettings::from_image(image, &topic.name, state, &self.context.log_defaults);
         let (log, _) = open_log(&dir.dir, name, id, &settings, LogOrigin::FromLastRun).ok()?;
-        let last = high_watermark.min(log.log_end()).plus(-1);
-        let epoch = log.epochs().epoch_at(last)?;
-        (last >= log.log_start()).then_some((id, (last, epoch)))
+        Some((
+            id,
+            last_records(&log.reader(), high_watermark.unwrap_or(Offset::ZERO)),
+        ))
+    }
+}
+
+fn last_records(log: &LogReader, high_watermark: Offset) -> LastRecords {
+    let (log_start, log_end, epochs) = (log.log_start(), log.log_end(), log.epochs());
+    let record_before = |end: Offset| {
+        let offset = end.plus(-1);
+        // No leader has an epoch of this value, so a record without a known epoch is never taken for copied.
+        let epoch = epochs.epoch_at(offset).unwrap_or(LeaderEpoch(i32::MAX));
+        (offset >= log_start).then_some((offset, epoch))
+    };
+    LastRecords {
+        last: record_before(log_end),
+        committed: record_before(high_watermark.min(log_end)),
     }
 }

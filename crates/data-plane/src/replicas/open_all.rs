@@ -12,10 +12,13 @@ use trimaran_commit_log::{
 };
 use trimaran_metadata::MetadataImage;
 use trimaran_types::heartbeat::DamageCause;
+use trimaran_types::replica::ReplicaEnd;
 use trimaran_types::{DirectoryId, TopicId, TopicPartition};
 
 use super::create::{lacks_space, open_log};
 use super::damage::Damage;
+use super::lost_start::describe_incomplete;
+use super::moved_logs::LogsByDirectory;
 use super::startup_scan::{LogToOpen, LostLog, ScanResult};
 use super::table::{OpenFailure, Replica};
 use super::{CreateError, DataDir, Replicas};
@@ -97,6 +100,11 @@ impl Replicas {
         concurrency: usize,
         progress: &watch::Sender<OpenProgress>,
     ) -> Result<OpenReport, OpenAllError> {
+        for dir in self.dirs.working() {
+            if let Err(error) = dir.dir.remove_unfinished_tails() {
+                self.fail_directory(dir, error)?;
+            }
+        }
         self.reconcile_parked(image, removed)?;
         let ScanResult {
             to_open,
@@ -106,27 +114,13 @@ impl Replicas {
             lost,
             uncreated,
         } = self.scan_dirs(image, removed)?;
-        let mut report = OpenReport {
-            strays: strays.values().map(Vec::len).sum(),
-            ended: ended.values().map(Vec::len).sum(),
-            ..OpenReport::default()
-        };
-        if !ended.is_empty() {
-            tracing::info!(
-                ?ended,
-                "deleting logs whose removal was committed while this broker was down"
-            );
+        let mut report = OpenReport::default();
+        let mut unassigned = self.classify_strays(image, strays).await;
+        for (directory, logs) in ended {
+            let deleted = unassigned.entry(RetireReason::Delete).or_default();
+            deleted.entry(directory).or_default().extend(logs);
         }
-        self.set_aside_all(&ended, RetireReason::Delete)?;
-        if !strays.is_empty() {
-            tracing::warn!(
-                ?strays,
-                "renaming logs that the metadata does not assign to this broker to -stray"
-            );
-        }
-        for (reason, logs) in self.classify_strays(image, strays).await {
-            self.set_aside_all(&logs, reason)?;
-        }
+        self.retire_unassigned(&unassigned, &mut report)?;
         if !uncreated.is_empty() {
             tracing::warn!(
                 count = uncreated.len(), first = %uncreated[0],
@@ -161,6 +155,32 @@ impl Replicas {
         self.dirs.count_damaged();
         tracing::info!(?report, "opened all logs");
         Ok(report)
+    }
+
+    /// Deletes or sets aside the logs that the metadata does not assign to this broker, and counts them.
+    fn retire_unassigned(
+        &self,
+        unassigned: &BTreeMap<RetireReason, LogsByDirectory>,
+        report: &mut OpenReport,
+    ) -> Result<(), LogDirError> {
+        for (reason, logs) in unassigned {
+            let count: usize = logs.values().map(Vec::len).sum();
+            if *reason == RetireReason::Delete {
+                report.ended += count;
+                tracing::info!(
+                    ?logs,
+                    "deleting logs whose removal was committed while this broker was down"
+                );
+            } else {
+                report.strays += count;
+                tracing::warn!(
+                    ?logs,
+                    "renaming logs that the metadata does not assign to this broker to -stray"
+                );
+            }
+            self.set_aside_all(logs, *reason)?;
+        }
+        Ok(())
     }
 
     async fn open_logs(
@@ -247,7 +267,7 @@ impl Replicas {
     /// Renames `logs` for the given reason. A directory in which that fails is marked as failed.
     fn set_aside_all(
         &self,
-        logs: &BTreeMap<DirectoryId, Vec<TopicPartition>>,
+        logs: &LogsByDirectory,
         reason: RetireReason,
     ) -> Result<(), LogDirError> {
         for (id, logs) in logs {
@@ -306,6 +326,7 @@ impl Replicas {
             log,
             report,
             refetched,
+            incomplete_end,
         } = match outcome {
             Ok(recovered) => recovered,
             Err(error) if lacks_space(&error) => {
@@ -338,7 +359,10 @@ impl Replicas {
                 self.start_replica(dir, topic, id, log, settings, true);
             }
             Err(cause) => {
-                let damage = Damage::at_opening(topic, cause);
+                let damage = Damage {
+                    end: incomplete_end.map(Box::new),
+                    ..Damage::at_opening(topic, cause)
+                };
                 let failure = None;
                 self.table.set(id, Replica::Damaged { damage, failure });
             }
@@ -358,7 +382,7 @@ impl Replicas {
             id,
             settings,
             is_spare,
-            has_substitute,
+            lost_start,
             origin,
         } = to_open;
         let opened = open_log(&log_dir.dir, &topic, id, &settings, origin);
@@ -369,24 +393,20 @@ impl Replicas {
             _ => None,
         };
         let Some((damage_cause, cause)) = damage else {
-            let (log, report) = opened?;
-            if let Some(missing) = &report.missing_start {
-                tracing::error!(
-                    partition = %topic, first = %missing.start, end = %missing.end, has_substitute,
-                    "the oldest segments of a log are missing, although retention has not deleted them"
-                );
-                // As a leader, this replica would make the others delete those records too.
-                if has_substitute {
-                    return Ok(RecoveryOutcome {
-                        refetched: is_spare,
-                        ..RecoveryOutcome::out_of_service(DamageCause::Corrupt)
-                    });
-                }
+            let (mut log, report) = opened?;
+            if let Err(cause) = lost_start.apply(&topic, &mut log) {
+                tracing::error!(partition = %topic, %cause, is_spare, "a log is damaged");
+                return Ok(RecoveryOutcome {
+                    refetched: is_spare,
+                    incomplete_end: Some(describe_incomplete(id, &log)),
+                    ..RecoveryOutcome::out_of_service(DamageCause::Corrupt)
+                });
             }
             return Ok(RecoveryOutcome {
                 log: Ok((log, settings)),
                 report,
                 refetched: false,
+                incomplete_end: None,
             });
         };
         tracing::error!(partition = %topic, %cause, is_spare, "a log is damaged");
@@ -402,6 +422,8 @@ struct RecoveryOutcome {
     log: Result<(Log, TopicSettings), DamageCause>,
     report: RecoveryReport,
     refetched: bool,
+    /// The end of a log that stays out of service because it has lost its oldest segments.
+    incomplete_end: Option<ReplicaEnd>,
 }
 
 impl RecoveryOutcome {
@@ -410,6 +432,7 @@ impl RecoveryOutcome {
             log: Err(cause),
             report: RecoveryReport::default(),
             refetched: false,
+            incomplete_end: None,
         }
     }
 }
@@ -444,7 +467,9 @@ pub(super) fn damage_of(cause: &OpenError) -> Option<DamageCause> {
     match cause {
         // Failed writes are reported as a directory failure instead.
         OpenError::Io { source, .. } if is_unreadable(source) => Some(DamageCause::Corrupt),
-        OpenError::Corrupt { .. } | OpenError::TopicIdMissing { .. } => Some(DamageCause::Corrupt),
+        OpenError::Corrupt { .. }
+        | OpenError::LostStart { .. }
+        | OpenError::TopicIdMissing { .. } => Some(DamageCause::Corrupt),
         OpenError::Missing { .. } | OpenError::NoDirectory { .. } => Some(DamageCause::Missing),
         _ => None,
     }

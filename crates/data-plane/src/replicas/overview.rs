@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
+use trimaran_metadata::MetadataVersion;
 use trimaran_types::replica::{ReplicaEnd, ReplicaSize};
-use trimaran_types::{DirectoryId, Offset, TopicIdPartition};
+use trimaran_types::{DirectoryId, TopicIdPartition};
 
 use super::table::OpenFailure;
 use super::{DirMove, Replicas};
@@ -199,6 +200,15 @@ impl Replicas {
             .open_where(|handle| handle.status().kept_from.is_some())
     }
 
+    /// Returns the only replicas of their partitions that serve although they have lost their oldest segments. A
+    /// tiered one is left out if the bucket has those records.
+    pub fn serving_without_start(&self) -> Vec<PartitionHandle> {
+        self.table.open_where(|handle| {
+            let status = handle.status();
+            status.lost_from.is_some_and(|from| from < status.log_start)
+        })
+    }
+
     /// Returns the end positions of the local replicas of these partitions. A replica that has no log
     /// because there is no leader to copy from counts as empty, and one that has failed is left out.
     pub async fn replica_ends(&self, partitions: Vec<TopicIdPartition>) -> Vec<ReplicaEnd> {
@@ -214,14 +224,11 @@ impl Replicas {
                     .partition(**id)
                     .is_some_and(|state| state.leader.is_none())
         };
-        let empty = partitions.iter().filter(is_empty).map(|id| ReplicaEnd {
-            partition: *id,
-            last_epoch: None,
-            log_end: Offset::ZERO,
-            last_timestamp: None,
-            high_watermark: Some(Offset::ZERO),
-            kept_from: None,
-        });
+        let empty = partitions
+            .iter()
+            .filter(is_empty)
+            .copied()
+            .map(ReplicaEnd::empty);
         let open = partitions.iter().filter_map(|id| self.get(*id));
         let replicas: Vec<_> = open.filter(PartitionHandle::is_in_service).collect();
         // Each replica's last batch may have to be read from disk.
@@ -230,6 +237,15 @@ impl Replicas {
             .await
             .unwrap_or_default();
         ends.extend(empty);
+        let damaged = self.table.damaged().into_iter();
+        let incomplete =
+            damaged.filter_map(|(id, damage)| damage.end.filter(|_| partitions.contains(&id)));
+        // An earlier release would take such a report for that of a log which can serve.
+        ends.extend(
+            incomplete
+                .map(|end| *end)
+                .filter(|_| image.metadata_version() >= MetadataVersion::V12),
+        );
         ends
     }
 

@@ -353,12 +353,15 @@ impl Replicas {
                 topic: topic.name.clone(),
                 partition: id.partition,
             };
-            if has_moved(image, id.topic_id, &name, local_id) || !dir.dir.has_segments(&parked)? {
+            let is_deleted = image.topics.get(id.topic_id).is_none();
+            if (is_deleted && has_moved(image, id.topic_id, &name, local_id))
+                || !dir.dir.has_segments(&parked)?
+            {
                 continue;
             }
             if dir.dir.is_registered(&name) || dir.dir.has_segments(&name)? {
                 let reason = match self.read_moved_log(image, dir, &parked) {
-                    Some((_, (offset, epoch))) => RetireReason::UncomparedStray(offset, epoch),
+                    Some((_, records)) => RetireReason::UncomparedStray(records),
                     None => RetireReason::Stray,
                 };
                 dir.dir.retire_logs(&[parked], reason)?;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
-use trimaran_metadata::{MetadataImage, PartitionState};
+use trimaran_metadata::{MetadataImage, MetadataVersion, PartitionState};
 use trimaran_types::heartbeat::{DamageCause, DamagedReplica, PeerReachability};
 use trimaran_types::heartbeat::{DirectoryReport, StragglingLeaders};
 use trimaran_types::limits::REPLICAS_REPORTED_MAX;
-use trimaran_types::{DirectoryId, PartitionIndex, TopicId, TopicIdPartition};
+use trimaran_types::{DirectoryId, LeaderEpoch, PartitionIndex, TopicId, TopicIdPartition};
 
 use super::Replicas;
 use super::damage::is_marked_lost;
@@ -28,6 +28,9 @@ pub struct DamageReport {
     pub damaged: Vec<DamagedReplica>,
     /// Replicas that exist although the metadata marks them as lost.
     pub restored: Vec<TopicIdPartition>,
+    /// Replicas that keep committed records, with the epoch of the leader that lacks them, until the metadata
+    /// shows that.
+    pub holding: Vec<(TopicIdPartition, LeaderEpoch)>,
     /// Replicas that have been out of space for several seconds, leaders first.
     pub lacking_space: Vec<TopicIdPartition>,
     /// Local leaders with recent client writes, by topic.
@@ -58,10 +61,10 @@ impl Replicas {
         self.reports.current.subscribe()
     }
 
-    /// Whether the report names replicas that are damaged or restored.
+    /// Whether the report names replicas that are damaged, restored or holding records.
     pub(crate) fn has_reported(&self) -> bool {
         let current = self.reports.current.borrow();
-        !(current.damaged.is_empty() && current.restored.is_empty())
+        !(current.damaged.is_empty() && current.restored.is_empty() && current.holding.is_empty())
     }
 
     /// Rebuilds the report against `image`. Failed directories are reported separately.
@@ -135,6 +138,7 @@ impl Replicas {
         DamageReport {
             damaged,
             restored,
+            holding: self.unrecorded_holders(image),
             has_more,
             lacking_space: self.reports.lacking_space.lock().clone(),
             written: previous.written.clone(),
@@ -142,6 +146,26 @@ impl Replicas {
             log_dirs: previous.log_dirs.clone(),
             stragglers: previous.stragglers.clone(),
         }
+    }
+
+    /// Returns the replicas that keep committed records in their current leader epochs, unless `image` shows that.
+    fn unrecorded_holders(&self, image: &MetadataImage) -> Vec<(TopicIdPartition, LeaderEpoch)> {
+        let mut holding = self.shared.alarms.holding.lock();
+        holding.retain(|id, epoch| {
+            image
+                .partition(*id)
+                .is_some_and(|state| state.leader_epoch <= *epoch)
+        });
+        if image.metadata_version() < MetadataVersion::V12 {
+            return Vec::new();
+        }
+        let is_recorded =
+            |state: &PartitionState| state.history.holders.contains(&self.context.broker_id);
+        let entries = holding.iter().map(|(id, epoch)| (*id, *epoch));
+        entries
+            .filter(|(id, _)| !image.partition(*id).is_some_and(is_recorded))
+            .take(REPLICAS_REPORTED_MAX)
+            .collect()
     }
 
     /// Keeps the report's recently written partitions up to date, until dropped.

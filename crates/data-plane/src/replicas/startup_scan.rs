@@ -9,6 +9,7 @@ use trimaran_types::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicName
 
 use super::create::LogOrigin;
 use super::damage::is_marked_lost;
+use super::lost_start::LostStartRule;
 use super::parking::parked_id;
 use super::{DataDir, OpenAllError, Replicas};
 use crate::partition::TopicSettings;
@@ -20,8 +21,7 @@ pub(super) struct LogToOpen {
     pub(super) settings: TopicSettings,
     /// Whether other replicas have all its records, so that it may be recreated.
     pub(super) is_spare: bool,
-    /// Whether another replica has all committed records, even if this one is in sync too.
-    pub(super) has_substitute: bool,
+    pub(super) lost_start: LostStartRule,
     pub(super) origin: LogOrigin,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct ScanResult {
     pub(super) to_open: BTreeMap<DirectoryId, Vec<LogToOpen>>,
     /// Logs that the metadata does not assign to their directory.
     pub(super) strays: BTreeMap<DirectoryId, Vec<TopicPartition>>,
-    /// Logs whose deletion or move was committed while this broker was down.
+    /// Logs whose purge was committed while this broker was down, and moved logs of deleted topics.
     pub(super) deleted: BTreeMap<DirectoryId, Vec<TopicPartition>>,
     /// Logs whose stored topic id is corrupt.
     pub(super) misnamed: Vec<(TopicIdPartition, TopicPartition)>,
@@ -154,7 +154,11 @@ impl Replicas {
         let mut candidates = state.isr.iter().chain(&state.eligible_leader_replicas);
         let has_substitute = candidates.any(|replica| *replica != local_id);
         let mut origin = LogOrigin::FromLastRun;
+        let mut lost_start = LostStartRule::of(state);
         if log_dir.dir.has_loss_marker(&topic) {
+            if !has_substitute && (is_lost || lost_start == LostStartRule::Serve) {
+                lost_start = LostStartRule::Accept;
+            }
             match apply_loss_marker(log_dir, id.topic_id, &topic, is_lost, has_substitute) {
                 Ok(marked_origin) => origin = marked_origin,
                 Err(error) => self.fail_directory(log_dir, error)?,
@@ -165,7 +169,7 @@ impl Replicas {
         Ok(LogToOpen {
             settings: TopicSettings::from_image(image, &topic.topic, state, defaults),
             is_spare,
-            has_substitute,
+            lost_start,
             origin,
             topic,
             id,
@@ -353,7 +357,7 @@ pub(super) fn is_relied_on(state: &PartitionState, local_id: BrokerId) -> bool {
 /// The category of a log whose topic id matches no local replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unassigned {
-    /// Its deletion, or its move to another broker, was committed while the broker was down.
+    /// Its topic was purged while the broker was down, or deleted after the log's move to another broker.
     Deleted,
     /// Its stored topic id is corrupt: the creation record shows that it belongs to this partition.
     Misnamed(TopicIdPartition),
@@ -376,7 +380,10 @@ pub(super) fn classify_unassigned(
 ) -> Unassigned {
     let partition = name.partition;
     let is_removed = |id: TopicId| removed.contains(&id) && image.topics.get(id).is_none();
-    if stored_id.is_some_and(|id| is_removed(id) || has_moved(image, id, name, local_id)) {
+    // A live partition's leader must confirm the move, because the metadata may not show yet that it has failed.
+    let is_obsolete =
+        |id: TopicId| image.topics.get(id).is_none() && has_moved(image, id, name, local_id);
+    if stored_id.is_some_and(|id| is_removed(id) || is_obsolete(id)) {
         return Unassigned::Deleted;
     }
     let by_name = image.topics.by_name(&name.topic).filter(|topic| {

@@ -12,7 +12,7 @@ use trimaran_security::quota::QuotaKind;
 use trimaran_types::schemas::SubjectName;
 
 use super::{
-    AccessControlEntry, Annotation, BrokerRegistrationChange, ClientQuota, Config,
+    AccessControlEntry, Annotation, BrokerRegistrationChange, ChangeReason, ClientQuota, Config,
     ConfigResourceType, DeferredMarker, DelegationToken, DeleteSubjectVersions, FailoverPoint,
     FeatureLevel, LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorTopic, NoOp, Partition,
     PartitionChange, ProducerIds, PurgeBackup, RegisterBroker, RemotePartition,
@@ -105,9 +105,9 @@ metadata_records! {
     /// A topic was deleted, with its partitions and its configuration.
     RemoveTopic = 0;
     /// A partition was created.
-    Partition = 1;
+    Partition = 2;
     /// A partition's state changed.
-    PartitionChange = 0;
+    PartitionChange = 1;
     /// A configuration value was set or removed.
     Config = 2;
     /// A block of producer ids was allocated.
@@ -223,7 +223,14 @@ impl MetadataRecord {
             Self::Config(record) if matches!(record.resource_type, ConfigResourceType::Group) => 1,
             Self::Config(record) if record.resource_type == ConfigResourceType::ClientMetrics => 2,
             Self::FeatureLevel(record) if record.origin.is_some() => 1,
+            Self::Partition(record)
+                if record.history.needs_version_12()
+                    || record.reason == ChangeReason::RecordsKept =>
+            {
+                2
+            }
             Self::Partition(record) => (!record.history.is_empty()).into(),
+            Self::PartitionChange(record) => (record.reason == ChangeReason::RecordsKept).into(),
             Self::SoftDeleteTopic(record) => {
                 (record.has_purged_namesake || record.was_mirrored).into()
             }
@@ -282,6 +289,7 @@ impl MetadataRecord {
             (RecordType::Config, 1) => MetadataVersion::V6,
             (RecordType::Config, 2) => MetadataVersion::V11,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
+            (RecordType::Partition, 2) | (RecordType::PartitionChange, 1) => MetadataVersion::V12,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)
             | (RecordType::Mirror | RecordType::MirrorTopic | RecordType::MirrorPartition, 1)
             | (RecordType::DelegationToken, _)

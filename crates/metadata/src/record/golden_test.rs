@@ -102,7 +102,7 @@ fn partition_with_history() -> MetadataRecord {
         recovery_epoch: None,
         uncompared: brokers(&[1]),
         removed: brokers(&[3]),
-        growth: None,
+        ..ReplicaHistory::default()
     };
     let created = Partition::created(
         topic_id(),
@@ -111,6 +111,30 @@ fn partition_with_history() -> MetadataRecord {
         directories(),
     );
     Partition { history, ..created }.into()
+}
+
+fn partition_with_holders() -> MetadataRecord {
+    let history = ReplicaHistory {
+        restarted: brokers(&[1]),
+        empty_isr_epoch: Some(LeaderEpoch(0)),
+        holders: brokers(&[2]),
+        ..ReplicaHistory::default()
+    };
+    let created = Partition::created(
+        topic_id(),
+        PartitionIndex(5),
+        brokers(&[1, 2]),
+        directories(),
+    );
+    Partition { history, ..created }.into()
+}
+
+fn records_kept() -> MetadataRecord {
+    PartitionChange {
+        reason_broker: Some(BrokerId(2)),
+        ..PartitionChange::new(topic_id(), PartitionIndex(5), ChangeReason::RecordsKept)
+    }
+    .into()
 }
 
 fn partition(full: bool) -> MetadataRecord {
@@ -624,6 +648,8 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         remote_samples(),
         vec![
             ("partition-history", partition_with_history()),
+            ("partition-holders", partition_with_holders()),
+            ("records-kept", records_kept()),
             ("purged-namesake", deletion_with_purged_namesake()),
             ("scoped-token", scoped_token()),
             ("delegation-token", delegation_token()),
@@ -834,6 +860,13 @@ fn client_metrics_subscriptions_require_metadata_version_11() {
         subscription_config().metadata_version(),
         MetadataVersion::V11
     );
+}
+
+#[test]
+fn holders_of_committed_records_require_metadata_version_12() {
+    for record in [partition_with_holders(), records_kept()] {
+        assert_eq!(record.metadata_version(), MetadataVersion::V12);
+    }
 }
 
 #[test]

@@ -75,6 +75,9 @@ reasons! {
         /// The leader resubmitted the current ISR to bump the partition epoch. This fences an
         /// earlier ISR change request that received no response.
         IsrConfirmed = "isr-confirmed",
+        /// A broker reported that its replica keeps committed records which the leader lacks. This
+        /// reason needs `metadata.version` 12.
+        RecordsKept = "records-kept",
     }
 
     /// Why a broker's registration last changed.

@@ -41,6 +41,18 @@ pub struct ReplicaHistory {
     /// `uncompared`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<BrokerId>,
+    /// The eligible leader replicas that have restarted without a clean shutdown. Their disks may be
+    /// outdated, so they lead only after a comparison of the logs (ADR 0070). From `metadata.version` 12.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restarted: Vec<BrokerId>,
+    /// The last leader epoch whose leader did not take over from a running ISR. A replica saves the
+    /// records of earlier epochs before it truncates them. From `metadata.version` 12.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub empty_isr_epoch: Option<LeaderEpoch>,
+    /// The replicas that keep committed records which the leader lacks. The leader rejects writes while
+    /// there are any. From `metadata.version` 12.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holders: Vec<BrokerId>,
     /// Present in the last of the partitions that were added to the topic together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub growth: Option<Box<TopicGrowth>>,
@@ -61,5 +73,10 @@ impl ReplicaHistory {
     /// Returns whether the history has no event.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Returns whether the history has a field that needs `metadata.version` 12.
+    pub const fn needs_version_12(&self) -> bool {
+        !self.restarted.is_empty() || self.empty_isr_epoch.is_some() || !self.holders.is_empty()
     }
 }

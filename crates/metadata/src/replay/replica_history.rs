@@ -25,11 +25,7 @@ pub(super) fn after_change(
     let isr = change.isr.as_ref().unwrap_or(&old.isr);
     let mut history = old.history.clone();
 
-    let is_admission = old.leader.is_some()
-        && matches!(
-            change.reason,
-            ChangeReason::IsrExpanded | ChangeReason::Reassigned
-        );
+    let is_admission = is_admission(old, change);
     if let Some(leader) = change.leader.flatten().filter(|_| !is_admission) {
         if old.leader.is_none() || !old.isr.contains(&leader) {
             history.uncompared.clone_from(&old.replicas);
@@ -91,8 +87,67 @@ pub(super) fn after_change(
         history.unclean_epoch = Some(leader_epoch);
     }
     history.exempt = exempt_replicas(image, old, change, history.unclean_epoch);
+    if image.metadata_version() >= MetadataVersion::V12 {
+        track_doubtful_logs(&mut history, old, change, leader_epoch);
+    }
     history.removed.shrink_to_fit();
     history
+}
+
+/// Derives the facts that show which logs may lack committed records (ADR 0070).
+fn track_doubtful_logs(
+    history: &mut ReplicaHistory,
+    old: &PartitionState,
+    change: &PartitionChange,
+    leader_epoch: LeaderEpoch,
+) {
+    let replicas = change.replicas.as_ref().unwrap_or(&old.replicas);
+    let isr = change.isr.as_ref().unwrap_or(&old.isr);
+    let eligible = change.eligible_leader_replicas.as_ref();
+    let eligible = eligible.unwrap_or(&old.eligible_leader_replicas);
+    history.restarted.clone_from(&old.history.restarted);
+    history.holders.clone_from(&old.history.holders);
+    history.empty_isr_epoch = old.history.empty_isr_epoch;
+
+    let reported = match change.reason {
+        ChangeReason::ReplicaUncleanRestart if replicas.len() > 1 => Some(&mut history.restarted),
+        ChangeReason::RecordsKept => Some(&mut history.holders),
+        _ => None,
+    };
+    if let (Some(list), Some(broker)) = (reported, change.reason_broker)
+        && !list.contains(&broker)
+    {
+        list.push(broker);
+    }
+    if let Some(leader) = change.leader.flatten()
+        && !is_admission(old, change)
+    {
+        let is_unclean = history.unclean_epoch == Some(leader_epoch);
+        if old.leader.is_none() || !old.isr.contains(&leader) || is_unclean {
+            if replicas.len() > 1 {
+                history.empty_isr_epoch = Some(leader_epoch);
+            }
+            // The new leader may have lost what the removed replicas gave it.
+            history.removed.clear();
+        }
+        // A replica that the new leader's log does not satisfy reports that again.
+        if is_unclean || history.holders.contains(&leader) || is_recovery(old, change, leader) {
+            history.holders.clear();
+        }
+    }
+    history.restarted.retain(|broker| eligible.contains(broker));
+    history
+        .holders
+        .retain(|broker| replicas.contains(broker) && !isr.contains(broker));
+}
+
+/// Returns whether a leader has requested `change` to add replicas to its ISR, or to end a reassignment.
+const fn is_admission(old: &PartitionState, change: &PartitionChange) -> bool {
+    old.leader.is_some()
+        && matches!(
+            change.reason,
+            ChangeReason::IsrExpanded | ChangeReason::Reassigned
+        )
 }
 
 fn truncates_mirror(
@@ -160,6 +215,9 @@ fn acks_survive_crash(image: &MetadataImage, change: &PartitionChange) -> bool {
 
 /// Starts the histories at an upgrade to `metadata.version` 11, and clears them at a downgrade.
 pub(super) fn on_level_change(image: &mut MetadataImage, previous_level: MetadataVersion) {
+    if previous_level >= MetadataVersion::V12 && image.metadata_version() < MetadataVersion::V12 {
+        remove_version_12(image);
+    }
     let has_histories = image.metadata_version() >= MetadataVersion::V11;
     if has_histories == (previous_level >= MetadataVersion::V11) {
         return;
@@ -188,6 +246,29 @@ pub(super) fn on_level_change(image: &mut MetadataImage, previous_level: Metadat
             {
                 let state = state.clone();
                 topic.set_partition(index, PartitionState { history, ..state });
+            }
+        }
+    }
+}
+
+/// Removes from every partition what a snapshot below `metadata.version` 12 cannot hold.
+fn remove_version_12(image: &mut MetadataImage) {
+    let before = image.clone();
+    let deleted = before.deleted_topics.iter().map(|deleted| &deleted.topic);
+    for topic in before.topics.iter().chain(deleted) {
+        for (index, state) in topic.partitions() {
+            let has_new_reason = state.last_change.reason == ChangeReason::RecordsKept;
+            if (has_new_reason || state.history.needs_version_12())
+                && let Ok(topic) = live_or_deleted(image, topic.topic_id)
+            {
+                let mut state = state.clone();
+                state.history.restarted.clear();
+                state.history.holders.clear();
+                state.history.empty_isr_epoch = None;
+                if has_new_reason {
+                    state.last_change.reason = ChangeReason::IsrConfirmed;
+                }
+                topic.set_partition(index, state);
             }
         }
     }

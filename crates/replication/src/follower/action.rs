@@ -7,6 +7,13 @@ use trimaran_types::{KafkaError, Offset};
 pub enum Action {
     /// Append the fetched records to the log.
     Append,
+    /// Copy the records from `from` on beside the log. If that fails, skip the remaining actions.
+    SaveTail {
+        /// The first offset at which the logs are known to differ.
+        from: Offset,
+        /// Whether some of these records are known to have been committed.
+        is_committed: bool,
+    },
     /// Remove all records at or after offset `to`.
     TruncateTo {
         /// The log's new end.

@@ -38,7 +38,7 @@ impl Follower {
                 log_start,
                 records_end,
             } => {
-                actions.push(self.handle_divergence(
+                actions.extend(self.handle_divergence(
                     *epoch,
                     *end,
                     *log_start,

@@ -346,6 +346,44 @@ fn committed_records_are_truncated_only_with_evidence() {
 }
 
 #[test]
+fn tail_from_before_an_election_without_an_isr_is_saved_before_its_truncation() {
+    let after_empty_isr = |epoch| TruncationEvidence {
+        empty_isr_epoch: Some(LeaderEpoch(epoch)),
+        ..TruncationEvidence::default()
+    };
+    let unclean = TruncationEvidence {
+        unclean_epoch: Some(LeaderEpoch(5)),
+        ..after_empty_isr(5)
+    };
+    // The local log ends at 10 in epoch 4, and its high watermark is 6.
+    for (case, evidence, end, saved) in [
+        ("ordinary failover", TruncationEvidence::default(), 7, None),
+        ("records after the election", after_empty_isr(4), 7, None),
+        ("uncommitted tail", after_empty_isr(5), 7, Some(false)),
+        ("committed tail", unclean, 5, Some(true)),
+    ] {
+        let mut follower = follower(0, 10, 6);
+        follower.set_evidence(evidence);
+        let response = LeaderResponse::Diverging {
+            epoch: LeaderEpoch(4),
+            end: Offset(end),
+            log_start: Offset::ZERO,
+            records_end: None,
+        };
+        let saving = saved.map(|is_committed| Action::SaveTail {
+            from: Offset(end),
+            is_committed,
+        });
+        let truncation = Action::TruncateTo {
+            to: Offset(end),
+            below_high_watermark: end < 6,
+        };
+        let expected: Vec<Action> = saving.into_iter().chain([truncation]).collect();
+        assert_eq!(apply_response(&mut follower, &response), expected, "{case}");
+    }
+}
+
+#[test]
 fn compaction_explains_a_missing_epoch_only_if_the_leader_has_a_gap_there() {
     // The local log has epoch 4 from offset 4. The leader's epoch 2 ends at offset 9.
     for (records_end, is_kept) in [(4, false), (5, true), (9, true)] {

@@ -15,6 +15,9 @@ pub struct TruncationEvidence {
     /// Whether the leader was elected to recover records, so that its log is known to differ from
     /// its predecessor's.
     pub is_recovering: bool,
+    /// The last leader epoch whose leader did not take over from a running ISR. It may have lacked
+    /// acknowledged records, so those of earlier epochs are saved before a truncation (ADR 0070).
+    pub empty_isr_epoch: Option<LeaderEpoch>,
 }
 
 impl Follower {
@@ -23,7 +26,7 @@ impl Follower {
         self.evidence = evidence;
     }
 
-    /// Chooses the action for a diverging `epoch` that ends at `end` in the leader's log.
+    /// Chooses the actions for a diverging `epoch` that ends at `end` in the leader's log.
     ///
     /// If the local log has that epoch, the follower keeps the common prefix. Otherwise it keeps
     /// its earlier epochs in full and fetches again, because those may diverge too (KIP-279).
@@ -34,7 +37,7 @@ impl Follower {
         leader_log_start: Offset,
         records_end: Option<Offset>,
         end_offset_for_epoch: impl FnOnce(LeaderEpoch) -> Option<(LeaderEpoch, Offset)>,
-    ) -> Action {
+    ) -> Vec<Action> {
         let log_end = self.positions.log_end;
         let to = match end_offset_for_epoch(epoch) {
             Some((local_epoch, local_end)) if local_epoch == epoch => local_end.min(end),
@@ -43,9 +46,9 @@ impl Follower {
         };
         if to >= log_end {
             // There is nothing to truncate, so retrying immediately would cause a busy loop.
-            return Action::BackOff {
+            return vec![Action::BackOff {
                 error: KafkaError::CorruptMessage,
-            };
+            }];
         }
         // A leader does not know the epochs of records that compaction or retention removed before
         // it copied the log. Then only the start of its next epoch shows which offsets it has had.
@@ -56,15 +59,27 @@ impl Follower {
         let differs_from = if may_lack_epochs { end } else { to };
         if self.must_keep(differs_from) {
             self.parked = true;
-            return Action::KeepCommitted { from: differs_from };
+            return vec![Action::KeepCommitted { from: differs_from }];
         }
-        if to < self.positions.log_start {
-            return Action::TruncateFullyAndStartAt { at: to };
-        }
-        Action::TruncateTo {
-            to,
-            below_high_watermark: to < self.high_watermark,
-        }
+        let truncation = match to < self.positions.log_start {
+            true => Action::TruncateFullyAndStartAt { at: to },
+            false => Action::TruncateTo {
+                to,
+                below_high_watermark: to < self.high_watermark,
+            },
+        };
+        let saving = self.save_tail(differs_from.max(self.positions.log_start));
+        saving.into_iter().chain([truncation]).collect()
+    }
+
+    /// Returns the action that saves the records from `from` on, if an election without an ISR may have
+    /// omitted acknowledged ones. The high watermark cannot tell, because it lags after a crash.
+    fn save_tail(&self, from: Offset) -> Option<Action> {
+        let may_be_acknowledged = self.last_epoch < self.evidence.empty_isr_epoch;
+        (may_be_acknowledged && from < self.positions.log_end).then_some(Action::SaveTail {
+            from,
+            is_committed: from < self.high_watermark,
+        })
     }
 
     /// Returns whether the log has committed records at or after `from` whose loss no unclean

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use trimaran_api::problems::{Problem, Severity, kinds};
-use trimaran_commit_log::PRODUCERS_MAX;
+use trimaran_commit_log::{PRODUCERS_MAX, SavedTail};
 use trimaran_data_plane::failures::{Failure, FailureKind, FailureSubject};
 use trimaran_data_plane::partition::PartitionHandle;
 use trimaran_data_plane::producer_budget::DeduplicationWindow;
@@ -29,6 +29,8 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     problems.extend(of_offline_replicas(replicas));
     problems.extend(of_kept_records(replicas));
     problems.extend(of_committed_strays(replicas));
+    problems.extend(of_saved_tails(replicas));
+    problems.extend(of_lost_starts(replicas));
     problems.extend(of_set_aside_logs(replicas));
     problems.extend(of_missing_logs(replicas));
     problems.extend(
@@ -183,9 +185,74 @@ fn of_committed_strays(replicas: &Replicas) -> Option<Problem> {
         kind: kinds::COMMITTED_RECORDS.to_owned(),
         severity: Severity::Critical,
         summary: format!("logs with committed records were set aside as logs/*_committed-stray: {count}"),
-        cause: "their partitions were moved away from this broker and the leader lacked these records or did not respond".to_owned(),
+        cause: "their partitions were moved away from this broker and the leader lacks these records".to_owned(),
         remedy: "read the records with `trimaran log dump --records --json`, produce the missing ones again, and delete the directories".to_owned(),
         partitions: usize::try_from(count).unwrap_or(usize::MAX),
+    })
+}
+
+/// One problem for the committed records that automatic unclean elections have removed, and one note for all other
+/// saved tails. Their records may never have been acknowledged, or an operator has given them up.
+fn of_saved_tails(replicas: &Replicas) -> impl Iterator<Item = Problem> {
+    let image = replicas.context().current_image();
+    let is_loss = |tail: &SavedTail| {
+        let topic = image.topics.get(tail.id.topic_id);
+        tail.is_committed
+            && topic.is_some_and(|topic| image.unclean_leader_election_enabled(&topic.name))
+    };
+    let (lost, others): (Vec<_>, Vec<_>) = replicas.saved_tails().into_iter().partition(is_loss);
+    let describe = |tails: Vec<SavedTail>, severity, cause: &str| {
+        let mut names: Vec<String> = tails.iter().map(|tail| tail.name.to_string()).collect();
+        names.sort_unstable();
+        names.dedup();
+        let first = tails.first()?;
+        Some(Problem {
+            kind: kinds::SET_ASIDE_LOGS.to_owned(),
+            severity,
+            summary: format!("records of {} were truncated, and saved as logs/*-tail", list(&names)),
+            cause: format!(
+                "{cause}; in {}, they had the offsets {} to {}",
+                first.name,
+                first.offsets.start,
+                first.offsets.end.plus(-1)
+            ),
+            remedy: "read the records with `trimaran log dump --records --json`, produce the missing ones again, and delete the directories".to_owned(),
+            partitions: names.len(),
+        })
+    };
+    let unclean = "an unclean election has chosen a leader that lacks these committed records";
+    let unknown = match others.iter().any(|tail| tail.is_committed) {
+        true => unclean,
+        false => {
+            "a leader was elected without them while no replica was in sync; they were acknowledged only if its disk has lost writes"
+        }
+    };
+    let lost = describe(lost, Severity::Degraded, unclean);
+    lost.into_iter()
+        .chain(describe(others, Severity::Note, unknown))
+}
+
+fn of_lost_starts(replicas: &Replicas) -> Option<Problem> {
+    let mut handles = replicas.serving_without_start();
+    handles.sort_by(|left, right| left.topic().cmp(right.topic()));
+    let names: Vec<String> = handles.iter().map(|it| it.topic().to_string()).collect();
+    let (first, status) = (names.first()?, handles.first()?.status());
+    Some(Problem {
+        kind: kinds::DAMAGED_LOG.to_owned(),
+        severity: Severity::Critical,
+        summary: format!(
+            "the only replica of {} has lost its oldest segments",
+            list(&names)
+        ),
+        cause: format!(
+            "neither retention nor a client has deleted them; in {first}, they had the offsets {} to {}",
+            status.lost_from?,
+            status.local_start.plus(-1)
+        ),
+        remedy: format!(
+            "put the segment files back into logs/{first}, or create the file accept-data-loss there; then restart this broker"
+        ),
+        partitions: names.len(),
     })
 }
 

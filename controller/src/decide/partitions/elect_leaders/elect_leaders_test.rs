@@ -90,11 +90,10 @@ fn ends(cluster: &TestCluster, reported: &[(u32, i32, i64)]) -> ReplicaEnds {
     let end = |(broker, epoch, end): &(u32, i32, i64)| {
         let end = ReplicaEnd {
             high_watermark: None,
-            kept_from: None,
-            partition,
             last_epoch: Some(LeaderEpoch(*epoch)),
             log_end: Offset(*end),
             last_timestamp: Some(Timestamp(*end * 10)),
+            ..ReplicaEnd::empty(partition)
         };
         ((partition, BrokerId(*broker)), end)
     };

@@ -42,6 +42,7 @@ impl Case {
             requested_leader: None,
             unclean_allowed: self.unclean_allowed,
             is_requested: false,
+            needs_comparison: false,
             most_up_to_date: self.most_up_to_date.map(BrokerId),
         }
         .run()

@@ -19,12 +19,11 @@ fn reports(cluster: &TestCluster, logs: [(i64, Option<i64>); 3]) -> ReportedLogs
     let partition = cluster.partition_id("t", 0);
     let ends = (1..).zip(logs).map(|(broker, (log_end, kept_from))| {
         let end = ReplicaEnd {
-            partition,
             last_epoch: Some(LeaderEpoch::FIRST),
             log_end: Offset(log_end),
-            last_timestamp: None,
             high_watermark: Some(Offset(log_end)),
             kept_from: kept_from.map(Offset),
+            ..ReplicaEnd::empty(partition)
         };
         ((partition, BrokerId(broker)), end)
     });
@@ -183,4 +182,42 @@ fn discarding_waits_for_a_silent_replica_and_spares_a_stopped_one() {
     assert_eq!(cluster.state("t", 0).history.exempt, ids(&[2, 3]));
     cluster.set_isr("t", 0, &[2, 1]);
     assert_eq!(cluster.state("t", 0).history.exempt, ids(&[1, 2, 3]));
+}
+
+fn report_kept_records(cluster: &mut TestCluster, broker: u32, leader_epoch: LeaderEpoch) {
+    let mut request = cluster.heartbeat_request(broker);
+    request.holding_replicas = vec![(cluster.partition_id("t", 0), leader_epoch)];
+    cluster.heartbeat(&request);
+}
+
+#[test]
+fn holder_is_recorded_only_for_the_current_leader_and_leaves_the_isr() {
+    let mut cluster = cluster();
+    cluster.set_isr("t", 0, &[1, 2, 3]);
+    let epoch = cluster.state("t", 0).leader_epoch;
+    report_kept_records(&mut cluster, 2, LeaderEpoch(epoch.0 + 1));
+    assert_eq!(cluster.state("t", 0).history.holders, []);
+    report_kept_records(&mut cluster, 2, epoch);
+    let state = cluster.state("t", 0);
+    assert_eq!(leader_and_isr(state), (Some(1), vec![1, 3]));
+    assert_eq!(state.history.holders, ids(&[2]));
+
+    // Another leader with the same log still lacks the records.
+    cluster.fence(1);
+    assert_eq!(cluster.state("t", 0).history.holders, ids(&[2]));
+    commit(&mut cluster, MetadataVersion::V11.record());
+    assert_eq!(cluster.state("t", 0).history.holders, []);
+}
+
+#[test]
+fn records_of_a_stopped_holder_can_be_discarded_but_not_recovered() {
+    let mut cluster = cluster();
+    let epoch = cluster.state("t", 0).leader_epoch;
+    report_kept_records(&mut cluster, 2, epoch);
+    cluster.fence(2);
+    let logs = reports(&cluster, [(5, None), (8, Some(5)), (5, None)]);
+    assert!(recover_kept_records(&cluster.image, &logs).is_err());
+    let election = cluster.commit(discard_kept_records(&cluster.image, &logs).unwrap());
+    assert_eq!(election.possible_loss.unwrap().held_by, ids(&[2]));
+    assert_eq!(cluster.state("t", 0).history.holders, []);
 }

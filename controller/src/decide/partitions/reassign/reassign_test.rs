@@ -5,7 +5,7 @@ use trimaran_metadata::PartitionState;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
 use super::*;
-use crate::decide::test_cluster::{TestCluster, expect_error, ids};
+use crate::decide::test_cluster::{TestCluster, expect_error, id, ids};
 
 fn reassignment(name: &str, partition: u32, to: Option<&[u32]>) -> Reassignment {
     Reassignment {
@@ -430,5 +430,23 @@ fn invalid_reassignment_rejects_the_whole_request_with_its_cause() {
     assert!(
         rejection.message.contains("now there are 1,2,3,4,6,7,8"),
         "{rejection}"
+    );
+}
+
+#[test]
+fn move_ends_with_a_leader_although_the_new_replica_has_changed_its_directory() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1]], &[]);
+    cluster.reassign("t", &[2]);
+    cluster.fence(2);
+    let mut request = cluster.register_request(2);
+    request.directories = vec![id(77)];
+    cluster.register(&request);
+    cluster.unfence(2);
+    cluster.set_isr("t", 0, &[1, 2]);
+    let state = cluster.state("t", 0);
+    assert_eq!(
+        (state.leader, &state.replicas),
+        (Some(BrokerId(2)), &ids(&[2]))
     );
 }

@@ -80,6 +80,7 @@ pub(super) fn assemble(
         txn_checksums_on_disk: restored.sums_on_disk,
         active: ActiveSegment::new(last, recovered.indexer, context),
         log_start,
+        lost_from: None,
         log_end,
         flush: FlushState::new(
             log_end,

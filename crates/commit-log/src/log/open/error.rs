@@ -41,6 +41,16 @@ pub enum OpenError {
         /// The offset up to which the log was synced.
         recovery_point: Offset,
     },
+    /// The oldest segments are missing, although nothing has deleted them.
+    #[error("{} has lost its oldest segments, with the offsets {from} to {}", dir.display(), before.plus(-1))]
+    LostStart {
+        /// The directory.
+        dir: PathBuf,
+        /// The stored log start offset.
+        from: Offset,
+        /// The first offset that remains.
+        before: Offset,
+    },
     /// The directory belongs to another topic, possibly one with the same name.
     #[error("{} belongs to topic id {found}, not to {expected}", dir.display())]
     OtherTopic {

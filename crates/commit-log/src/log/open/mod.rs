@@ -9,7 +9,6 @@ pub(crate) mod restore_producers;
 mod synced_end;
 
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -100,48 +99,46 @@ impl Log {
 
         let first_segment = listing.segments.keys().next().copied();
         let (epochs, recovered) = if listing.segments.is_empty() {
-            (
-                EpochCache::default(),
-                start_empty(context, dir, &params, synced)?,
-            )
+            (None, start_empty(context, dir, &params, synced)?)
         } else {
             let epochs = load_epochs(context, dir)?;
-            let stored_epochs = epochs.clone().unwrap_or_default();
             (
-                stored_epochs,
+                epochs.clone(),
                 Recovery::new(context, dir, &config, &params, synced, listing, epochs).run()?,
             )
         };
         let restored =
             producer_files.restore(context, dir, &params, config.compacted, &recovered)?;
         let flushed_end_slot = claim_flushed_end_slot(context, dir, &params, recovered.log_end)?;
-        let missing_start = first_segment.and_then(|first| missing_start(&params, &epochs, first));
+        let lost_from = first_segment.and_then(|first| {
+            let start = expected_start(context, dir, &params, epochs.as_ref())?;
+            (start < first).then_some(start)
+        });
         let parts = LogParts {
-            epochs_on_disk: epochs,
+            epochs_on_disk: epochs.unwrap_or_default(),
             recovered,
             restored,
             flushed_end_slot,
             journal,
         };
-        let (log, mut report) = assemble(context, dir, config, &params, parts);
-        report.missing_start = missing_start;
+        let (mut log, report) = assemble(context, dir, config, &params, parts);
+        log.lost_from = lost_from;
         log.load_purged_end().map_err(io_error_at(dir))?;
-        log.clamp_checkpoints(report.missing_start.is_none())
+        log.clamp_checkpoints()
             .map_err(write_error_at(context, dir))?;
         Ok((log, report))
     }
 
     /// Lowers stale checkpoints. A log start offset that is too high would delete records after the
     /// next restart, and a cleaner offset beyond the log end would mark future records as cleaned.
-    /// An unexplained start is not recorded, so that the next start finds the missing segments again.
-    fn clamp_checkpoints(&self, is_start_explained: bool) -> Result<(), ChangeError> {
+    fn clamp_checkpoints(&self) -> Result<(), ChangeError> {
         if let Some(partition) = &self.topic_partition {
             self.context()
                 .cleaner_offsets
                 .lower(partition, self.log_end)?;
             let log_starts = &self.context().log_starts;
             log_starts.lower(partition, self.log_start)?;
-            if self.log_start > Offset::ZERO && is_start_explained {
+            if self.log_start > Offset::ZERO {
                 self.record_log_start();
             }
         }
@@ -149,19 +146,22 @@ impl Log {
     }
 }
 
-/// Returns the offsets that are missing before the segment at `first`. A deletion records the new start before
-/// it removes a file, and a log that begins anew at a later offset first clears its epochs.
-fn missing_start(
+/// Returns the offset from which the log must have its records, if anything shows that. A deletion records the new
+/// start before it removes a file. A log that begins anew at a later offset first clears its epochs and its recovery
+/// point, and records its start only afterwards.
+fn expected_start(
+    context: &LogContext,
+    dir: &Path,
     params: &LogOpenParams,
-    epochs: &EpochCache,
-    first: Offset,
-) -> Option<Range<Offset>> {
-    let start = epochs
-        .entries()
-        .first()?
-        .start
-        .max(params.log_start.unwrap_or(Offset::ZERO));
-    (start < first).then_some(start..first)
+    epochs: Option<&EpochCache>,
+) -> Option<Offset> {
+    let recovery_point = partition_of(dir).and_then(|name| context.recovery_points.get(&name));
+    let stored = params.log_start.unwrap_or(Offset::ZERO);
+    // A log without a stored start begins at 0, unless the checkpoint was lost. The epochs then tell.
+    if recovery_point > Some(Offset::ZERO) && (params.log_start.is_some() || epochs.is_none()) {
+        return Some(stored);
+    }
+    Some(epochs?.entries().first()?.start.max(stored))
 }
 
 /// Returns the directory's journal, if any, with the log's name. Purges the log's existing entries,

@@ -60,8 +60,6 @@ pub struct RecoveryReport {
     pub preallocated_bytes: u64,
     /// The torn tail that was truncated, if there was one.
     pub torn_tail: Option<TornTail>,
-    /// The offsets before the first segment that the log had, and that were never deleted.
-    pub missing_start: Option<std::ops::Range<Offset>>,
 }
 
 /// A torn tail that was truncated.

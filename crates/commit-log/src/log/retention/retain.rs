@@ -51,7 +51,6 @@ impl Log {
         high_watermark: Offset,
         now: Timestamp,
     ) -> Result<Option<RetentionOutcome>, DeleteError> {
-        self.context().health.check()?;
         let limits = RetentionLimits {
             log_start: self.log_start,
             high_watermark,
@@ -59,6 +58,32 @@ impl Log {
             bytes: self.bytes(),
             bytes_max: self.config.retention_bytes.filter(|_| self.config.deletes),
         };
+        self.retain_within(limits, now)
+    }
+
+    /// Works like [`Log::apply_retention`] for the segments below the log start offset, which it leaves unchanged.
+    /// Only a leader advances that offset, so this is all that its followers do.
+    ///
+    /// # Errors
+    /// Fails if the directory has failed, or an empty segment cannot be created.
+    pub fn apply_log_start(&mut self) -> Result<Option<RetentionOutcome>, DeleteError> {
+        let limits = RetentionLimits {
+            log_start: self.log_start,
+            high_watermark: self.log_start,
+            age_ms_max: None,
+            bytes: 0,
+            bytes_max: None,
+        };
+        // Without a limit on the age, the time has no effect.
+        self.retain_within(limits, Timestamp(0))
+    }
+
+    fn retain_within(
+        &mut self,
+        limits: RetentionLimits,
+        now: Timestamp,
+    ) -> Result<Option<RetentionOutcome>, DeleteError> {
+        self.context().health.check()?;
         let segments = self.shared.read().segments.clone();
         let mut oldest = self.oldest_age;
         let (mut scan_budget, mut unscanned) = (INLINE_SCAN_BYTES, None);

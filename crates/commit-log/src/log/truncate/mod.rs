@@ -131,7 +131,7 @@ impl Log {
                 .with_tail(&mut state, crate::log::tail::TailCache::clear);
             std::mem::replace(&mut state.segments, vec![view])
         };
-        self.log_start = offset;
+        (self.log_start, self.lost_from) = (offset, None);
         self.log_end = offset;
         self.active = ActiveSegment::new(view, Indexer::new(offset, None), self.context());
         self.flush.record_restart(offset);

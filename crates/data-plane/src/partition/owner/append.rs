@@ -1,6 +1,8 @@
 //! The leader's append path: writes all queued requests in one call, and acknowledges them when the
 //! state machine allows.
 
+use std::sync::Arc;
+
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_commit_log::{AppendError, AppendInfo as Written, Sequence};
@@ -85,6 +87,7 @@ impl Owner {
         for request in requests
             .into_iter()
             .filter_map(|it| self.screen_for_mirror(it))
+            .filter_map(|it| self.screen_for_kept_records(it))
         {
             match self.admit(&request) {
                 Ok(epoch) => admitted.push((request, epoch)),
@@ -116,6 +119,23 @@ impl Owner {
             }
         }
         self.write(client_requests, epoch);
+    }
+
+    /// Rejects an append while this leader lacks committed records, and returns any other. The bucket may still
+    /// supply those records.
+    fn screen_for_kept_records(&self, request: AppendRequest) -> Option<AppendRequest> {
+        let leads = matches!(self.replication.role(), Role::Leader(_));
+        if !leads
+            || !self.lacks_committed_records
+            || matches!(request.origin, AppendOrigin::Restore(_))
+        {
+            return Some(request);
+        }
+        let partition = Arc::clone(&self.context.name);
+        let _ = request
+            .reply
+            .send(Err(PartitionError::LacksCommittedRecords { partition }));
+        None
     }
 
     /// Ends the transactions whose markers the metadata holds. Returns `false` if a

@@ -36,6 +36,7 @@ impl Owner {
             settings,
             is_new,
             may_lack_records,
+            lacks_committed_records,
             evidence,
             uncompared,
             deferred_markers,
@@ -61,6 +62,9 @@ impl Owner {
         }
         if !is_stale && has_too_few_brokers(&state, &peers, self.settings.min_isr) {
             self.delayed.set_awaits_replicas(false);
+        }
+        if !is_stale {
+            self.set_lacks_committed_records(lacks_committed_records);
         }
         let leader_settings = self.leader_settings();
         let now = self.context.now();
@@ -97,6 +101,15 @@ impl Owner {
         self.execute_actions(actions);
         self.deferred_markers = deferred_markers;
         self.resume_in_role(settings_unchanged);
+    }
+
+    /// Stops or resumes writes. Those that are waiting fail, because they reuse the offsets of committed records.
+    fn set_lacks_committed_records(&mut self, lacks_records: bool) {
+        self.lacks_committed_records = lacks_records;
+        if lacks_records {
+            let error = KafkaError::NotEnoughReplicasAfterAppend;
+            self.appends.reject_all(&self.context.name, error);
+        }
     }
 
     /// Continues the work that has waited for an assignment, and publishes the new state.

@@ -157,6 +157,7 @@ impl Owner {
                 self.on_truncated();
                 discarded?;
             }
+            Action::SaveTail { from, is_committed } => self.save_tail(from, is_committed)?,
             Action::TruncateTo {
                 to,
                 below_high_watermark,
@@ -204,6 +205,26 @@ impl Owner {
         Ok(false)
     }
 
+    fn save_tail(&self, from: Offset, is_committed: bool) -> Result<(), Halt> {
+        let saved = self
+            .log
+            .save_tail(self.context.id, from, is_committed, Clock::wall());
+        let saved = saved.map_err(|error| match &error {
+            TruncateError::Io { source, .. } => Halt::Pause(format!(
+                "cannot save the records from offset {from}, which the leader lacks: {source}"
+            )),
+            _ => error.into(),
+        })?;
+        if let Some(tail) = saved {
+            tracing::warn!(
+                partition = %self.context.name, %from, log_end = %self.log.log_end(), saved_as = tail.dir_name(),
+                "saved the records that a leader lacks which was elected without an ISR: see `trimaran health`"
+            );
+            self.context.broker.alarms.tail_saved.notify_one();
+        }
+        Ok(())
+    }
+
     fn truncate_divergent(&mut self, to: Offset, below_high_watermark: bool) -> Result<(), Halt> {
         let log_end = self.log.log_end();
         if below_high_watermark {
@@ -231,6 +252,11 @@ impl Owner {
              replica keeps them and stops replicating: see `trimaran health`"
         );
         self.following.set_kept_from(Some(from));
+        if let Some(leader_epoch) = self.replication.role().leader_epoch() {
+            let alarms = &self.context.broker.alarms;
+            alarms.holding.lock().insert(self.context.id, leader_epoch);
+            alarms.holding_changed.notify_one();
+        }
     }
 
     /// Logs why replication is stalled, once per position and cause.

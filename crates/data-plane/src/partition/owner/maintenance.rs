@@ -1,7 +1,7 @@
 //! The owner's part in maintaining the log: DeleteRecords, retention, compaction (ADR 0030),
 //! checkpoints and the handling of a full disk.
 //!
-//! Retention applies to committed records only. Segment files are deleted only after the new log
+//! Only a leader applies retention, and only to committed records (ADR 0069). Segment files are deleted only after the new log
 //! start offset is persisted.
 
 use std::fmt::Display;
@@ -116,9 +116,12 @@ impl Owner {
         }
         // Appends expire producers too, but an idle partition has none.
         self.log.expire_producers(Clock::wall());
-        let retained = self
-            .log
-            .apply_retention(self.deletable_end(), Clock::wall());
+        let retained = match self.replication.role() {
+            Role::Leader(_) => self
+                .log
+                .apply_retention(self.deletable_end(), Clock::wall()),
+            _ => self.log.apply_log_start(),
+        };
         let retained = self.handle_delete_result(retained);
         if retained.is_some() {
             self.log_start_moved();

@@ -67,6 +67,8 @@ pub(super) struct Owner {
     context: OwnerContext,
     /// The markers that a leader must write before any other append, if the log still needs them.
     deferred_markers: Vec<DeferredMarker>,
+    /// Whether another replica keeps committed records that the leader lacks.
+    lacks_committed_records: bool,
 }
 
 /// The replica's identity and the state that it shares with others. It never changes.
@@ -112,6 +114,7 @@ impl Owner {
             deletions: PendingDeletions::default(),
             remote: RemoteView::new(remote),
             deferred_markers: Vec::new(),
+            lacks_committed_records: false,
             context: OwnerContext {
                 id: start.id,
                 topic: start.topic,
@@ -411,6 +414,7 @@ impl Owner {
             lag: self.replication.role().lag(),
             is_fetch_rejected: self.following.is_rejected(),
             kept_from: self.following.kept_from(),
+            lost_from: self.log.lost_from(),
             first_unstable: self.log.first_unstable_offset(),
             flushed_end: self.log.flushed_end(),
             log_end: self.log.log_end(),

@@ -105,8 +105,7 @@ impl Owner {
             .and_then(|manifest| epoch_end(&manifest.epochs, epoch, local_start)))
     }
 
-    /// Returns the offset below which retention may delete local segments (P-TIER). A follower deletes
-    /// only what its leader has.
+    /// Returns the offset below which retention may delete a leader's local segments (P-TIER).
     pub(super) fn deletable_end(&self) -> Offset {
         let high_watermark = self.replication.high_watermark();
         if !self.is_tiered() {

@@ -162,6 +162,7 @@ pub(super) fn assignment(
         cut: None,
         remote: None,
         may_lack_records: false,
+        lacks_committed_records: false,
         uncompared: Vec::new(),
         evidence: trimaran_replication::follower::TruncationEvidence::default(),
     }

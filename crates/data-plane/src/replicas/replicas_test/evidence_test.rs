@@ -149,8 +149,12 @@ async fn broker_that_learns_of_an_election_and_a_move_at_once_keeps_its_log() {
         ..PartitionChange::new(id.topic_id, id.partition, ChangeReason::Reassigned)
     };
     pair.quorum.change(&[election.into(), moved.into()]);
-    let dirs = pair.broker(ONE).replicas.dirs();
-    until(|| dirs.committed_strays_kept() == 1).await;
+    // Without a response from the leader, nothing is known to be lost.
+    let replicas = Arc::clone(&pair.broker(ONE).replicas);
+    until(|| replicas.dirs().has_uncompared_strays()).await;
+    assert_eq!(replicas.dirs().committed_strays_kept(), 0);
+    pair.restart(TWO).await;
+    until(|| replicas.dirs().committed_strays_kept() == 1).await;
 }
 
 #[tokio::test]
@@ -224,30 +228,28 @@ async fn running_broker_sets_aside_a_topic_that_a_recovered_quorum_lacks() {
 }
 
 #[tokio::test]
-async fn returning_broker_deletes_a_moved_log_only_with_proof_and_a_leader() {
-    for (has_history, has_leader) in [(true, true), (true, false), (false, true)] {
+async fn returning_broker_deletes_a_moved_log_once_the_leader_confirms_its_records() {
+    for (has_history, is_leader_running) in
+        [(true, true), (true, false), (false, true), (false, false)]
+    {
         let (mut pair, id) = replicated_record().await;
         assert!(pair.stop(ONE).await);
         if !has_history {
             pair.quorum.change(&[MetadataVersion::V10.record().into()]);
         }
         move_to_broker_two(&pair, id);
-        if !has_leader {
-            let offline = PartitionChange {
-                leader: Some(None),
-                isr: Some(Vec::new()),
-                ..only_broker_two(id, ChangeReason::BrokerFenced)
-            };
-            pair.quorum.change(&[offline.into()]);
+        if !is_leader_running {
+            assert!(pair.stop(TWO).await);
         }
         let report = pair.restart(ONE).await;
-        let expected = if has_history && has_leader {
-            (1, 0)
-        } else {
-            (0, 1)
-        };
+        let expected = if is_leader_running { (1, 0) } else { (0, 1) };
         assert_eq!((report.ended, report.strays), expected);
-        assert_eq!(pair.broker(ONE).replicas.dirs().committed_strays_kept(), 0);
+        let replicas = Arc::clone(&pair.broker(ONE).replicas);
+        assert_eq!(replicas.dirs().committed_strays_kept(), 0);
+        if !is_leader_running {
+            pair.restart(TWO).await;
+            until(|| replicas.dirs().strays_kept() == 0).await;
+        }
     }
 }
 
@@ -345,7 +347,7 @@ async fn moved_log_of_a_deleted_topic_is_compared_after_the_restoration() {
         restore_on_broker_two(&pair, id);
         until(|| !dirs.has_uncompared_strays()).await;
         assert_eq!(dirs.committed_strays_kept(), u64::from(lacks_record));
-        assert_eq!(dirs.strays_kept(), 1);
+        until(|| dirs.strays_kept() == u64::from(lacks_record)).await;
     }
 }
 

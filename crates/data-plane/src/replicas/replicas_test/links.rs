@@ -14,7 +14,7 @@ use trimaran_replication::leader::{IsrProposal, IsrResponse};
 use trimaran_types::replica::IncrementalFetchRequest;
 use trimaran_types::replica::StreamedResponse;
 use trimaran_types::{
-    BrokerEpoch, BrokerId, MetadataOffset, Offset, TopicIdPartition, TopicPartition,
+    BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, TopicPartition,
 };
 
 use super::quorum::Quorum;
@@ -105,7 +105,7 @@ impl Network for Links {
 
     fn leader_record<'a>(
         &'a self,
-        _leader: BrokerId,
+        _leader: (BrokerId, LeaderEpoch),
         address: &'a str,
         partition: TopicIdPartition,
         offset: Offset,

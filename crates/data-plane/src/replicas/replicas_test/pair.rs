@@ -155,6 +155,7 @@ impl Pair {
             tokio::spawn(Arc::clone(&replicas).watch_directories()),
             tokio::spawn(Arc::clone(&replicas).watch_replicas()),
             tokio::spawn(Arc::clone(&replicas).watch_moved_logs()),
+            tokio::spawn(Arc::clone(&replicas).watch_saved_tails()),
         ];
         self.brokers[broker_index(id)] = Some(Broker {
             replicas,

@@ -1,0 +1,248 @@
+//! One replica has lost records or has other settings. The others never destroy their copies because of it.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use trimaran_tests::client::{Admin, end_offset, write_one};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
+use trimaran_tests::until;
+use trimaran_types::{BrokerId, Offset, PartitionIndex};
+
+use super::outdated_disk::{
+    lead_from_the_copy, move_to, restart_from_the_copy, stop, stop_and_copy_disk, write_until,
+};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const TOPIC: &str = "orders";
+const ONE: NodeName = NodeName::Broker(1);
+const TWO: NodeName = NodeName::Broker(2);
+const FIRST_SEGMENT: &str = "00000000000000000000.log";
+
+/// Writes to a topic on brokers 1 and 2, after the copy of broker 1's disk has got its first record. Returns the
+/// ends of the copy and of the topic.
+async fn outdate_the_copy(cluster: &mut Cluster, admin: &Admin) -> Result<(Offset, Offset)> {
+    admin
+        .create_topic(TOPIC, 1, 2, &[("min.insync.replicas", "1")])
+        .await?;
+    let copied = write_until(admin, TOPIC, Offset(0)).await?;
+    stop_and_copy_disk(cluster, admin).await?;
+    cluster.restart(ONE).await?;
+    admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+    let end = write_until(admin, TOPIC, Offset(9)).await?;
+    admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+    Ok((copied, end))
+}
+
+/// Leaves broker 2 without knowledge of what was committed, as a crash just after a write does.
+fn forget_high_watermarks(cluster: &Cluster) -> Result<()> {
+    let logs = cluster.node(TWO)?.data_path().join("logs");
+    Ok(std::fs::remove_file(
+        logs.join("replication-offset-checkpoint"),
+    )?)
+}
+
+async fn wait_for_end(cluster: &Cluster, admin: &Admin, end: Offset) -> Result<()> {
+    until("the expected end", TIMEOUT, async || {
+        let broker = cluster.node(ONE)?.address();
+        let offsets = end_offset(admin.rest(), broker, TOPIC, PartitionIndex(0)).await?;
+        ensure!(offsets.end_offset == end, "{offsets:?}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+#[test]
+fn replica_outside_the_isr_leads_if_the_last_leader_returns_with_an_older_log() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        let (_, end) = outdate_the_copy(cluster, &admin).await?;
+        stop(cluster, &admin, 2).await?;
+        forget_high_watermarks(cluster)?;
+        cluster.kill(ONE)?;
+        until("the loss of the leader", TIMEOUT, async || {
+            Ok(admin
+                .partition(TOPIC, 0)
+                .await?
+                .leader
+                .is_none()
+                .then_some(()))
+        })
+        .await?;
+        cluster.restart(TWO).await?;
+        restart_from_the_copy(cluster).await?;
+
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        wait_for_end(cluster, &admin, end).await?;
+        cluster.compare_partition(TOPIC, 0, &[ONE, TWO])?;
+        ensure!(cluster.renamed_replica_dirs(TWO, TOPIC, 0)?.is_empty());
+        cluster.wait_for_health(1, "HEALTHY", &[]).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn late_replica_saves_its_tail_until_the_partition_starts_after_it() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        let (copied, end) = outdate_the_copy(cluster, &admin).await?;
+        lead_from_the_copy(cluster, &admin, &[TOPIC]).await?;
+        let batches = cluster.stored_batches(TOPIC, 0, TWO)?;
+        forget_high_watermarks(cluster)?;
+        cluster.restart(TWO).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+
+        let offsets = format!("the offsets {copied} to {}", end.plus(-1));
+        cluster
+            .wait_for_health(1, "HEALTHY", &["logs/*-tail", &offsets])
+            .await?;
+        let tail = cluster
+            .renamed_replica_dirs(TWO, TOPIC, 0)?
+            .pop()
+            .context("no saved tail")?;
+        let tail = cluster.replica_dir(TWO, TOPIC, 0)?.with_file_name(tail);
+        let lost = batches
+            .iter()
+            .filter(|batch| batch.header().base_offset >= copied);
+        let expected: Vec<u8> = lost.flat_map(|batch| batch.bytes().to_vec()).collect();
+        ensure!(std::fs::read(tail.join(format!("{:020}.log", copied.0)))? == expected);
+
+        write_until(&admin, TOPIC, end).await?;
+        let before = format!("--before={end}");
+        cluster
+            .trimaran(&["topic", "delete-records", TOPIC, "--partition=0", &before])
+            .await?;
+        until("the deletion of the tail", TIMEOUT, async || {
+            Ok(cluster
+                .renamed_replica_dirs(TWO, TOPIC, 0)?
+                .is_empty()
+                .then_some(()))
+        })
+        .await
+    });
+}
+
+#[test]
+fn writes_stay_rejected_while_the_replica_with_the_committed_records_is_down() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (rest, admin) = cluster.clients()?;
+        let (copied, _) = outdate_the_copy(cluster, &admin).await?;
+        lead_from_the_copy(cluster, &admin, &[TOPIC]).await?;
+        cluster.restart(TWO).await?;
+        let cause = ["broker 2 keeps committed records"];
+        cluster.wait_for_health(1, "CRITICAL", &cause).await?;
+        stop(cluster, &admin, 2).await?;
+        cluster.wait_for_health(1, "CRITICAL", &cause).await?;
+        ensure!(write_one(&rest, TOPIC, 0).await.is_err());
+
+        cluster
+            .trimaran(&["elect", "--discard", "orders-0"])
+            .await?;
+        let end = write_until(&admin, TOPIC, copied).await?;
+        ensure!(end == copied.plus(1), "a rejected write was stored: {end}");
+        Ok(())
+    });
+}
+
+/// Creates a topic whose every record has a segment of its own, and writes three.
+async fn write_segments(admin: &Admin, replicas: &[u32]) -> Result<()> {
+    let settings = [("min.insync.replicas", "1"), ("segment.ms", "1")];
+    admin
+        .create_topic(TOPIC, 1, replicas.len().try_into()?, &settings)
+        .await?;
+    move_to(admin, TOPIC, 0, replicas).await?;
+    for offset in 0..3 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        write_until(admin, TOPIC, Offset(offset)).await?;
+    }
+    admin.wait_for_full_isr(TOPIC, TIMEOUT).await
+}
+
+#[test]
+fn last_leader_without_its_oldest_segment_copies_it_from_a_replica_outside_the_isr() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        write_segments(&admin, &[1, 2]).await?;
+        stop(cluster, &admin, 2).await?;
+        cluster.node_mut(ONE)?.terminate(TIMEOUT).await?;
+        let dir = cluster.replica_dir(ONE, TOPIC, 0)?;
+        for file in [FIRST_SEGMENT, "leader-epoch-checkpoint"] {
+            std::fs::remove_file(dir.join(file))?;
+        }
+        cluster.restart(ONE).await?;
+        cluster
+            .wait_for_health(1, "CRITICAL", &["has lost its oldest segments"])
+            .await?;
+
+        cluster.restart(TWO).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        ensure!(dir.join(FIRST_SEGMENT).exists());
+        cluster.compare_partition(TOPIC, 0, &[ONE, TWO])?;
+        Ok(())
+    });
+}
+
+#[test]
+fn only_replica_reports_its_lost_oldest_segment_until_an_operator_accepts_the_loss() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        write_segments(&admin, &[1]).await?;
+        let dir = cluster.replica_dir(ONE, TOPIC, 0)?;
+        cluster.node_mut(ONE)?.terminate(TIMEOUT).await?;
+        std::fs::remove_file(dir.join(FIRST_SEGMENT))?;
+        for offset in [3, 4] {
+            cluster.restart(ONE).await?;
+            write_until(&admin, TOPIC, Offset(offset)).await?;
+            let report = ["has lost its oldest segments", "accept-data-loss"];
+            cluster.wait_for_health(1, "CRITICAL", &report).await?;
+            cluster.node_mut(ONE)?.terminate(TIMEOUT).await?;
+        }
+        std::fs::write(dir.join("accept-data-loss"), "")?;
+        for _ in 0..2 {
+            cluster.restart(ONE).await?;
+            cluster.wait_for_health(1, "HEALTHY", &[]).await?;
+            cluster.node_mut(ONE)?.terminate(TIMEOUT).await?;
+        }
+        cluster.restart(ONE).await
+    });
+}
+
+#[test]
+fn follower_applies_no_retention_of_its_own() {
+    let spec = ClusterSpec::new(1, 2)
+        .broker_setting("log.retention.check.interval.ms", 100)
+        .broker_setting("log.initial.task.delay.ms", 0);
+    scenario(&spec, async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        write_segments(&admin, &[1, 2]).await?;
+        until("broker 1 to lead", TIMEOUT, async || {
+            cluster.trimaran(&["elect", "orders-0"]).await?;
+            Ok((admin.partition(TOPIC, 0).await?.leader == Some(BrokerId(1))).then_some(()))
+        })
+        .await?;
+        cluster
+            .trimaran(&["config", "set", "--broker=2", "log.retention.ms=1"])
+            .await?;
+
+        // Each expiry in a topic that broker 2 leads shows a whole round of its retention.
+        admin.create_topic("control", 1, 1, &[]).await?;
+        move_to(&admin, "control", 0, &[2]).await?;
+        for offset in 0..2 {
+            let end = write_until(&admin, "control", Offset(offset)).await?;
+            let segment = cluster
+                .replica_dir(TWO, "control", 0)?
+                .join(format!("{:020}.log", end.0 - 1));
+            until("the expiry of the control", TIMEOUT, async || {
+                Ok((!segment.exists()).then_some(()))
+            })
+            .await?;
+        }
+        ensure!(
+            cluster
+                .replica_dir(TWO, TOPIC, 0)?
+                .join(FIRST_SEGMENT)
+                .exists()
+        );
+        cluster.compare_partition(TOPIC, 0, &[ONE, TWO])?;
+        Ok(())
+    });
+}
