@@ -3,10 +3,11 @@
 //! and every interleaving.
 //!
 //! [`runner`] starts one process for each seed. In that process, [`seed`] drives the [`runtime`],
-//! on which the operator's machine runs [`scenario`], [`mirrors`] or [`scale`].
+//! on which the operator's machine runs [`scenario`], [`disasters`], [`mirrors`] or [`scale`].
 
 mod checks;
 mod cluster;
+mod disasters;
 mod faults;
 mod mirrors;
 mod options;

@@ -7,6 +7,7 @@ use clap::{Args, Parser};
 use tracing_subscriber::filter::Targets;
 
 use crate::cluster::{CONTROLLERS, Settings};
+use crate::disasters::Disaster;
 use crate::faults::FaultKind;
 use crate::workloads::Workload;
 
@@ -81,6 +82,13 @@ pub(crate) struct Scenario {
     /// and the way back.
     #[arg(long, conflicts_with_all = ["duration", "workloads", "partitions"])]
     pub(crate) mirrors: bool,
+    /// Injects faults that the design does not tolerate, and checks that the cluster destroys no
+    /// surviving record and reports every loss. Without a value, the seed selects the disasters.
+    #[arg(
+        long, value_delimiter = ',', num_args = 0..,
+        conflicts_with_all = ["duration", "faults", "workloads", "partitions", "mirrors", "racks", "history"]
+    )]
+    pub(crate) disasters: Option<Vec<Disaster>>,
     /// Uses tiered storage in every seed, instead of two in five. A fault of the store implies it.
     #[arg(long, conflicts_with_all = ["mirrors", "partitions"])]
     pub(crate) tiered: bool,
@@ -114,6 +122,7 @@ impl Scenario {
         let mut settings = match self.partitions {
             Some(_) => Settings::defaults(),
             None if self.mirrors => Settings::draw_small(),
+            None if self.disasters.is_some() => Settings::draw_for_disasters(),
             None => Settings::draw(),
         };
         let is_requested = |kind| self.faults.as_ref().is_some_and(|it| it.contains(&kind));
@@ -122,13 +131,16 @@ impl Scenario {
         }
         settings.has_two_dirs |= is_requested(FaultKind::DirectoryMove);
         settings.heals |= is_requested(FaultKind::DestroyedBroker);
-        let is_ordinary = self.partitions.is_none() && !self.mirrors;
+        let is_ordinary = self.partitions.is_none() && !self.mirrors && self.disasters.is_none();
         let needs_store = self.tiered || FaultKind::OF_STORE.into_iter().any(is_requested);
         let is_drawn =
             is_ordinary && !needs_store && self.brokers.is_none() && self.faults.is_none();
         if self.racks || (is_drawn && seed % 5 == 3) {
             settings.use_racks();
-        } else if is_ordinary && (needs_store || matches!(seed % 5, 2 | 4)) {
+        } else if needs_store
+            || (is_ordinary && matches!(seed % 5, 2 | 4))
+            || (self.disasters.is_some() && seed.is_multiple_of(5))
+        {
             settings.draw_tiering();
         }
         settings.brokers = self.brokers.unwrap_or(settings.brokers);
@@ -140,6 +152,7 @@ impl Scenario {
     pub(crate) fn arguments(&self, seed: u64) -> Vec<String> {
         let mut arguments = vec![format!("--seed={seed}")];
         arguments.extend(self.mirrors.then(|| "--mirrors".to_owned()));
+        arguments.extend(self.disasters.as_deref().map(|it| list("--disasters", it)));
         arguments.extend(self.tiered.then(|| "--tiered".to_owned()));
         arguments.extend(self.racks.then(|| "--racks".to_owned()));
         if self.duration != DURATION_DEFAULT {

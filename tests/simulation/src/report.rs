@@ -21,6 +21,8 @@ pub(crate) struct SeedReport {
     pub(crate) operations: u64,
     /// The number of faults of each kind that took effect.
     pub(crate) faults: BTreeMap<String, u64>,
+    /// How the rounds of disasters and the seed have ended.
+    pub(crate) outcomes: BTreeMap<String, u64>,
     /// The number of events of each kind in tiered storage.
     pub(crate) tiering: BTreeMap<String, u64>,
     /// The measurements of the scale mode.
@@ -58,6 +60,7 @@ pub(crate) struct Summary {
     simulated_seconds_per_cpu_second: f64,
     operations: u64,
     faults: BTreeMap<String, u64>,
+    outcomes: BTreeMap<String, u64>,
     tiered_seeds: u64,
     tiering: BTreeMap<String, u64>,
     phases: Vec<Phase>,
@@ -78,6 +81,9 @@ impl Summary {
         self.operations += report.operations;
         for (kind, count) in report.faults {
             *self.faults.entry(kind).or_default() += count;
+        }
+        for (outcome, count) in report.outcomes {
+            *self.outcomes.entry(outcome).or_default() += count;
         }
         self.tiered_seeds += u64::from(!report.tiering.is_empty());
         for (event, count) in report.tiering {
@@ -132,6 +138,9 @@ impl fmt::Display for Summary {
         for (kind, count) in &self.faults {
             writeln!(output, "  {kind:<32}{count:>12}")?;
         }
+        for (outcome, count) in &self.outcomes {
+            writeln!(output, "{outcome:<34}{count:>12}")?;
+        }
         if self.tiered_seeds > 0 {
             writeln!(output, "{:<34}{:>12}", "tiered seeds", self.tiered_seeds)?;
         }
@@ -165,6 +174,7 @@ mod tests {
             cpu_seconds: 30.0,
             operations: 5,
             faults: BTreeMap::from([("crash".to_owned(), 2)]),
+            outcomes: BTreeMap::from([("rounds that ended healthy".to_owned(), 3)]),
             ..SeedReport::default()
         };
         let failed = SeedReport {
@@ -182,6 +192,7 @@ mod tests {
             "simulated_seconds_per_cpu_second": 60.0,
             "operations": 10,
             "faults": { "crash": 4 },
+            "outcomes": { "rounds that ended healthy": 6 },
             "tiered_seeds": 0,
             "tiering": {},
             "phases": [],

@@ -2,6 +2,7 @@
 //! depend on the arguments or the environment. The main thread is its watchdog.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 use std::rc::Rc;
@@ -18,7 +19,7 @@ use crate::options::{Options, Scenario};
 use crate::report::{Phase, SeedReport};
 use crate::runtime::{self, Machine, Scheduler, Violation, interposition};
 use crate::workloads::Workloads;
-use crate::{mirrors, scale, scenario, store};
+use crate::{disasters, mirrors, scale, scenario, store};
 
 const STACK_BYTES: usize = 64 << 20;
 /// The real time that a stuck thread gets to print its backtrace.
@@ -30,6 +31,10 @@ pub(crate) struct Results {
     pub(crate) recorder: Recorder,
     pub(crate) workloads: RefCell<Vec<Workloads>>,
     pub(crate) faults: FaultCounts,
+    /// The number of disasters of each kind, and of the ordinary events between them.
+    pub(crate) disasters: RefCell<BTreeMap<String, u64>>,
+    /// How the rounds of disasters and the seed have ended.
+    pub(crate) outcomes: RefCell<BTreeMap<String, u64>>,
     pub(crate) phases: RefCell<Vec<Phase>>,
     is_finished: Cell<bool>,
 }
@@ -109,6 +114,9 @@ fn simulate(seed: u64, scenario: Scenario, log_filter: Targets) -> (SeedReport, 
             None if scenario.mirrors => {
                 Box::pin(mirrors::run(seed, &scenario, settings, &shared)).await
             }
+            None if scenario.disasters.is_some() => {
+                Box::pin(disasters::run(seed, &scenario, settings, &shared)).await
+            }
             None => Box::pin(scenario::run(seed, &scenario, settings, &shared)).await,
         };
         outcome.unwrap_or_else(Violation::report);
@@ -126,7 +134,9 @@ fn simulate(seed: u64, scenario: Scenario, log_filter: Targets) -> (SeedReport, 
         faults: faults
             .iter()
             .map(|(kind, count)| (kind.to_string(), *count))
+            .chain(results.disasters.take())
             .collect(),
+        outcomes: results.outcomes.take(),
         tiering: store::with(|store| {
             let events = store.objects.coverage.iter();
             events

@@ -17,7 +17,7 @@ mod ruled;
 mod seeded;
 mod sim_disk;
 
-pub use node_disk::{FailingCalls, NodeDisk};
+pub use node_disk::{FailingCalls, NodeDisk, VolumeSnapshot};
 pub use power_cut::{Coverage, CrashOutcome, Limits, PowerCut, Subsets};
 pub use ruled::{Call, CallAction, Rule, RuledDisk, errno};
 pub use seeded::Seeded;

@@ -9,6 +9,7 @@
 //! | `P-ISR clean-election` | A new leader was in sync or eligible. |
 //! | `P-ACKED equal-replicas` | In-sync replicas have the same bytes. |
 //! | `P-CORRUPT repair` | A corrupt segment is replaced. |
+//! | `P-KEEP`, `P-LOUD` | See [`crate::disasters`]. |
 //! | `P-MIRROR` | See [`crate::mirrors`]. |
 //! | `P-TIER` | See [`tiering`], [`restore`] and [`crate::store`]. |
 //! | `no-move-fills-a-disk`, `racks-converge` | See [`placement`]. |

@@ -163,8 +163,17 @@ impl Cluster {
             "replication_factor": 3,
             "configs": configs,
         });
+        self.create_topic_from(name, &body).await
+    }
+
+    /// Sends `body`, which creates the topic `name`, until that topic exists.
+    pub(crate) async fn create_topic_from(
+        &self,
+        name: &str,
+        body: &Value,
+    ) -> Result<(), Violation> {
         wait_for("cluster-starts", TOPIC_CREATION_LIMIT, async || {
-            let created = self.change("/v1/topics", &body).await;
+            let created = self.change("/v1/topics", body).await;
             let image = self.metadata.image();
             if image.topics.iter().any(|topic| topic.name.as_str() == name) {
                 return Ok(());

@@ -86,6 +86,15 @@ const TOPIC_CHOICES: Choices = &[
     ("file.delete.delay.ms", &[0, 1_000, 60_000]),
 ];
 
+/// Retention checks are frequent, so that they see a clock or a setting that is wrong only briefly.
+const DISASTER_BROKER_CHOICES: Choices = &[
+    ("log.initial.task.delay.ms", &[0, 1_000]),
+    ("log.retention.check.interval.ms", &[500, 1_000, 2_000]),
+    ("log.scrub.interval.ms", &[20_000]),
+    ("log.cleaner.backoff.ms", &[15_000]),
+    ("controlled.shutdown.timeout.ms", &[3_000, 10_000]),
+];
+
 const TIERED_BROKER_CHOICES: Choices = &[
     ("remote.log.manager.task.interval.ms", &[300, 1_000, 3_000]),
     ("remote.log.upload.interval.ms", &[3_000, 10_000, 30_000]),
@@ -104,6 +113,8 @@ const TIERED_TOPIC_CHOICES: Choices = &[
     ("local.retention.ms", &[1_000, 5_000, 20_000]),
     ("local.retention.bytes", &[1, 2_000, 1 << 20]),
 ];
+
+const FILE_RETENTION: &str = "log.retention.hours";
 
 /// Keys with their values.
 type Properties = Vec<(String, String)>;
@@ -187,6 +198,33 @@ impl Settings {
             tick: Duration::from_millis(random::pick(&[25, 50])),
             ..Self::draw_with(&RELAXED_TIMING)
         }
+    }
+
+    /// Draws the settings of a cheap cluster with small segments. In half of the seeds, the brokers'
+    /// files keep records for a year instead of the default week.
+    pub(crate) fn draw_for_disasters() -> Self {
+        let mut settings = Self {
+            controllers: random::pick(&[1, 1, 1, 1, 1, CONTROLLERS]),
+            tick: Duration::from_millis(50),
+            socket_buffer_bytes: 256 << 10,
+            ..Self::draw_small()
+        };
+        let is_redrawn = |key: &str| DISASTER_BROKER_CHOICES.iter().any(|it| it.0 == key);
+        settings.broker.retain(|(key, _)| !is_redrawn(key));
+        settings.broker.extend(draw(DISASTER_BROKER_CHOICES));
+        if random::one_in(2) {
+            settings.broker.extend(draw(&[(FILE_RETENTION, &[8_760])]));
+        }
+        settings.topic.retain(|(key, _)| key != "segment.bytes");
+        settings
+            .topic
+            .extend(draw(&[("segment.bytes", &[2 << 10])]));
+        settings
+    }
+
+    /// Returns whether the brokers' files keep records for a year.
+    pub(crate) fn has_long_retention(&self) -> bool {
+        self.broker.iter().any(|(key, _)| key == FILE_RETENTION)
     }
 
     fn draw_with(timing: &Timing) -> Self {
@@ -369,7 +407,10 @@ mod tests {
     fn nodes_accept_drawn_settings() {
         let parse = |file: String| trimaran_config::Settings::parse(&file, &[]).unwrap();
         for round in 0..200 {
-            let mut settings = Settings::draw();
+            let mut settings = match round % 3 {
+                0 => Settings::draw_for_disasters(),
+                _ => Settings::draw(),
+            };
             if round % 2 == 0 {
                 settings.draw_tiering();
             }

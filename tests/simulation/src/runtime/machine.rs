@@ -102,7 +102,7 @@ impl Machine {
         self.state.lock().clock_offset_ms = offset_ms;
     }
 
-    pub(super) fn clock_offset_ms(&self) -> i64 {
+    pub(crate) fn clock_offset_ms(&self) -> i64 {
         self.state.lock().clock_offset_ms
     }
 

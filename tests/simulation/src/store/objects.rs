@@ -35,6 +35,8 @@ pub(crate) struct Objects {
     /// The keys of the segments that those manifests list.
     listed: BTreeSet<String>,
     retained: RetainedObjects,
+    /// Increases with every write and deletion.
+    pub(crate) revision: u64,
     pub(crate) observer: Option<Observer>,
     /// How often each kind of event has happened.
     pub(crate) coverage: BTreeMap<&'static str, u64>,
@@ -61,6 +63,12 @@ impl Objects {
 
     pub(crate) fn manifest(&self, id: TopicIdPartition) -> Option<&Manifest> {
         self.manifests.get(&Self::folder(id))
+    }
+
+    /// Returns the key and the bytes of every segment, and whether a manifest lists it.
+    pub(crate) fn segments(&self) -> impl Iterator<Item = (&str, &Bytes, bool)> {
+        let segments = self.objects.iter().filter(|(key, _)| is_segment(key));
+        segments.map(|(key, it)| (key.as_str(), &it.bytes, self.listed.contains(key)))
     }
 
     pub(crate) fn count(&mut self, event: &'static str, count: u64) {
@@ -164,12 +172,14 @@ impl Objects {
             is_corrupted,
         };
         self.objects.insert(key, object);
+        self.revision += 1;
         Ok(version)
     }
 
     pub(super) fn delete(&mut self, keys: &[String]) {
         tracing::debug!(target: "store", ?keys, "delete");
         runtime::trace(keys);
+        self.revision += 1;
         // The deletion of a topic removes each manifest together with its segments.
         for folder in keys.iter().filter_map(|it| it.strip_suffix("/manifest")) {
             self.remove_manifest(folder);

@@ -251,7 +251,7 @@ pub(super) async fn delete_records(mut client: Client) -> Result<()> {
     Ok(())
 }
 
-async fn delete_before(
+pub(super) async fn delete_before(
     client: &mut Client,
     partition: &Partition,
     before: Offset,

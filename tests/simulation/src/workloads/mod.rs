@@ -11,6 +11,7 @@ mod compaction;
 mod copying;
 mod groups;
 mod native;
+mod numbered;
 mod producers;
 mod queues;
 mod read_back;
@@ -33,6 +34,7 @@ use trimaran_tests::history::Recorder;
 use crate::runtime::Violation;
 use client::Client;
 use native::{conditional, cursors, workers};
+pub(crate) use numbered::{NumberedClient, RecordId};
 pub(crate) use topics::{
     COMPACTED_TOPIC, EXPIRING_TOPIC, HTTP_TOPIC, INPUT_TOPIC, KAFKA_TOPIC, PARTITIONS,
 };

@@ -4,12 +4,15 @@
 //! open and no power cut can restore its name.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rustix::io::Errno;
 
 use super::file::File;
+use super::names;
 
 /// Beyond this limit the oldest unsynced changes reach the device, like a file system's commit.
 const UNSYNCED_CHANGES_MAX: usize = 256;
@@ -31,6 +34,26 @@ impl Entry {
             (Self::Directory(a), Self::Directory(b)) => Arc::ptr_eq(a, b),
             _ => false,
         }
+    }
+
+    /// Returns a durable copy of everything that readers see at or below this entry.
+    pub(super) fn copy(&self) -> Self {
+        match self {
+            Self::File(file) => Self::File(Arc::new(Mutex::new(file.lock().copy()))),
+            Self::Directory(directory) => Self::Directory(directory.lock().copy()),
+        }
+    }
+
+    /// Returns the entry at `path` below this one.
+    pub(super) fn find(mut self, path: &Path) -> io::Result<Self> {
+        for name in names(path) {
+            let Self::Directory(directory) = self else {
+                return Err(Errno::NOTDIR.into());
+            };
+            let child = directory.lock().cached.get(name).cloned();
+            self = child.ok_or(Errno::NOENT)?;
+        }
+        Ok(self)
     }
 
     /// Returns the files at or below this entry, whose own path is `path`.
@@ -84,6 +107,19 @@ pub(super) struct Directory {
 }
 
 impl Directory {
+    /// Returns a durable copy of everything that readers see in this directory.
+    pub(super) fn copy(&self) -> SharedDirectory {
+        let entries = self.cached.iter();
+        let cached: Entries = entries
+            .map(|(name, it)| (name.clone(), it.copy()))
+            .collect();
+        Arc::new(Mutex::new(Self {
+            durable: cached.clone(),
+            cached,
+            unsynced: VecDeque::new(),
+        }))
+    }
+
     pub(super) fn change(&mut self, change: EntryChange) {
         change.apply(&mut self.cached);
         self.unsynced.push_back(change);

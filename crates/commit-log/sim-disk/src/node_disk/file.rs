@@ -28,6 +28,8 @@ pub(super) struct File {
     /// Whether the file was removed, and no longer counts as used space.
     pub(super) is_unlinked: bool,
     pub(super) modified_at: Option<Timestamp>,
+    /// The revision of the device at the last change of `cached`.
+    pub(super) revision: u64,
 }
 
 fn apply(content: &mut Content, change: &Op) {
@@ -46,6 +48,16 @@ fn written_bytes(change: &Op) -> usize {
 }
 
 impl File {
+    /// Returns a durable copy of the content that readers see.
+    pub(super) fn copy(&self) -> Self {
+        Self {
+            cached: self.cached.clone(),
+            durable: self.cached.clone(),
+            modified_at: self.modified_at,
+            ..Self::default()
+        }
+    }
+
     /// Returns the number of pages that the file occupies.
     pub(super) const fn pages(&self) -> usize {
         if self.is_unlinked {

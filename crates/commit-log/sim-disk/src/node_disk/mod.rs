@@ -9,6 +9,7 @@ mod file;
 mod mount;
 #[cfg(test)]
 mod node_disk_test;
+mod snapshot;
 
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -22,6 +23,7 @@ use crate::{CrashOutcome, Seeded};
 use content::PAGE_BYTES;
 use directory::{Entry, SharedDirectory, SharedFile};
 use mount::Mount;
+pub use snapshot::VolumeSnapshot;
 
 /// The capacity without a limit, which is 1 TiB.
 const PAGES_DEFAULT: usize = (1 << 40) / PAGE_BYTES;
@@ -52,6 +54,8 @@ struct Device {
     root: SharedDirectory,
     /// The number of processes that have ended. Handles of an earlier generation fail.
     generation: u64,
+    /// Increases with every change of a file or a directory.
+    revision: u64,
     random: Seeded,
     used_pages: usize,
     pages_max: usize,
@@ -72,15 +76,7 @@ impl Device {
     }
 
     fn find(&self, path: &Path) -> io::Result<Entry> {
-        let mut entry = Entry::Directory(Arc::clone(&self.root));
-        for name in names(path) {
-            let Entry::Directory(directory) = entry else {
-                return Err(Errno::NOTDIR.into());
-            };
-            let child = directory.lock().cached.get(name).cloned();
-            entry = child.ok_or(Errno::NOENT)?;
-        }
-        Ok(entry)
+        Entry::Directory(Arc::clone(&self.root)).find(path)
     }
 
     fn find_directory(&self, path: &Path) -> io::Result<SharedDirectory> {
@@ -92,6 +88,17 @@ impl Device {
 
     fn files(&self) -> Vec<(PathBuf, SharedFile)> {
         Entry::Directory(Arc::clone(&self.root)).files(Path::new("/"))
+    }
+
+    /// Accounts for a change that may have affected any file.
+    fn recount(&mut self) {
+        self.revision += 1;
+        self.used_pages = 0;
+        for (_, file) in self.files() {
+            let mut file = file.lock();
+            file.revision = self.revision;
+            self.used_pages += file.pages();
+        }
     }
 
     const fn free_pages(&self) -> usize {
@@ -128,6 +135,7 @@ impl NodeDisk {
         Self(Arc::new(Mutex::new(Device {
             root: SharedDirectory::default(),
             generation: 0,
+            revision: 0,
             random: Seeded(seed),
             used_pages: 0,
             pages_max: PAGES_DEFAULT,
@@ -173,7 +181,6 @@ impl NodeDisk {
             1 => true,
             _ => random.one_in(2),
         });
-        device.used_pages = 0;
         for (_, file) in device.files() {
             let mut file = file.lock();
             file.cut_power(match data_choice {
@@ -185,8 +192,8 @@ impl NodeDisk {
             });
             // The cut may have undone a removal.
             file.is_unlinked = false;
-            device.used_pages += file.pages();
         }
+        device.recount();
     }
 
     /// Ends the current process, and replaces the disk with an empty one that has no faults.
@@ -195,7 +202,7 @@ impl NodeDisk {
         let mut device = self.0.lock();
         device.generation += 1;
         device.root = SharedDirectory::default();
-        device.used_pages = 0;
+        device.recount();
     }
 
     /// Reduces the capacity so that `bytes`, rounded down to whole pages, remain free.
@@ -221,8 +228,10 @@ impl NodeDisk {
     /// Persists a file's content and inverts bit `bit % 8` of byte `bit / 8`. Returns whether the file
     /// and the byte exist.
     pub fn flip_bit(&self, path: &Path, bit: u64) -> bool {
-        self.file(path)
-            .is_some_and(|file| file.lock().flip_bit(bit))
+        let file = self.file(path);
+        let exists = file.is_some_and(|file| file.lock().flip_bit(bit));
+        self.0.lock().recount();
+        exists
     }
 
     /// Returns the absolute path and the length of every file, ordered by path.
@@ -230,6 +239,19 @@ impl NodeDisk {
         let files = self.0.lock().files().into_iter();
         files
             .map(|(path, file)| (path, file.lock().cached.len() as u64))
+            .collect()
+    }
+
+    /// Returns a number that increases whenever a file or a directory changes.
+    pub fn revision(&self) -> u64 {
+        self.0.lock().revision
+    }
+
+    /// Returns the absolute path of every file, with a number that changes whenever its content does.
+    pub fn file_revisions(&self) -> Vec<(PathBuf, u64)> {
+        let files = self.0.lock().files().into_iter();
+        files
+            .map(|(path, file)| (path, file.lock().revision))
             .collect()
     }
 

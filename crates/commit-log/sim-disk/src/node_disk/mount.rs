@@ -52,6 +52,7 @@ impl Mount {
     fn begin(&self, call: FailingCalls) -> io::Result<MutexGuard<'_, Device>> {
         let mut device = self.device()?;
         device.inject_error(call)?;
+        device.revision += u64::from(call == FailingCalls::Writes);
         Ok(device)
     }
 
@@ -72,7 +73,7 @@ impl Mount {
 
 impl Device {
     /// Returns the directory that contains `path`, and the last name of `path`.
-    fn find_parent(&self, path: &Path) -> io::Result<(SharedDirectory, String)> {
+    pub(super) fn find_parent(&self, path: &Path) -> io::Result<(SharedDirectory, String)> {
         let (parent, name) = path.parent().zip(names(path).last()).ok_or(Errno::INVAL)?;
         Ok((self.find_directory(parent)?, name.to_owned()))
     }
@@ -88,6 +89,8 @@ impl Device {
         let mut file = file.lock();
         self.used_pages -= file.pages();
         change(&mut file);
+        self.revision += 1;
+        file.revision = self.revision;
         self.used_pages += file.pages();
     }
 

@@ -140,3 +140,44 @@ fn a_new_directory_can_be_lost_with_its_synced_entries() {
     let counts: BTreeSet<_> = (0..64).map(entries_after_cut).collect();
     assert_eq!(counts, BTreeSet::from([0, 1]));
 }
+
+#[test]
+fn restored_snapshot_is_durable_and_independent_of_later_writes() {
+    let (disk, file) = disk_with_file(1);
+    let snapshot = disk.snapshot();
+    file.write_all_at(0, b"LATER!").unwrap();
+    file.sync_data().unwrap();
+    disk.restore(&snapshot);
+    assert!(file.write_all_at(0, b"x").is_err());
+    disk.cut_power();
+    assert_eq!(content(&disk), b"synced");
+
+    let file = disk.mount().open(Path::new(PATH), OpenMode::Existing);
+    file.unwrap().write_all_at(0, b"AGAIN!").unwrap();
+    disk.restore_file(&snapshot, Path::new(PATH));
+    assert_eq!(content(&disk), b"synced");
+}
+
+#[test]
+fn lost_file_does_not_return_after_a_power_cut() {
+    for seed in 0..16 {
+        let (disk, _) = disk_with_file(seed);
+        disk.lose(Path::new(PATH));
+        disk.cut_power();
+        assert_eq!((disk.files(), disk.used_bytes()), (Vec::new(), 0));
+    }
+}
+
+#[test]
+fn revisions_follow_changes_and_ignore_reads() {
+    let (disk, file) = disk_with_file(1);
+    let before = (disk.revision(), disk.file_revisions());
+    disk.mount().list(Path::new("/data")).unwrap();
+    assert_eq!((disk.revision(), disk.file_revisions()), before);
+    file.truncate(2).unwrap();
+    assert_ne!(disk.file_revisions(), before.1);
+    let truncated = disk.revision();
+    let renamed = Path::new("/data/renamed");
+    disk.mount().rename(Path::new(PATH), renamed).unwrap();
+    assert!(before.0 < truncated && truncated < disk.revision());
+}

@@ -26,7 +26,7 @@ pub(crate) use error::{CallError, CallResult, check, outcome, tolerate};
 pub(crate) use fetch::{Bound, Position, decode, observe_json};
 pub(crate) use http::parse_records;
 pub(crate) use offsets::Committer;
-pub(crate) use produce::Producer;
+pub(crate) use produce::{Producer, base_offset, produce_request};
 pub(crate) use proxy::Proxy;
 pub(crate) use routing::{Coordinator, Replica};
 

@@ -118,16 +118,7 @@ impl Producer {
     fn request(&self, partition: &Partition, batch: Bytes) -> ProduceRequest {
         ProduceRequest {
             transactional_id: self.transactional_id.map(str::to_owned),
-            acks: -1,
-            timeout_ms: BROKER_TIMEOUT_MS,
-            topic_data: vec![RequestTopic {
-                name: partition.topic.clone(),
-                partition_data: vec![RequestPartition {
-                    index: partition.wire_index(),
-                    records: batch.into(),
-                }],
-                ..Default::default()
-            }],
+            ..produce_request(partition, batch)
         }
     }
 
@@ -181,7 +172,25 @@ impl Producer {
     }
 }
 
-fn base_offset(response: &ProduceResponse, partition: &Partition) -> CallResult<Offset> {
+/// Returns a request that appends `batch` with `acks=all`.
+pub(crate) fn produce_request(partition: &Partition, batch: Bytes) -> ProduceRequest {
+    ProduceRequest {
+        transactional_id: None,
+        acks: -1,
+        timeout_ms: BROKER_TIMEOUT_MS,
+        topic_data: vec![RequestTopic {
+            name: partition.topic.clone(),
+            partition_data: vec![RequestPartition {
+                index: partition.wire_index(),
+                records: batch.into(),
+            }],
+            ..Default::default()
+        }],
+    }
+}
+
+/// Returns the offset that the response to a [`produce_request`] acknowledges.
+pub(crate) fn base_offset(response: &ProduceResponse, partition: &Partition) -> CallResult<Offset> {
     let topic = response.responses.first();
     let entry = topic.and_then(|topic| topic.partition_responses.first());
     let entry = entry.ok_or_else(|| CallError::missing(partition))?;
