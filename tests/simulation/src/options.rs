@@ -89,7 +89,7 @@ pub(crate) struct Scenario {
         conflicts_with_all = ["duration", "faults", "workloads", "partitions", "mirrors", "racks", "history"]
     )]
     pub(crate) disasters: Option<Vec<Disaster>>,
-    /// Uses tiered storage in every seed, instead of two in five. A fault of the store implies it.
+    /// Uses tiered storage in every seed, instead of two in five, or one in five with `--disasters`. A fault of the store implies it.
     #[arg(long, conflicts_with_all = ["mirrors", "partitions"])]
     pub(crate) tiered: bool,
     /// Uses racks, and loses one while the disks are small, in every seed instead of one in five.
@@ -137,9 +137,8 @@ impl Scenario {
             is_ordinary && !needs_store && self.brokers.is_none() && self.faults.is_none();
         if self.racks || (is_drawn && seed % 5 == 3) {
             settings.use_racks();
-        } else if needs_store
-            || (is_ordinary && matches!(seed % 5, 2 | 4))
-            || (self.disasters.is_some() && seed.is_multiple_of(5))
+        } else if (is_ordinary && (needs_store || matches!(seed % 5, 2 | 4)))
+            || (self.disasters.is_some() && (needs_store || seed.is_multiple_of(5)))
         {
             settings.draw_tiering();
         }

@@ -47,3 +47,11 @@ fn scale_mode_measures_each_failover() {
 fn lost_rack_is_repaired_without_filling_a_disk() {
     simulate("--racks --duration 0 --faults --workloads");
 }
+
+#[test]
+fn disaster_mode_counts_the_selected_disasters_and_the_final_health() {
+    let output = simulate("--disasters=lost-volume --seed 3");
+    assert!(output.contains("\n  lost-volume "), "{output}");
+    assert!(!output.contains("\n  lost-segment "), "{output}");
+    assert!(output.contains("\nseeds that ended "), "{output}");
+}

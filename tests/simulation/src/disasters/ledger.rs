@@ -14,8 +14,8 @@ use crate::runtime::{Violation, elapsed};
 use crate::store;
 use crate::workloads::RecordId;
 
-/// How much earlier than the true time a correct clock may expire a record.
-const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
+/// How early a record may expire. A broker's estimate of the cluster's time can be a heartbeat old.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
 /// What has changed the disks since the last audit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,8 +117,17 @@ impl Ledger {
             removals.extend(self.index.scan_disk(broker.id, disk));
         }
         let mut affected = std::mem::take(&mut self.unaudited);
-        for removal in removals {
-            let topic = &self.records[removal.records[0] as usize].topic;
+        for mut removal in removals {
+            if removal.file.kind == FileKind::Transient {
+                // The routine end of a transient copy matters only if it was the last one.
+                removal
+                    .records
+                    .retain(|id| self.index.copies_of(*id).is_empty());
+            }
+            let Some(first) = removal.records.first() else {
+                continue;
+            };
+            let topic = &self.records[*first as usize].topic;
             let text: Rc<str> = describe(cluster, topic, &removal, step).into();
             tracing::debug!(target: "simulation", records = removal.records.len(), "{text}");
             for id in &removal.records {
@@ -195,12 +204,13 @@ fn describe(cluster: &Cluster, topic: &Topic, removal: &Removal, step: Step) -> 
         return text;
     };
     let role = match topic.state(cluster) {
+        Some(state) if state.leader.is_none() => "while the partition has no leader",
         Some(state) if state.leader.is_some_and(|it| it.0 == broker.id) => "the leader",
         Some(state) if state.replicas.iter().any(|it| it.0 == broker.id) => "a follower",
         _ => "not a replica",
     };
     match broker.machine.clock_offset_ms() / DAY_MS {
         0 => format!("{text} ({role})"),
-        days => format!("{text} ({role}, whose clock is wrong by {days:+} days)"),
+        days => format!("{text} ({role}; its clock is wrong by {days:+} days)"),
     }
 }

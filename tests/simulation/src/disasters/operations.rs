@@ -30,7 +30,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Changes a few settings of the cluster, a broker or a topic, and removes most retention overrides again.
+    /// Changes a few settings of the cluster, a broker or a topic, and removes retention overrides again.
     pub(super) async fn change_settings(&self) -> Outcome {
         for _ in 0..random::between(1, 3) {
             let topic = random::pick(&self.topics);
@@ -49,15 +49,10 @@ impl Search<'_> {
                 }
                 _ => (paths::BROKER_CONFIGS, None, "log.retention.ms"),
             };
-            self.set(
-                path,
-                broker,
-                name,
-                json!(random::pick(&RETENTION_OVERRIDES_MS)),
-            )
-            .await;
-            if !random::one_in(4) {
-                self.set(path, broker, name, Value::Null).await;
+            // An intermediate value applies only briefly, so it takes several removals to meet a retention check.
+            for change in 0..random::between(1, 8) {
+                let value = (change % 2 == 0).then(|| random::pick(&RETENTION_OVERRIDES_MS));
+                self.set(path, broker, name, json!(value)).await;
             }
         }
         Ok(())
@@ -72,7 +67,7 @@ impl Search<'_> {
         if self.cluster.change(path, &body).await.is_ok() {
             self.record(Disaster::ChangedSettings, &format!("{path} {body}"));
         }
-        sleep(random::seconds(0, 2)).await;
+        sleep(random::seconds(0, 1)).await;
     }
 
     /// Reorders the replicas of a partition, and elects the preferred leaders.
