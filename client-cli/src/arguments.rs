@@ -142,7 +142,7 @@ pub(crate) enum Command {
     /// Inspect cluster metadata and the metadata log.
     #[command(subcommand)]
     Metadata(MetadataCommand),
-    /// Dump or verify partition files offline.
+    /// Dump or verify partition files, or compare them with their partition.
     #[command(subcommand)]
     Log(LogCommand),
     /// Convert the data of a stopped Kafka node into a data directory.

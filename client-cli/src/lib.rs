@@ -107,7 +107,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Dev(dev) => Box::pin(dev.run(printer)).await,
             Command::Server { arguments } => Err(NodeProgram::Server.exec(&arguments)),
             Command::Demo(demo) => Box::pin(demo.run(printer)).await,
-            Command::Log(log) => log.run(printer),
+            Command::Log(log) => Box::pin(log.run(options, printer)).await,
             Command::Import(import) => import.run(printer),
             Command::Certs(certs) => certs.run(printer),
             Command::Profile(profile) => profile.run(options, printer),

@@ -177,6 +177,8 @@ fn watch_peers(
         stop,
         Arc::clone(replicas).watch_saved_tails(),
     );
+    let set_aside = Arc::clone(replicas).watch_set_aside_logs();
+    tasks.run_forever("set-aside logs", stop, set_aside);
     if replicas.context().replication.detects_stragglers {
         let fetchers = Arc::clone(fetchers);
         let watch = Arc::clone(replicas).watch_stragglers(move || fetchers.silent_leaders());

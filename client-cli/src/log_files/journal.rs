@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use trimaran_commit_log::{
-    JournalEntry, JournalFiles, JournalGroup, JournalSummary, RealDisk, inspect_journal,
+    JournalEntry, JournalFiles, JournalGroup, JournalSummary, inspect_journal,
 };
 
 use super::read_error;
@@ -38,7 +38,7 @@ pub(super) fn dump(
             }
         }
     };
-    let summary = inspect_journal(&RealDisk, files, &mut on_group)
+    let summary = inspect_journal(super::read_only_disk().as_ref(), files, &mut on_group)
         .map_err(|error| read_error(path, &error))?;
     if let Some(failure) = failed {
         return Err(failure);

@@ -1,5 +1,6 @@
-//! `trimaran log`: inspects partition files offline. It contacts no broker and writes nothing.
+//! `trimaran log`: inspects partition files. Only `compare` contacts a broker or changes anything.
 
+mod compare;
 mod dump;
 mod event_json;
 mod event_text;
@@ -17,12 +18,14 @@ use std::time::SystemTime;
 use clap::Subcommand;
 use trimaran_commit_log::{
     DirState, Disk, Finding, InspectTargets, JournalFiles, JournalGroup, JournalSummary,
-    OnInspectEvent, PartitionSummary, RealDisk, Severity, find_inspect_targets,
+    OnInspectEvent, PartitionSummary, ReadOnlyDisk, RealDisk, Severity, find_inspect_targets,
     inspect_checkpoints, inspect_journal, inspect_partition, lost_partitions, parse_partition_dir,
 };
 
+use crate::connection::ConnectionOptions;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
+use compare::CompareArguments;
 use dump::DumpArguments;
 
 /// Maximum number of attempts to read files that a running broker deletes concurrently.
@@ -31,7 +34,8 @@ const READ_ATTEMPTS_MAX: usize = 5;
 /// The `log` subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum LogCommand {
-    /// Show batches, records, indexes and checkpoints, in file order.
+    /// Show batches, records, indexes and checkpoints, in file order. Reports damage, and continues
+    /// after it.
     Dump(DumpArguments),
     /// Check every byte and report problems. Exits with code 1 if records are damaged, except in
     /// directories that were set aside.
@@ -39,13 +43,16 @@ pub(crate) enum LogCommand {
         /// A partition directory, the `logs` directory, or a broker's log directory.
         path: PathBuf,
     },
+    /// Compare a stray or saved log with its partition, restore the missing records, or discard the log.
+    Compare(CompareArguments),
 }
 
 impl LogCommand {
-    pub(crate) fn run(self, mut printer: Printer) -> Result {
+    pub(crate) async fn run(self, options: &ConnectionOptions, mut printer: Printer) -> Result {
         match self {
             Self::Dump(dump) => dump.run(&mut printer),
             Self::Verify { path } => verify::run(&path, &mut printer),
+            Self::Compare(compare) => compare.run(&options.connect()?, &mut printer).await,
         }
     }
 }
@@ -79,7 +86,7 @@ impl Inspection {
     }
 
     fn read(path: &Path, targets: InspectTargets, logs_dir: &Path) -> io::Result<Self> {
-        let real: Arc<dyn Disk> = Arc::new(RealDisk);
+        let real = read_only_disk();
         let files = JournalFiles::in_dir(logs_dir);
         let mut skip_group = |_: &JournalGroup| ControlFlow::Continue(());
         let dir_identities = targets.partitions.iter();
@@ -135,7 +142,7 @@ impl Inspection {
         // Check again to rule out races: a deleted partition leaves the checkpoints before its
         // directory is removed, and a new partition has a directory by now.
         if !lost.is_empty()
-            && let Ok(checkpoints) = inspect_checkpoints(&RealDisk, dir)
+            && let Ok(checkpoints) = inspect_checkpoints(read_only_disk().as_ref(), dir)
         {
             let other = lost_partitions(&checkpoints, dir, &[]);
             lost.retain(|(summary, _)| {
@@ -152,6 +159,11 @@ impl Inspection {
         let name = dir.file_name().and_then(|name| name.to_str());
         name.and_then(parse_partition_dir).is_none()
     }
+}
+
+/// Returns the file system, in a view that needs no write access.
+fn read_only_disk() -> Arc<dyn Disk> {
+    ReadOnlyDisk::wrap(Arc::new(RealDisk))
 }
 
 /// A directory's inode number and creation time. Both are needed to distinguish directories of the

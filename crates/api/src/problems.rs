@@ -50,6 +50,8 @@ pub mod kinds {
     pub const METADATA_VERSION: &str = "metadata-version";
     /// Logs that the broker no longer serves are kept on its disks.
     pub const SET_ASIDE_LOGS: &str = "set-aside-logs";
+    /// A damaged log was salvaged, and some of its records are lost.
+    pub const ACCEPTED_LOSS: &str = "accepted-loss";
     /// A queue has discarded records, has lost them to retention, or cannot make progress.
     pub const QUEUE: &str = "queue";
     /// The members of a streams group get no tasks, because a topic is missing or has the wrong size.

@@ -20,6 +20,7 @@ mod disk;
 mod log;
 mod segment;
 
+pub use dir::SetAsideDir;
 pub use dir::context::{LogContext, OPEN_FILES_DEFAULT, TAILS_BYTES_DEFAULT};
 pub use dir::flusher::{
     FLUSH_THREADS_DEFAULT, FlushRequest, FlushToken, Flusher, OnFlushed, SyncEvent,
@@ -39,8 +40,8 @@ pub use dir::{
 };
 pub use disk::{
     DirFailed, DirHealth, Disk, DiskDir, DiskEntry, DiskFile, FLUSH_PANICKED, OpenMode,
-    RESERVE_BYTES_DEFAULT, RealDisk, RemovalSteps, Remover, Reserve, check_blocking_allowed,
-    is_cache_only, is_exhausted, is_unreadable, without_blocking,
+    RESERVE_BYTES_DEFAULT, ReadOnlyDisk, RealDisk, RemovalSteps, Remover, Reserve,
+    check_blocking_allowed, is_cache_only, is_exhausted, is_unreadable, without_blocking,
 };
 pub use log::cleaner::{
     CleanControl, CleanError, CleanJob, CleanPlan, CleanReport, CleanedSegment, Cleaner,
@@ -56,6 +57,7 @@ pub use log::inspect::{
 };
 pub use log::reader::{FileRange, LogReader, ReadError, ScrubCursor, ScrubProgress, SealedSegment};
 pub use log::retention::DeletedSegments;
+pub use log::salvage::{BatchOutcome, SalvageParams, SetAsideLog, salvage_log};
 pub use log::{
     AppendError, AppendInfo, AppendedBatch, AssignEpochError, CloseError, DeleteError, Log,
     OpenError, RecoveryReport, ReplaceError, ReplacedFiles, RetentionOutcome, TornTail,
@@ -64,6 +66,7 @@ pub use log::{
 pub use segment::aborted::AbortedTransaction;
 pub use segment::damage::Damage;
 pub use segment::epochs::{EpochCache, EpochStart, StaleEpoch};
+pub use segment::loss_report::{LossReport, describe_offsets};
 pub use segment::open_files::OpenFiles;
 pub use segment::producers::{
     EvictableProducer, Evictions, LOOKUP_EPOCH, PRODUCERS_MAX, ProducerAccount, ProducerPosition,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use trimaran_api::controller::BrokerState;
+use trimaran_api::rest::native::FollowedRecords;
 use trimaran_tests::client::write_one;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, Storage, scenario};
 use trimaran_tests::until;
@@ -147,7 +148,7 @@ async fn wait_for_replica_dir(cluster: &Cluster, broker: NodeName) -> Result<Pat
 }
 
 #[test]
-fn operator_can_continue_with_the_intact_beginning_of_the_only_replica() {
+fn older_copy_of_the_only_replica_continues_after_the_lost_offsets() {
     scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
         let ((rest, admin), broker) = (cluster.clients()?, NodeName::Broker(1));
         admin.create_topic(TOPIC, 1, 1, &[]).await?;
@@ -162,24 +163,79 @@ fn operator_can_continue_with_the_intact_beginning_of_the_only_replica() {
         }
         restart_after(cluster, || std::fs::write(&segment, backup)).await?;
         let offset = accept_loss_and_write(cluster, &dir).await?;
-        ensure!(offset == 1, "the log continues at {offset}");
+        ensure!(offset == 2, "the log continues at {offset}");
         Ok(())
     });
 }
 
 #[test]
-fn accepted_loss_ends_the_only_replica_before_damage_that_valid_batches_follow() {
+fn accepted_loss_costs_only_the_damaged_batch() {
     // A byte of the base offset, which no checksum covers, and one of the checksummed header.
-    for (damaged_byte, intact_records) in [(6, 1), (30, 2)] {
+    for damaged_byte in [6, 30] {
         scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
             let dir = write_four_batches(cluster, &[]).await?;
             let in_third_batch = |length| length / 2 + damaged_byte;
             restart_after(cluster, || damage_first_segment(&dir, in_third_batch)).await?;
-            let offset = accept_loss_and_write(cluster, &dir).await?;
-            ensure!(offset == intact_records, "the log continues at {offset}");
+            accept_loss_and_write(cluster, &dir).await?;
+            let offsets = read_offsets(cluster).await?;
+            ensure!(offsets == [0, 1, 3, 4], "{offsets:?}");
+            let report = ["lost-0 was salvaged; lost offsets: 2"];
+            cluster.wait_for_health(1, "HEALTHY", &report).await?;
             Ok(())
         });
     }
+}
+
+async fn read_offsets(cluster: &Cluster) -> Result<Vec<i64>> {
+    let (rest, _) = cluster.clients()?;
+    let response = rest.get(&format!("/v1/topics/{TOPIC}/records")).await?;
+    let read: FollowedRecords = response.success()?;
+    Ok(read.records.iter().map(|record| record.offset.0).collect())
+}
+
+#[test]
+fn stray_log_returns_its_missing_record_once_and_is_then_discarded() {
+    scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
+        let dir = write_four_batches(cluster, &[]).await?;
+        let saved = dir.with_file_name(format!("{TOPIC}-0.copy-stray"));
+        restart_after(cluster, || {
+            std::fs::create_dir(&saved)?;
+            for name in [FIRST_SEGMENT, "partition.metadata"] {
+                std::fs::copy(dir.join(name), saved.join(name))?;
+            }
+            damage_first_segment(&dir, |length| length / 2 + 30)
+        })
+        .await?;
+        accept_loss_and_write(cluster, &dir).await?;
+        let command = format!("log compare {}", saved.display());
+        cluster.wait_for_health(1, "HEALTHY", &[&command]).await?;
+        let refusal = ["lost-0 lacks 1 record", "confirmation is needed"];
+        cluster
+            .wait_for_output(&format!("{command} --discard"), &refusal)
+            .await?;
+        let live = format!("log compare {} --discard --yes", dir.display());
+        cluster
+            .wait_for_output(&live, &["it was not set aside"])
+            .await?;
+
+        let path = saved.to_string_lossy();
+        for (last_flag, restored) in [("--restore", 1), ("--restore", 0), ("--discard", 0)] {
+            let output = cluster
+                .trimaran(&["log", "compare", &path, "--json", last_flag])
+                .await?;
+            let outcome: serde_json::Value = serde_json::from_str(&output)?;
+            ensure!(outcome["restored_records"] == restored, "{outcome}");
+            ensure!(outcome["ranges"][1]["state"] == "restored", "{outcome}");
+        }
+        let offsets = read_offsets(cluster).await?;
+        ensure!(offsets == [0, 1, 3, 4, 5], "{offsets:?}");
+        ensure!(!saved.exists());
+        until("health to omit the log", TIMEOUT, async || {
+            let health = cluster.wait_for_health(1, "HEALTHY", &[]).await?;
+            Ok((!health.contains("-stray")).then_some(()))
+        })
+        .await
+    });
 }
 
 /// Creates a topic with one replica, and writes each of four records as its own batch.
@@ -223,23 +279,43 @@ fn damage_first_segment(dir: &Path, position: impl FnOnce(usize) -> usize) -> st
 }
 
 #[test]
-fn loss_marker_of_a_replica_in_service_is_removed_and_deletes_nothing() {
+fn loss_marker_salvages_an_only_replica_that_is_still_in_service() {
     scenario(&ClusterSpec::new(1, 1).short_sessions(), async |cluster| {
         let dir = write_four_batches(cluster, &[("segment.ms", "1")]).await?;
-        let segment = dir.join(FIRST_SEGMENT);
-        let length = std::fs::metadata(&segment)?.len();
         restart_after(cluster, || {
             damage_first_segment(&dir, |_| 30)?;
             std::fs::write(dir.join(LOSS_MARKER), "")
         })
         .await?;
         cluster
-            .wait_for_health(1, "CRITICAL", &[LOSS_MARKER])
+            .wait_for_health(1, "HEALTHY", &["lost offsets: 0"])
             .await?;
         ensure!(!dir.join(LOSS_MARKER).exists());
-        ensure!(std::fs::metadata(&segment)?.len() == length);
-        let offset = accept_loss_and_write(cluster, &dir).await?;
-        ensure!(offset == 0, "the log continues at {offset}");
+        let offsets = read_offsets(cluster).await?;
+        ensure!(offsets == [1, 2, 3], "{offsets:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn loss_marker_is_ignored_while_another_replica_is_in_sync() {
+    scenario(&ClusterSpec::new(1, 2).short_sessions(), async |cluster| {
+        let (rest, admin) = cluster.clients()?;
+        admin
+            .create_topic(TOPIC, 1, 2, &[("min.insync.replicas", "1")])
+            .await?;
+        for _ in 0..4 {
+            write_one(&rest, TOPIC, 0).await?;
+        }
+        let dir = wait_for_replica_dir(cluster, NodeName::Broker(1)).await?;
+        restart_after(cluster, || {
+            damage_first_segment(&dir, |length| length / 2 + 30)?;
+            std::fs::write(dir.join(LOSS_MARKER), "")
+        })
+        .await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        ensure!(!dir.join(LOSS_MARKER).exists());
+        cluster.compare_partition(TOPIC, 0, &[1, 2].map(NodeName::Broker))?;
         Ok(())
     });
 }
@@ -263,7 +339,8 @@ fn accepted_loss_keeps_the_start_offset() {
         })
         .await?;
         let offset = accept_loss_and_write(cluster, &dir).await?;
-        ensure!(offset == 3, "the log continues at {offset}");
+        let offsets = read_offsets(cluster).await?;
+        ensure!(offset == 4 && offsets == [3, 4], "{offsets:?}");
         Ok(())
     });
 }

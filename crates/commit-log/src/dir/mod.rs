@@ -34,6 +34,7 @@ pub(crate) mod read_buffers;
 mod recovery_points;
 mod registered_logs;
 pub(crate) mod saved_tails;
+mod set_aside;
 pub(crate) mod tail_budget;
 pub(crate) mod unsynced_budget;
 
@@ -59,6 +60,7 @@ pub use partitions::{
 pub(crate) use recovery_points::RECOVERY_POINTS;
 pub use recovery_points::RecoveryPoints;
 pub use saved_tails::SavedTail;
+pub use set_aside::SetAsideDir;
 
 use crate::dir::context::LogContext;
 use crate::dir::journal::{Journal, JournalLimits, ReplayedJournal, retire_distrusted_logs};

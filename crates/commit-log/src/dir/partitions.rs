@@ -9,8 +9,8 @@ use trimaran_types::{
 };
 
 use super::{LogDir, LogDirError, io_error_at};
-use crate::disk::{Disk, OpenMode, atomic_file, ignore_not_found};
-use crate::segment::names::{PARTITION_METADATA, SegmentFile};
+use crate::disk::{Disk, atomic_file, ignore_not_found};
+use crate::segment::names::PARTITION_METADATA;
 use crate::segment::partition_metadata;
 
 /// Longest file name of the usual file systems, in bytes.
@@ -125,7 +125,11 @@ pub fn parse_partition_dir(name: &str) -> Option<TopicPartition> {
 }
 
 /// Builds a name like `topic-3.<unique>-delete`. As in Kafka, a long topic name is shortened.
-fn retired_name(partition: &TopicPartition, unique: &str, reason: RetireReason) -> String {
+pub(super) fn retired_name(
+    partition: &TopicPartition,
+    unique: &str,
+    reason: RetireReason,
+) -> String {
     let last_record = match reason {
         RetireReason::UncomparedStray(LastRecords { last, committed }) => {
             let committed = committed.unwrap_or((Offset(-1), LeaderEpoch::FIRST));
@@ -242,8 +246,8 @@ impl LogDir {
         self.sync_log(partition)
     }
 
-    /// Forgets how far the log was synced, replaces an unreadable topic id, and removes the file
-    /// `accept-data-loss`. A recovery from offset 0 then keeps the intact beginning.
+    /// Completes a salvage: forgets how far the log was synced, replaces an unreadable topic id, and
+    /// removes the file `accept-data-loss`. A recovery from offset 0 then rebuilds the derived files.
     ///
     /// # Errors
     /// Fails on an I/O error.
@@ -252,7 +256,6 @@ impl LogDir {
         topic_id: TopicId,
         partition: &TopicPartition,
     ) -> Result<(), LogDirError> {
-        tracing::warn!(%partition, "an operator has accepted the loss of this log's damaged or missing records");
         let disk = self.context.disk.as_ref();
         let path = self.partition_dir(partition).join(PARTITION_METADATA);
         let stored = atomic_file::read_text(disk, &path).map_err(io_error_at(&path))?;
@@ -271,45 +274,6 @@ impl LogDir {
             .and_then(|()| points.remove_flushed_end(topic_id, partition))
             .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
         self.remove_loss_marker(partition)
-    }
-
-    /// Deletes a closed log's records from `position` in the segment `file` onwards. Only a log whose loss an
-    /// operator has accepted may be cut. Returns whether anything was deleted.
-    ///
-    /// # Errors
-    /// Fails on an I/O error.
-    pub fn cut_damaged_log(
-        &self,
-        partition: &TopicPartition,
-        file: &Path,
-        position: u64,
-    ) -> Result<bool, LogDirError> {
-        let name = file.file_name().and_then(|name| name.to_str());
-        let Some((SegmentFile::Log, damaged_base)) = name.and_then(SegmentFile::parse) else {
-            return Ok(false);
-        };
-        let disk = &self.context.disk;
-        let dir = self.partition_dir(partition);
-        let mut has_later_files = false;
-        for entry in disk.list(&dir).map_err(io_error_at(&dir))? {
-            if SegmentFile::parse(&entry.name).is_some_and(|(_, base)| base > damaged_base) {
-                let path = dir.join(&entry.name);
-                disk.remove_file(&path).map_err(io_error_at(&path))?;
-                has_later_files = true;
-            }
-        }
-        let segment = disk
-            .open(file, OpenMode::Existing)
-            .map_err(io_error_at(file))?;
-        let has_tail = segment.bytes().map_err(io_error_at(file))? > position;
-        if has_tail {
-            segment
-                .truncate(position)
-                .and_then(|()| segment.sync_data())
-                .map_err(io_error_at(file))?;
-        }
-        self.sync_log(partition)?;
-        Ok(has_tail || has_later_files)
     }
 
     /// Durably renames logs out of use and returns their new directories. None of them may be open.
@@ -392,11 +356,6 @@ impl LogDir {
         )
         .and_then(|target| disk.rename(&source, &target))
         .map_err(io_error_at(&source))
-    }
-
-    /// Counts the logs that were retired as distrusted and still exist.
-    pub fn distrusted_logs(&self) -> Result<usize, LogDirError> {
-        self.count_retired(RetireReason::Distrusted)
     }
 
     fn count_retired(&self, reason: RetireReason) -> Result<usize, LogDirError> {

@@ -14,6 +14,7 @@ pub(crate) mod reader;
 mod record_times;
 mod recover;
 pub(crate) mod retention;
+pub(crate) mod salvage;
 mod save_tail;
 mod shared;
 mod swap;
@@ -131,12 +132,6 @@ impl Log {
     /// Returns the offset from which the log has lost its oldest segments, although nothing has deleted them.
     pub const fn lost_from(&self) -> Option<Offset> {
         self.lost_from
-    }
-
-    /// Gives up the lost oldest segments, so that the log begins at its first remaining one.
-    pub fn accept_lost_start(&mut self) {
-        self.lost_from = None;
-        self.record_log_start();
     }
 
     /// Returns the log end offset, which the next appended record receives.

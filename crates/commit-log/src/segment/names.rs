@@ -17,6 +17,8 @@ pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
 pub(crate) const SWAP_SUFFIX: &str = ".swap";
 /// A marker file whose presence allows offset gaps in the log.
 pub(crate) const GAPS_ALLOWED: &str = "gaps-allowed";
+/// The file that lists what a salvage has lost. It is never part of a log in use.
+pub(crate) const LOST_OFFSETS: &str = "lost-offsets";
 /// The file that holds the entry count and checksum of each transaction index.
 pub(crate) const TXN_INDEX_CHECKSUMS: &str = "txnindex-checksums";
 

@@ -212,6 +212,26 @@ pub(crate) fn has_valid_batch_after(
     bytes: u64,
     expected: Offset,
 ) -> io::Result<bool> {
+    Ok(find_valid_batch(file, position, bytes, expected)? != BatchSearch::NotFound)
+}
+
+/// The result of [`find_valid_batch`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BatchSearch {
+    /// A valid batch starts at this position.
+    Found(u64),
+    NotFound,
+    /// The search has exceeded its budget.
+    Abandoned,
+}
+
+/// Searches from `position` for the first valid batch whose base offset is at least `expected`.
+pub(crate) fn find_valid_batch(
+    file: &dyn DiskFile,
+    position: u64,
+    bytes: u64,
+    expected: Offset,
+) -> io::Result<BatchSearch> {
     // Malicious records can embed any number of fake headers, and each one costs a checksum
     // computation.
     let mut budget = bytes.saturating_mul(4).saturating_add(64 << 20);
@@ -241,13 +261,13 @@ pub(crate) fn has_valid_batch_after(
                 continue;
             }
             let Some(remaining_budget) = budget.checked_sub(total) else {
-                return Ok(true);
+                return Ok(BatchSearch::Abandoned);
             };
             budget = remaining_budget;
             batch_bytes.clear();
             file.read_at(start, header.total_bytes(), &mut batch_bytes)?;
             if RecordBatch::verify_first(&batch_bytes).is_ok() {
-                return Ok(true);
+                return Ok(BatchSearch::Found(start));
             }
         }
         if candidates == 0 {
@@ -255,5 +275,5 @@ pub(crate) fn has_valid_batch_after(
         }
         at += candidates as u64;
     }
-    Ok(false)
+    Ok(BatchSearch::NotFound)
 }

@@ -41,6 +41,7 @@ mod removal;
 mod reserved;
 mod retention;
 mod rig;
+mod salvage;
 mod scrub;
 mod scrub_races;
 mod seals;

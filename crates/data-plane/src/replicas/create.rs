@@ -6,7 +6,8 @@ use std::io;
 use std::sync::Arc;
 
 use trimaran_commit_log::{
-    Log, LogDir, LogDirError, OpenError, RecoveryReport, RetireReason, is_exhausted, parked_name,
+    Log, LogDir, LogDirError, OpenError, RecoveryReport, RetireReason, SalvageParams, is_exhausted,
+    parked_name, salvage_log,
 };
 use trimaran_metadata::placement::Obstacle;
 use trimaran_metadata::{MetadataImage, PartitionState, directory_for};
@@ -127,8 +128,8 @@ pub(super) enum LogOrigin {
     /// The log existed at start-up, but the metadata or an operator reports it as damaged, so it is
     /// verified in full.
     Suspect,
-    /// An operator has accepted the loss of the log's damaged records, so it ends at the first of them.
-    LossAccepted,
+    /// An operator has accepted the loss of the log's damaged records, so it is salvaged.
+    LossAccepted(SalvageParams),
     /// The log's owner has panicked, so it is verified in full.
     Abandoned,
 }
@@ -262,10 +263,9 @@ impl Replicas {
             if must_exist {
                 require_log(&log_dir.dir, &name)?;
             }
-            let mut log =
-                replicas.open_and_record(log_dir, &name, id, &settings, origin, is_spare)?;
+            let log = replicas.open_and_record(log_dir, &name, id, &settings, origin, is_spare)?;
             lost_start
-                .apply(&name, &mut log)
+                .apply(&name, &log)
                 .map_err(|cause| CreateError::Open {
                     partition: name.clone(),
                     cause,
@@ -427,6 +427,9 @@ impl Replicas {
             }
             opened => opened,
         };
+        if matches!(origin, LogOrigin::LossAccepted(_)) {
+            self.dirs.count_damaged();
+        }
         let (log, _) = opened?;
         let checkpoint = &log_dir.shared.high_watermarks;
         if log.log_end() == Offset::ZERO {
@@ -547,7 +550,6 @@ pub(super) fn open_log(
         cause,
     };
     let log_dir = dir.partition_dir(topic);
-    let mut params = dir.open_params(topic, id.topic_id);
     let directory_failed = |cause| match cause {
         // The failure concerns this log's own directory.
         LogDirError::Io { path, source } => failed(OpenError::Io { path, source }),
@@ -556,6 +558,19 @@ pub(super) fn open_log(
             cause,
         },
     };
+    // An earlier attempt to open the log may have completed the salvage.
+    if let LogOrigin::LossAccepted(salvage) = origin
+        && dir.has_loss_marker(topic)
+    {
+        let loss = salvage_log(dir, topic, salvage).map_err(failed)?;
+        dir.accept_loss(id.topic_id, topic)
+            .map_err(directory_failed)?;
+        match loss.is_empty() {
+            true => tracing::info!(partition = %topic, "salvaged a log, which has lost no record"),
+            false => tracing::warn!(partition = %topic, %loss, "salvaged a damaged log"),
+        }
+    }
+    let mut params = dir.open_params(topic, id.topic_id);
     if dir.is_lost(topic).map_err(directory_failed)? {
         let recovery_point = params.recovery_point;
         return Err(failed(OpenError::Missing {
@@ -569,35 +584,12 @@ pub(super) fn open_log(
             params.log_start = params.log_start.filter(|_| dir.is_registered(topic));
             params.clean_shutdown = false;
         }
-        LogOrigin::Suspect | LogOrigin::LossAccepted | LogOrigin::Abandoned => {
+        LogOrigin::Suspect | LogOrigin::LossAccepted(_) | LogOrigin::Abandoned => {
             params.recovery_point = Offset::ZERO;
             params.clean_shutdown = false;
         }
     }
-    loop {
-        let opened = Log::open(dir.context(), &log_dir, settings.log.clone(), params);
-        if origin == LogOrigin::LossAccepted
-            && let Err(error @ OpenError::Corrupt { file, position, .. }) = &opened
-            && dir
-                .cut_damaged_log(topic, file, *position)
-                .map_err(directory_failed)?
-        {
-            tracing::warn!(partition = %topic, %error, "deleted the damaged records and all later ones");
-            continue;
-        }
-        let (mut log, report) = opened.map_err(failed)?;
-        // Damage among deleted records must not make new records reuse the offsets before the log's start.
-        if origin == LogOrigin::LossAccepted
-            && let Some(start) = params.log_start.filter(|start| *start > log.log_end())
-        {
-            log.truncate_fully_and_start_at(start).map_err(|error| {
-                let source = io::Error::other(error);
-                let path = log_dir.clone();
-                failed(OpenError::Io { path, source })
-            })?;
-        }
-        return Ok((log, report));
-    }
+    Log::open(dir.context(), &log_dir, settings.log.clone(), params).map_err(failed)
 }
 
 /// Sets aside a log with this partition's name but another topic id. Returns whether there was one.

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
 use tokio::sync::{Notify, watch};
-use trimaran_commit_log::{FLUSH_THREADS_DEFAULT, Flusher, LogDir, LogDirError};
+use trimaran_commit_log::{FLUSH_THREADS_DEFAULT, Flusher, LogDir, LogDirError, SetAsideDir};
 use trimaran_types::DirectoryId;
 
 use crate::partition::{
@@ -112,8 +113,8 @@ pub struct DataDirs {
     /// The last count of those stray logs that have committed records which their partitions lack.
     committed_strays: AtomicU64,
     uncompared_strays: AtomicU64,
-    /// The last count of distrusted logs.
-    distrusted_logs: AtomicU64,
+    /// The logs that were set aside, as of the last count.
+    set_aside: Mutex<Arc<[SetAsideDir]>>,
 }
 
 impl DataDirs {
@@ -166,7 +167,7 @@ impl DataDirs {
             strays: AtomicU64::new(0),
             committed_strays: AtomicU64::new(0),
             uncompared_strays: AtomicU64::new(0),
-            distrusted_logs: AtomicU64::new(0),
+            set_aside: Mutex::default(),
         })
     }
 
@@ -218,28 +219,39 @@ impl DataDirs {
         self.uncompared_strays.load(Ordering::Relaxed) > 0
     }
 
-    /// Returns the number of distrusted logs at the last count.
-    pub fn distrusted_logs_kept(&self) -> u64 {
-        self.distrusted_logs.load(Ordering::Relaxed)
+    /// Returns the logs that were set aside, as of the last count.
+    pub fn set_aside_dirs(&self) -> Arc<[SetAsideDir]> {
+        Arc::clone(&self.set_aside.lock())
+    }
+
+    /// Lists the logs that were set aside again. Blocks.
+    pub(crate) fn list_set_aside(&self) {
+        // A count reports a directory that cannot be listed.
+        let listed = self
+            .working()
+            .filter_map(|dir| dir.dir.set_aside_dirs().ok());
+        let listed = listed.flatten().collect();
+        *self.set_aside.lock() = listed;
     }
 
     /// Recounts the logs that were set aside, if there were any, because an operator may have deleted
     /// them. Blocks.
     pub(crate) fn recount_set_aside(&self) {
-        if self.strays_kept() + self.damaged_logs_kept() + self.distrusted_logs_kept() > 0 {
+        if !self.set_aside_dirs().is_empty() {
             self.count_damaged();
             self.count_strays();
         }
     }
 
-    /// Recounts the distrusted and the quarantined logs, and returns the number of the latter.
+    /// Recounts the quarantined logs.
     pub(super) fn count_damaged(&self) -> usize {
-        self.count(LogDir::distrusted_logs, &self.distrusted_logs);
+        self.list_set_aside();
         self.count(LogDir::damaged_logs, &self.damaged_logs)
     }
 
     /// Recounts the stray logs.
     pub(super) fn count_strays(&self) -> usize {
+        self.list_set_aside();
         self.count(LogDir::committed_strays, &self.committed_strays);
         self.count(
             |dir| Ok(dir.uncompared_strays()?.len()),

@@ -1,7 +1,7 @@
 //! What happens to a log that has lost its oldest segments (ADR 0069).
 //!
 //! Followers adopt their leader's start offset, so such a replica would make the others delete those records too.
-//! It therefore stays out of service, unless it is the only replica or an operator has accepted the loss.
+//! It therefore stays out of service, unless it is the only replica. A salvage fills the lost offsets.
 
 use trimaran_commit_log::{Log, OpenError};
 use trimaran_metadata::PartitionState;
@@ -17,12 +17,10 @@ pub(super) enum LostStartRule {
     Reject,
     /// The replica serves its remaining records, and `health` reports the loss.
     Serve,
-    /// The log begins at its first remaining segment.
-    Accept,
 }
 
 impl LostStartRule {
-    /// Returns the rule for a log whose loss no operator has accepted.
+    /// Returns the rule for a replica of this partition.
     pub(super) const fn of(state: &PartitionState) -> Self {
         match state.replicas.len() {
             1 => Self::Serve,
@@ -34,7 +32,7 @@ impl LostStartRule {
     ///
     /// # Errors
     /// Fails if the log has lost its oldest segments and must not serve.
-    pub(super) fn apply(self, name: &TopicPartition, log: &mut Log) -> Result<(), OpenError> {
+    pub(super) fn apply(self, name: &TopicPartition, log: &Log) -> Result<(), OpenError> {
         let Some(from) = log.lost_from() else {
             return Ok(());
         };
@@ -47,10 +45,6 @@ impl LostStartRule {
             Self::Reject => return Err(error),
             Self::Serve => {
                 tracing::error!(partition = %name, %error, "serving the remaining records of an only replica")
-            }
-            Self::Accept => {
-                tracing::warn!(partition = %name, %error, "an operator has accepted the loss");
-                log.accept_lost_start();
             }
         }
         Ok(())

@@ -31,6 +31,7 @@ mod read_delegation;
 mod report;
 mod saved_tails;
 mod send_window;
+mod set_aside_watch;
 mod shutdown;
 mod space_watch;
 mod startup_scan;

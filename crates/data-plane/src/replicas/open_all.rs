@@ -393,8 +393,8 @@ impl Replicas {
             _ => None,
         };
         let Some((damage_cause, cause)) = damage else {
-            let (mut log, report) = opened?;
-            if let Err(cause) = lost_start.apply(&topic, &mut log) {
+            let (log, report) = opened?;
+            if let Err(cause) = lost_start.apply(&topic, &log) {
                 tracing::error!(partition = %topic, %cause, is_spare, "a log is damaged");
                 return Ok(RecoveryOutcome {
                     refetched: is_spare,

@@ -2,6 +2,7 @@
 //! have left the partition too (ADR 0070).
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +29,15 @@ impl Replicas {
             .flatten()
             .cloned()
             .collect()
+    }
+
+    /// Returns the directory of a saved tail, or only its name if it is gone.
+    pub fn saved_tail_path(&self, tail: &SavedTail) -> PathBuf {
+        let tails = self.saved_tails.lock();
+        let holder = tails.iter().find(|(_, tails)| tails.contains(tail));
+        let dir = holder.and_then(|(id, _)| self.dirs.get(*id));
+        let logs_dir = dir.map(|dir| dir.dir.logs_dir().to_owned());
+        logs_dir.unwrap_or_default().join(tail.dir_name())
     }
 
     /// Lists and expires the saved tails, until the future is dropped.

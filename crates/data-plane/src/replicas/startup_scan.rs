@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use trimaran_commit_log::{LogDirError, RetireReason, parked_name};
+use trimaran_commit_log::{LogDirError, RetireReason, SalvageParams, parked_name};
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicName, TopicPartition};
 
@@ -153,23 +153,34 @@ impl Replicas {
         let is_lost = is_marked_lost(state, local_id);
         let mut candidates = state.isr.iter().chain(&state.eligible_leader_replicas);
         let has_substitute = candidates.any(|replica| *replica != local_id);
-        let mut origin = LogOrigin::FromLastRun;
-        let mut lost_start = LostStartRule::of(state);
-        if log_dir.dir.has_loss_marker(&topic) {
-            if !has_substitute && (is_lost || lost_start == LostStartRule::Serve) {
-                lost_start = LostStartRule::Accept;
-            }
-            match apply_loss_marker(log_dir, id.topic_id, &topic, is_lost, has_substitute) {
-                Ok(marked_origin) => origin = marked_origin,
-                Err(error) => self.fail_directory(log_dir, error)?,
-            }
-        } else if is_lost && is_spare {
-            origin = LogOrigin::Suspect;
+        let settings = TopicSettings::from_image(image, &topic.topic, state, defaults);
+        let has_marker = log_dir.dir.has_loss_marker(&topic);
+        // A salvaged replica never fetches its lost records, so a leader must replace it instead.
+        let has_leader = state.isr.iter().any(|replica| *replica != local_id);
+        let is_salvaged = has_marker && (!has_substitute || (is_lost && !has_leader));
+        if has_marker
+            && !is_salvaged
+            && let Err(error) = remove_loss_marker(log_dir, &topic)
+        {
+            self.fail_directory(log_dir, error)?;
         }
+        let origin = if is_salvaged {
+            let topic_image = image.topics.get(id.topic_id);
+            LogOrigin::LossAccepted(SalvageParams {
+                topic_id: id.topic_id,
+                leader_epoch: state.leader_epoch,
+                is_compacted: settings.log.compacted,
+                has_bucket: topic_image.is_some_and(|it| it.remote_state(id.partition).is_some()),
+            })
+        } else if is_lost && (is_spare || has_marker) {
+            LogOrigin::Suspect
+        } else {
+            LogOrigin::FromLastRun
+        };
         Ok(LogToOpen {
-            settings: TopicSettings::from_image(image, &topic.topic, state, defaults),
+            settings,
             is_spare,
-            lost_start,
+            lost_start: LostStartRule::of(state),
             origin,
             topic,
             id,
@@ -314,31 +325,14 @@ impl Replicas {
     }
 }
 
-/// Removes the file `accept-data-loss`, and returns how to recover the log.
-///
-/// The file applies only to a replica that is recorded as lost. Any other may have acknowledged records since
-/// the file was created. If that is the last replica, it is verified, so that its damage is recorded.
-fn apply_loss_marker(
-    log_dir: &DataDir,
-    topic_id: TopicId,
-    topic: &TopicPartition,
-    is_lost: bool,
-    has_substitute: bool,
-) -> Result<LogOrigin, LogDirError> {
-    if is_lost {
-        log_dir.dir.accept_loss(topic_id, topic)?;
-        return Ok(LogOrigin::LossAccepted);
-    }
-    log_dir.dir.remove_loss_marker(topic)?;
+/// Removes the file `accept-data-loss` of a replica that needs no salvage, so that it does not apply later.
+fn remove_loss_marker(log_dir: &DataDir, topic: &TopicPartition) -> Result<(), LogDirError> {
     tracing::warn!(
         partition = %topic,
-        "removed the file accept-data-loss without cutting the log, because the replica was in service; \
-         create it again if the replica is now reported as damaged"
+        "removing the file accept-data-loss without salvaging the log, because another replica has \
+         all committed records"
     );
-    Ok(match has_substitute {
-        true => LogOrigin::FromLastRun,
-        false => LogOrigin::Suspect,
-    })
+    log_dir.dir.remove_loss_marker(topic)
 }
 
 /// Returns whether the replica may be discarded: the partition does not rely on it, and another

@@ -28,10 +28,11 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     problems.extend(super::space::problems(replicas));
     problems.extend(of_offline_replicas(replicas));
     problems.extend(of_kept_records(replicas));
-    problems.extend(of_committed_strays(replicas));
     problems.extend(of_saved_tails(replicas));
     problems.extend(of_lost_starts(replicas));
-    problems.extend(of_set_aside_logs(replicas));
+    problems.extend(super::set_aside::problems(
+        &replicas.dirs().set_aside_dirs(),
+    ));
     problems.extend(of_missing_logs(replicas));
     problems.extend(
         replicas
@@ -179,18 +180,6 @@ fn of_kept_records(replicas: &Replicas) -> impl Iterator<Item = Problem> {
         .chain(describe_kept_records(recovered, discard))
 }
 
-fn of_committed_strays(replicas: &Replicas) -> Option<Problem> {
-    let count = replicas.dirs().committed_strays_kept();
-    (count > 0).then(|| Problem {
-        kind: kinds::COMMITTED_RECORDS.to_owned(),
-        severity: Severity::Critical,
-        summary: format!("logs with committed records were set aside as logs/*_committed-stray: {count}"),
-        cause: "their partitions were moved away from this broker and the leader lacks these records".to_owned(),
-        remedy: "read the records with `trimaran log dump --records --json`, produce the missing ones again, and delete the directories".to_owned(),
-        partitions: usize::try_from(count).unwrap_or(usize::MAX),
-    })
-}
-
 /// One problem for the committed records that automatic unclean elections have removed, and one note for all other
 /// saved tails. Their records may never have been acknowledged, or an operator has given them up.
 fn of_saved_tails(replicas: &Replicas) -> impl Iterator<Item = Problem> {
@@ -209,14 +198,17 @@ fn of_saved_tails(replicas: &Replicas) -> impl Iterator<Item = Problem> {
         Some(Problem {
             kind: kinds::SET_ASIDE_LOGS.to_owned(),
             severity,
-            summary: format!("records of {} were truncated, and saved as logs/*-tail", list(&names)),
+            summary: format!(
+                "records of {} were truncated, and saved as logs/*-tail",
+                list(&names)
+            ),
             cause: format!(
                 "{cause}; in {}, they had the offsets {} to {}",
                 first.name,
                 first.offsets.start,
                 first.offsets.end.plus(-1)
             ),
-            remedy: "read the records with `trimaran log dump --records --json`, produce the missing ones again, and delete the directories".to_owned(),
+            remedy: super::set_aside::remedy(&replicas.saved_tail_path(first)),
             partitions: names.len(),
         })
     };
@@ -300,38 +292,6 @@ fn of_missing_logs(replicas: &Replicas) -> Option<Problem> {
                  newer copy; otherwise no action is needed"
             .to_owned(),
         partitions: names.len(),
-    })
-}
-
-fn of_set_aside_logs(replicas: &Replicas) -> impl Iterator<Item = Problem> {
-    let dirs = replicas.dirs();
-    let counts = [
-        (
-            dirs.strays_kept(),
-            "stray",
-            "the metadata does not assign them to this broker",
-        ),
-        (
-            dirs.damaged_logs_kept(),
-            "damaged",
-            "they failed verification",
-        ),
-        (
-            dirs.distrusted_logs_kept(),
-            "distrusted",
-            "they may differ from their leaders' logs",
-        ),
-    ];
-    let existing = counts.into_iter().filter(|(count, ..)| *count > 0);
-    existing.map(|(count, suffix, cause)| Problem {
-        kind: kinds::SET_ASIDE_LOGS.to_owned(),
-        severity: Severity::Note,
-        summary: format!("logs that were set aside as logs/*-{suffix}: {count}"),
-        cause: cause.to_owned(),
-        remedy: "inspect them with `trimaran log dump`; delete one only if its topic was deleted, \
-                 or its partition has these records elsewhere"
-            .to_owned(),
-        partitions: usize::try_from(count).unwrap_or(usize::MAX),
     })
 }
 

@@ -25,12 +25,17 @@ pub enum Severity {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// A batch is invalid or out of order.
-    #[error("{cause}; the {bytes_left} bytes from here on were not read")]
+    #[error(
+        "{cause}; {skipped_bytes} bytes are skipped{}",
+        resumes_at.map_or_else(String::new, |offset| format!(", and the next batch starts at offset {offset}"))
+    )]
     Batch {
         /// The kind of corruption.
         cause: Damage,
-        /// The number of bytes from the batch to the end of the file.
-        bytes_left: u64,
+        /// The number of bytes up to the next valid batch, or up to the end of the file.
+        skipped_bytes: u64,
+        /// The base offset of the next valid batch in the file, if the inspection continues there.
+        resumes_at: Option<Offset>,
     },
     /// The file ends in preallocated zeros. A log truncates them when it is closed, or opened after
     /// a crash.

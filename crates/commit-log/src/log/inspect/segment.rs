@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use trimaran_records::BatchHeader;
+use trimaran_records::{BatchError, BatchHeader, RecordBatch};
 use trimaran_types::{LeaderEpoch, Offset};
 
 use super::contiguity;
@@ -14,7 +14,8 @@ use super::{Checkpointed, Finding, InspectEvent, Problem, Severity};
 use crate::disk::{DiskFile, zeros};
 use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochStart;
-use crate::segment::header_iter::{HeaderIter, HeaderIterError};
+use crate::segment::header_iter::{HeaderIter, HeaderIterError, PositionedHeader};
+use crate::segment::resync::skip_damage;
 use crate::segment::scan::{check_order, has_valid_batch_after};
 
 /// The state of the scan across all segments so far.
@@ -33,8 +34,10 @@ pub(super) struct ScanProgress {
 }
 
 impl ScanProgress {
-    fn add(&mut self, header: &BatchHeader, epoch: LeaderEpoch) {
-        if self.latest_epoch != Some(epoch) {
+    fn add(&mut self, header: &BatchHeader) {
+        if let Some(epoch) = header.leader_epoch
+            && self.latest_epoch != Some(epoch)
+        {
             self.latest_epoch = Some(epoch);
             self.epochs.push(EpochStart {
                 epoch,
@@ -126,7 +129,8 @@ impl InspectedSegment<'_> {
     }
 }
 
-/// Scans a segment and returns whether it consists entirely of valid batches.
+/// Scans a segment and returns whether it consists entirely of valid batches. The scan continues after
+/// damage, but not after a torn tail, because recovery removes the batches that follow one.
 pub(super) fn scan_segment(
     segment: &InspectedSegment<'_>,
     progress: &mut ScanProgress,
@@ -134,26 +138,29 @@ pub(super) fn scan_segment(
     reporter: &mut Reporter<'_, '_>,
 ) -> Result<bool, InspectStop> {
     let mut expected = check_segment_start(segment, progress, reporter)?;
-    let mut last = None;
+    let (mut last, mut is_intact) = (None, true);
     progress.stopped_early = true;
-    for positioned in HeaderIter::new(segment.file, 0, segment.bytes) {
-        let (position, verified) = match positioned {
-            Ok(positioned) => (positioned.position, positioned.read(segment.file)?),
-            Err(HeaderIterError::Io(error)) => return Err(error.into()),
-            Err(HeaderIterError::Batch { position, cause }) => (position, Err(cause)),
-        };
+    let mut headers = HeaderIter::new(segment.file, 0, segment.bytes);
+    while let Some(positioned) = headers.next() {
+        let (mut position, verified) = read_batch(segment, positioned)?;
         let checked = verified.map_err(Damage::from).and_then(|batch| {
-            check_order(*batch.header(), expected, progress.latest_epoch, true)
-                .map(|(_, epoch)| (batch, epoch))
+            check_order(*batch.header(), expected, progress.latest_epoch, true).map(|_| batch)
         });
-        let (batch, epoch) = match checked {
-            Ok(good) => good,
+        let batch = match checked {
+            Ok(batch) => batch,
             Err(cause) => {
                 let mut findings =
-                    findings_at_stop(segment, progress, last, position, expected, cause)?
-                        .into_iter();
+                    findings_at_stop(segment, progress, last, position, expected, cause)?;
+                let resumed = resume(segment, position, findings.last_mut())?;
+                let mut findings = findings.into_iter();
                 findings.try_for_each(|finding| reporter.report(finding))?;
-                return Ok(false);
+                let Some((resumed_at, batch)) = resumed else {
+                    return Ok(false);
+                };
+                (position, expected, is_intact) = (resumed_at, batch.header().base_offset, false);
+                let next = position + batch.header().total_bytes() as u64;
+                headers = HeaderIter::new(segment.file, next, segment.bytes);
+                batch
             }
         };
         let header = *batch.header();
@@ -165,13 +172,11 @@ pub(super) fn scan_segment(
         }
         last = Some((position, header.base_offset));
         expected = header.next_offset();
-        progress.add(&header, epoch);
-        scanned.add(
-            segment.base,
-            header.last_offset(),
-            position,
-            header.max_timestamp,
-        );
+        progress.add(&header);
+        if is_intact {
+            let (last_offset, timestamp) = (header.last_offset(), header.max_timestamp);
+            scanned.add(segment.base, last_offset, position, timestamp);
+        }
         reporter.emit(&InspectEvent::Batch {
             position,
             header: &header,
@@ -184,7 +189,50 @@ pub(super) fn scan_segment(
     if let Some(finding) = contiguity::check_segment_end(segment, last, expected) {
         reporter.report(finding)?;
     }
-    Ok(true)
+    Ok(is_intact)
+}
+
+/// Returns the position of a batch, and the batch if its checksum is valid.
+fn read_batch(
+    segment: &InspectedSegment<'_>,
+    positioned: Result<PositionedHeader, HeaderIterError>,
+) -> io::Result<(u64, Result<RecordBatch, BatchError>)> {
+    match positioned {
+        Ok(positioned) => Ok((positioned.position, positioned.read(segment.file)?)),
+        Err(HeaderIterError::Io(error)) => Err(error),
+        Err(HeaderIterError::Batch { position, cause }) => Ok((position, Err(cause))),
+    }
+}
+
+/// Returns the first batch with a valid checksum from the damage at `position` on, and adds its place to
+/// the `finding`. That is the reported batch itself if only its offset or its epoch is out of order.
+fn resume(
+    segment: &InspectedSegment<'_>,
+    position: u64,
+    finding: Option<&mut Finding>,
+) -> io::Result<Option<(u64, RecordBatch)>> {
+    let Some(Finding {
+        severity: Severity::Damage,
+        problem:
+            Problem::Batch {
+                skipped_bytes,
+                resumes_at,
+                ..
+            },
+        ..
+    }) = finding
+    else {
+        return Ok(None);
+    };
+    let mut at = position;
+    while let Some(positioned) = HeaderIter::new(segment.file, at, segment.bytes).next() {
+        if let (_, Ok(batch)) = read_batch(segment, positioned)? {
+            (*skipped_bytes, *resumes_at) = (at - position, Some(batch.header().base_offset));
+            return Ok(Some((at, batch)));
+        }
+        at = skip_damage(segment.file, at, segment.bytes)?;
+    }
+    Ok(None)
 }
 
 /// Returns the findings for where the scan stopped: either preallocated space, or an invalid batch
@@ -287,7 +335,8 @@ fn finding(
     let severity = segment.severity_at(position, expected, looks_torn)?;
     let problem = Problem::Batch {
         cause,
-        bytes_left: segment.bytes - position,
+        skipped_bytes: segment.bytes - position,
+        resumes_at: None,
     };
     Ok(segment.finding((position, expected), severity, problem))
 }

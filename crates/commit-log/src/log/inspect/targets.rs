@@ -77,9 +77,10 @@ fn parent_dir(path: &Path) -> PathBuf {
 /// Strips the retirement suffix, turning `topic-3.<id>-stray` into `topic-3`. Topic names may
 /// contain dots; ids may contain hyphens but no dots.
 fn original_name(name: &str) -> &str {
-    const RETIRED_SUFFIXES: [&str; 6] = [
+    const RETIRED_SUFFIXES: [&str; 7] = [
         "-delete",
         "-stray",
+        "-tail",
         "-damaged",
         "-distrusted",
         "-corrupt",

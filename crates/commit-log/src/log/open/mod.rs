@@ -149,7 +149,7 @@ impl Log {
 /// Returns the offset from which the log must have its records, if anything shows that. A deletion records the new
 /// start before it removes a file. A log that begins anew at a later offset first clears its epochs and its recovery
 /// point, and records its start only afterwards.
-fn expected_start(
+pub(super) fn expected_start(
     context: &LogContext,
     dir: &Path,
     params: &LogOpenParams,
