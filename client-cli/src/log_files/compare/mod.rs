@@ -50,7 +50,7 @@ pub(crate) struct CompareArguments {
     #[arg(long)]
     topic: Option<TopicName>,
     /// Do not ask for confirmation.
-    #[arg(short, long, requires = "discard")]
+    #[arg(long, requires = "discard")]
     yes: bool,
 }
 
