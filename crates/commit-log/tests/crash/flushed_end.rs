@@ -92,6 +92,31 @@ fn corruption_above_the_flushed_end_is_always_truncated() {
 }
 
 #[test]
+fn intact_batches_of_a_torn_tail_are_saved() {
+    for offset in FLUSHED..WRITTEN {
+        let disk = killed();
+        corrupt_batch(&disk, offset);
+        let read = |path: &std::path::Path| {
+            let (file, mut bytes) = (disk.open(path, OpenMode::Existing).unwrap(), Vec::new());
+            file.read_at(0, 1 << 20, &mut bytes).unwrap();
+            bytes
+        };
+        let written = read(LOG.as_ref());
+        let dir = open_dir(&disk).unwrap();
+        dir.register_logs(&[partition(0)]).unwrap();
+        open_log(&dir, 0, 0).unwrap();
+        let tails = dir.saved_tails().unwrap();
+        assert_eq!(tails.len(), usize::from(offset + 1 < WRITTEN));
+        for tail in tails {
+            assert_eq!(tail.offsets, Offset(offset + 1)..Offset(WRITTEN));
+            let segment = format!("{}/{:020}.log", tail.dir_name(), offset + 1);
+            let position = written.len() / WRITTEN as usize * (offset + 1) as usize;
+            assert_eq!(read(&dir.logs_dir().join(segment)), written[position..]);
+        }
+    }
+}
+
+#[test]
 fn without_a_flushed_end_a_later_valid_batch_implies_corruption() {
     for overwrite in [None, Some(b"TRIMFLE2".as_slice())] {
         let disk = killed();

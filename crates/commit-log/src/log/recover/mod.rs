@@ -6,7 +6,7 @@
 //!   offset), and anywhere after a clean shutdown, they are corruption.
 //! * Beyond a stored flushed end offset they are a torn tail, which is truncated. A valid batch
 //!   after them proves nothing, because a power failure can keep a later unsynced page and lose an
-//!   earlier one.
+//!   earlier one. Such batches are saved beside the log, in case the disk has lost synced writes.
 //! * If there is only a recovery point, which may be a minute old, they are a torn tail **only if
 //!   no valid batch follows**. A complete but out-of-order batch is then corruption too.
 //! * Trailing zeros that replace no record are preallocated space, which is truncated.
@@ -31,7 +31,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use trimaran_types::Offset;
+use trimaran_types::{Offset, TopicId};
 
 use super::open::{
     Listing, OpenError, SyncedEnd, io_error_at as at_path, sync_dir, write_error_at,
@@ -100,6 +100,7 @@ pub(super) struct Recovery<'a> {
     context: &'a LogContext,
     dir: &'a Path,
     config: &'a LogConfig,
+    topic_id: TopicId,
     clean_shutdown: bool,
     /// Indexes and epochs below this offset are durable, so the scan starts here.
     recovery_point: Offset,
@@ -132,6 +133,7 @@ impl<'a> Recovery<'a> {
             context,
             dir,
             config,
+            topic_id: params.topic_id,
             clean_shutdown: params.clean_shutdown,
             recovery_point: params.recovery_point,
             synced,

@@ -1,17 +1,21 @@
 //! Distinguishes a torn tail from corruption and truncates it. The parent module states the rules.
 
+use std::io;
 use std::path::Path;
 
-use trimaran_types::Offset;
+use trimaran_records::{BATCH_HEADER_BYTES, BatchHeader};
+use trimaran_types::{Offset, Timestamp};
 
 use super::{Recovery, TornTail, at_path};
-use crate::disk::change_error::sync_entries;
-use crate::disk::{DiskFile, ignore_not_found};
+use crate::disk::change_error::{ChangeError, sync_entries};
+use crate::disk::{DiskFile, OpenMode, ignore_not_found};
 use crate::log::OpenError;
-use crate::log::open::write_error_at;
+use crate::log::open::{partition_of, write_error_at};
+use crate::log::save_tail::TailWriter;
 use crate::segment::damage::Damage;
 use crate::segment::names::SegmentFile;
-use crate::segment::scan::{ScanResult, has_valid_batch_after};
+use crate::segment::resync::skip_damage;
+use crate::segment::scan::{BatchSearch, ScanResult, find_valid_batch, has_valid_batch_after};
 
 impl Recovery<'_> {
     /// Truncates a torn tail after the valid batches, or returns an error if the damage is
@@ -66,6 +70,9 @@ impl Recovery<'_> {
         if good_batches_follow && !self.synced.is_recent {
             return Err(corrupt());
         }
+        if good_batches_follow {
+            self.save_intact_batches(at_segment, position, expected)?;
+        }
         let later = &self.segments[at_segment + 1..];
         let lost_bytes = bytes - position + later.iter().map(|(_, bytes)| bytes).sum::<u64>();
         self.truncate_at(at_segment, file, path, position)?;
@@ -112,6 +119,63 @@ impl Recovery<'_> {
             }
         }
         Ok(false)
+    }
+
+    /// Saves the intact batches after the damage at `position`. If the disk has lost synced writes, the stored
+    /// flushed end may be among them, and these batches may have been acknowledged (P-KEEP).
+    fn save_intact_batches(
+        &self,
+        at_segment: usize,
+        position: u64,
+        expected: Offset,
+    ) -> Result<(), OpenError> {
+        // A log that is not registered has never acknowledged a record.
+        let name = partition_of(self.dir);
+        let is_registered =
+            name.is_some_and(|name| self.context.recovery_points.get(&name).is_some());
+        if !is_registered || self.config.flush_messages > 1 {
+            return Ok(());
+        }
+        match self.copy_intact_batches(at_segment, position, expected) {
+            // Only the open log can free space on a full disk.
+            Err(error) if error.is_exhausted() => {
+                tracing::error!(dir = %self.dir.display(), %error, "cannot save the intact batches of a torn tail");
+                Ok(())
+            }
+            copied => copied.map_err(write_error_at(self.context, self.dir)),
+        }
+    }
+
+    fn copy_intact_batches(
+        &self,
+        at_segment: usize,
+        mut position: u64,
+        mut next: Offset,
+    ) -> Result<(), ChangeError> {
+        let mut writer = TailWriter::create(self.context, self.dir, self.topic_id, true)?;
+        let (mut batch, mut written_at) = (Vec::new(), None);
+        for &(base, bytes) in &self.segments[at_segment..] {
+            let file = self
+                .context
+                .open(&SegmentFile::Log.path(self.dir, base), OpenMode::Existing)?;
+            written_at = written_at.max(file.modified_at()?);
+            if position > 0 {
+                position = skip_damage(file.as_ref(), position, bytes)?;
+            }
+            while let BatchSearch::Found(start) =
+                find_valid_batch(file.as_ref(), position, bytes, next)?
+            {
+                file.read_over(start, BATCH_HEADER_BYTES, &mut batch)?;
+                let header = BatchHeader::parse(&batch).map_err(io::Error::other)?;
+                let length = file.read_over(start, header.total_bytes(), &mut batch)?;
+                next = writer.append(&batch[..length])?;
+                position = start + length as u64;
+            }
+            position = 0;
+        }
+        writer
+            .finish(false, written_at.unwrap_or(Timestamp(i64::MAX)))
+            .map(drop)
     }
 
     fn truncate_at(

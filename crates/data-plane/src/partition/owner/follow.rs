@@ -208,7 +208,7 @@ impl Owner {
     fn save_tail(&self, from: Offset, is_committed: bool) -> Result<(), Halt> {
         let saved = self
             .log
-            .save_tail(self.context.id, from, is_committed, Clock::wall());
+            .save_tail(self.context.id.topic_id, from, is_committed, Clock::wall());
         let saved = saved.map_err(|error| match &error {
             TruncateError::Io { source, .. } => Halt::Pause(format!(
                 "cannot save the records from offset {from}, which the leader lacks: {source}"
