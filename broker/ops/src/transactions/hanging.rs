@@ -11,7 +11,7 @@ use futures_util::future::{BoxFuture, try_join_all};
 use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::problems::{Problem, Severity, kinds};
-use trimaran_api::replica::{Isolation, RequiredAcks, RunningTransactionsQuery};
+use trimaran_api::replica::{RequiredAcks, RunningTransactionsQuery};
 use trimaran_api::rest::transactions::{
     EndHangingTransaction, EndedTransaction, TransactionOutcome,
 };
@@ -102,7 +102,9 @@ impl TransactionOps {
             let status = self.replicas.get(open.id).map(|replica| replica.status());
             status.is_some_and(|status| {
                 status.role == PartitionRole::Leader
-                    && status.end_for(Isolation::ReadCommitted) <= open.first_offset
+                    && status
+                        .first_unstable
+                        .is_some_and(|first| first <= open.first_offset)
             })
         };
         let hanging = self.hanging.lock();

@@ -54,7 +54,7 @@ pub struct LocalReplicaStatus {
     /// The offset from which the log has lost its oldest segments, up to `local_start`.
     pub lost_from: Option<Offset>,
     /// The first offset of the earliest transaction that is open or whose marker is not yet
-    /// committed.
+    /// committed. It can be below the log start offset.
     pub first_unstable: Option<Offset>,
     /// The flushed end offset. All records below it are synced to this broker's disk.
     pub flushed_end: Offset,
@@ -78,9 +78,14 @@ pub struct LocalReplicaStatus {
 
 impl LocalReplicaStatus {
     /// Returns the first offset that a consumer with this isolation level may not read.
+    ///
+    /// If the first records of an unstable transaction are deleted, the last stable offset is the log
+    /// start offset, so no record is readable until that transaction ends.
     pub fn end_for(&self, isolation: Isolation) -> Offset {
         match (isolation, self.first_unstable) {
-            (Isolation::ReadCommitted, Some(unstable)) => self.high_watermark.min(unstable),
+            (Isolation::ReadCommitted, Some(unstable)) => {
+                self.high_watermark.min(unstable.max(self.log_start))
+            }
             _ => self.high_watermark,
         }
     }

@@ -61,7 +61,7 @@ impl Fixture {
 
     async fn committed(&self) -> PartitionRecords {
         let query = ReadQuery {
-            offset: Offset(0),
+            offset: self.handle.status().log_start,
             bytes_max: 1 << 20,
             bytes_min: 1,
             wait_ms: 0,
@@ -211,6 +211,47 @@ async fn read_committed_stops_at_open_transactions_and_lists_aborted() {
         (records.last_stable, records.high_watermark),
         (Offset(5), Offset(5))
     );
+    assert_eq!(records.aborted, [aborted]);
+}
+
+#[tokio::test]
+async fn last_stable_offset_follows_the_log_start_into_an_open_transaction() {
+    let fixture = fixture();
+    fixture.lead(&[LOCAL], 0, 1).await;
+    let guard = fixture
+        .expect_unverified(AppendOrigin::Client, transactional_batch(1, 0))
+        .await;
+    for sequence in 0..3 {
+        let origin = match sequence {
+            0 => AppendOrigin::VerifiedClient(guard),
+            _ => AppendOrigin::Client,
+        };
+        let batch = transactional_batch(1, sequence);
+        fixture.write(origin, batch).await.unwrap();
+    }
+    fixture.append_one("outside").await;
+    let deleted = fixture.handle.delete_records(Offset(2), LONG).await;
+    assert_eq!(deleted.unwrap(), Offset(2));
+
+    let records = fixture.committed().await;
+    assert_eq!(
+        (records.log_start, records.last_stable),
+        (Offset(2), Offset(2))
+    );
+    assert!(records.bytes.is_empty(), "the transaction is still open");
+    assert_eq!(
+        fixture.handle.offsets().unwrap().last_stable,
+        Some(Offset(2))
+    );
+
+    fixture.end(1, TransactionEnd::Abort, 10).await;
+    let records = fixture.committed().await;
+    assert_eq!(records.last_stable, Offset(5));
+    let aborted = AbortedRange {
+        producer: ProducerId(1),
+        first: Offset(0),
+        last: Offset(4),
+    };
     assert_eq!(records.aborted, [aborted]);
 }
 
