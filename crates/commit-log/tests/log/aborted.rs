@@ -92,6 +92,27 @@ fn index_with_wrong_checksum_is_rebuilt_on_open() {
     }
 }
 
+/// `rm *index*` also removes the checksums that would reveal the missing transaction indexes.
+#[test]
+fn aborted_transactions_survive_the_removal_of_all_index_files() {
+    for clean in [true, false] {
+        let rig = Rig::new();
+        let log = aborted_log(&rig);
+        let expected = all_aborted(&log.reader()).unwrap();
+        let end = log.close().unwrap();
+        for entry in fs::read_dir(rig.dir()).unwrap().map(Result::unwrap) {
+            if entry.file_name().to_string_lossy().contains("index") {
+                fs::remove_file(entry.path()).unwrap();
+            }
+        }
+        for _ in 0..2 {
+            let (log, _) = rig.open(end.0, clean).unwrap();
+            assert_eq!(all_aborted(&log.reader()).unwrap(), expected);
+            log.close().unwrap();
+        }
+    }
+}
+
 /// Reopens a cleanly closed log and then corrupts one of its indexes.
 fn corrupted_while_open(corrupt: fn(&PathBuf)) -> (Rig, Log) {
     let rig = Rig::new();

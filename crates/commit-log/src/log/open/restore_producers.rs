@@ -37,11 +37,17 @@ pub(crate) struct ProducerFiles {
     snapshots: BTreeSet<Offset>,
     /// The size in bytes of each aborted transaction index.
     aborted: BTreeMap<Offset, u64>,
+    /// The segments that have records but no offset index.
+    unindexed: BTreeSet<Offset>,
 }
 
 impl ProducerFiles {
     pub(crate) fn take_from(listing: &mut Listing) -> Self {
+        let segments = listing.segments.iter();
+        let unindexed = segments
+            .filter(|(base, bytes)| **bytes > 0 && !listing.offset_indexes.contains_key(base));
         Self {
+            unindexed: unindexed.map(|(base, _)| *base).collect(),
             snapshots: std::mem::take(&mut listing.snapshots),
             aborted: std::mem::take(&mut listing.aborted),
         }
@@ -70,7 +76,7 @@ impl ProducerFiles {
             gaps_allowed,
         };
         restorer.remove_orphans()?;
-        restorer.load_sums()?;
+        restorer.load_sums(&self.unindexed)?;
         restorer.check_indexes()?;
         let (states, snapshots, replayed) = restorer.replay(self.snapshots)?;
         let (aborted, sealed_txn_checksums) = restorer.write_aborted(replayed)?;
@@ -118,11 +124,18 @@ impl ProducerRestorer<'_> {
     }
 
     /// Loads the stored checksums. Indexes without a checksum file were written by other software.
-    fn load_sums(&mut self) -> Result<(), OpenError> {
+    ///
+    /// A log without either has no aborted transactions, unless those files were removed together
+    /// with the other indexes. The entries are therefore rebuilt from the first `unindexed` segment.
+    fn load_sums(&mut self, unindexed: &BTreeSet<Offset>) -> Result<(), OpenError> {
         let path = self.dir.join(TXN_INDEX_CHECKSUMS);
         let has_none = self.aborted.values().all(|bytes| *bytes == 0);
         let text = atomic_file::read_text(self.context.disk.as_ref(), &path)
             .map_err(io_error_at(&path))?;
+        if text.is_none() {
+            let first = unindexed.range(self.first_live_segment()..).next().copied();
+            self.rebuild_from = self.rebuild_from.into_iter().chain(first).min();
+        }
         self.sums = match text {
             Some(text) => parse_sums(&text),
             None => has_none.then(TxnIndexChecksums::new),
