@@ -202,6 +202,7 @@ impl Ops {
             transaction_coordinators: Arc::clone(&parts.transactions),
             topics: Arc::clone(&topics),
             unread_scans: Arc::default(),
+            offsets_beyond_end: Arc::default(),
         });
         let transactions = Arc::new(TransactionOps {
             metadata: Arc::clone(&metadata),

@@ -16,6 +16,7 @@ use trimaran_broker_coordinators::transactions::{
     MarkerSender, TransactionCoordinators, TransactionsContext,
 };
 use trimaran_broker_ops::backup::BackupOps;
+use trimaran_broker_ops::groups::GroupOps;
 use trimaran_broker_ops::mirrors::MirrorOps;
 use trimaran_broker_ops::queues::QueueOps;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
@@ -291,6 +292,8 @@ fn start_operation_tasks(
         stop,
         TransactionOps::clone(&ops.transactions).watch_hanging_transactions(),
     );
+    let watching = GroupOps::clone(&ops.groups).watch_committed_offsets();
+    tasks.run_forever("committed offsets", stop, watching);
     tasks.run_forever(
         "delegation tokens",
         stop,

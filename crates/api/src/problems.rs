@@ -82,6 +82,8 @@ pub mod kinds {
     pub const COMMITTED_RECORDS: &str = "committed-records";
     /// A partition has an open transaction that no coordinator will end.
     pub const HANGING_TRANSACTION: &str = "hanging-transaction";
+    /// A group's committed offset is beyond the end of a log, so the group would skip new records.
+    pub const OFFSET_BEYOND_END: &str = "offset-beyond-end";
     /// Producer ids or idempotency keys are evicted so soon that a retry may be stored twice.
     pub const DEDUPLICATION_WINDOW: &str = "deduplication-window";
     /// Logs were missing at start-up although the broker was in sync, and were created empty.

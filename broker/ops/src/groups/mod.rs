@@ -5,6 +5,7 @@
 //! coordinator; see `forwarding`.
 
 mod access;
+mod beyond_end;
 mod classic;
 mod consumer_heartbeat;
 mod coordinator;
@@ -80,4 +81,6 @@ pub struct GroupOps {
     pub(crate) transaction_coordinators: Arc<TransactionCoordinators>,
     /// The metrics page's cache of the timestamps of the records that groups will read next.
     pub(crate) unread_scans: Arc<Mutex<UnreadScans>>,
+    /// The findings of the last check of the committed offsets.
+    pub(crate) offsets_beyond_end: Arc<Mutex<beyond_end::OffsetsBeyondEnd>>,
 }

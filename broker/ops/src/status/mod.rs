@@ -170,6 +170,7 @@ impl StatusOps {
         if let Some(ops) = self.sources.get() {
             problems.extend(Box::pin(ops.queues.queue_problems()).await);
             problems.extend(Box::pin(ops.groups.streams_problems()).await);
+            problems.extend(ops.groups.offset_problems());
             problems.extend(ops.mirrors.mirror_problems());
             problems.extend(ops.backup.backup_problems());
             problems.extend(ops.transactions.hanging_problems());
