@@ -15,7 +15,7 @@ const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
 
 /// The entries of a request that concern retention, by their topic-level names.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct RetentionChange {
     source: ConfigSource,
     entries: Vec<ConfigEntry>,
@@ -55,6 +55,31 @@ impl RetentionChange {
         };
         let entries: Vec<ConfigEntry> = entries.iter().filter_map(retention_entry).collect();
         (!entries.is_empty()).then_some(Self { source, entries })
+    }
+
+    /// Returns whether the change removes a topic's own value, after which a broker's value may apply.
+    pub(super) fn unsets_topic_setting(&self) -> bool {
+        self.source == ConfigSource::DynamicTopicConfig
+            && self.entries.iter().any(|entry| entry.value.is_none())
+    }
+
+    /// Returns what the change amounts to on a broker with these settings. The topic's synonyms
+    /// show at most one broker's values.
+    pub(super) fn on_broker(&self, broker_settings: &[SettingData]) -> Self {
+        let broker_value = |name: &str| {
+            let name = topic_setting(name)?.cluster_name?;
+            let is_own = |it: &&SettingData| it.source == ConfigSource::DynamicBrokerConfig;
+            let mut own = broker_settings.iter().filter(is_own);
+            own.find(|setting| setting.name == name)?.value.clone()
+        };
+        let resolve = |entry: &ConfigEntry| ConfigEntry {
+            name: entry.name.clone(),
+            value: entry.value.clone().or_else(|| broker_value(&entry.name)),
+        };
+        Self {
+            source: self.source,
+            entries: self.entries.iter().map(resolve).collect(),
+        }
     }
 
     /// Returns the limits that become stricter for a topic with these settings, if any do.
@@ -202,6 +227,24 @@ mod tests {
             ms: None,
             bytes: Some(bytes),
         }
+    }
+
+    #[test]
+    fn unsetting_a_topics_retention_is_judged_with_a_brokers_own_value() {
+        let values = [
+            ("100", ConfigSource::DynamicBrokerConfig),
+            ("5000", CLUSTER),
+        ];
+        let broker = [setting("log.retention.ms", &values)];
+        let limits = |value, broker: &[SettingData]| {
+            let change = change(TOPIC, RETENTION_MS, value).unwrap();
+            change
+                .on_broker(broker)
+                .tightened_limits(&settings("delete"))
+        };
+        assert_eq!(limits(None, &broker), Some(by_time(100)));
+        assert_eq!(limits(None, &[]), Some(by_time(5000)));
+        assert_eq!(limits(Some("10000"), &broker), None);
     }
 
     fn usage(records: u64, expired_records: u64, bytes: u64) -> PartitionUsage {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use trimaran_api::controller::ConfigEntry;
+use trimaran_api::controller::{BrokersResponse, ConfigEntry};
 use trimaran_api::paths;
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::backup::{BackupPartition, BackupStatus};
@@ -38,7 +38,7 @@ pub(crate) async fn confirm_retention(
         return Ok(());
     };
     let mut warnings = Vec::new();
-    let estimate = Box::pin(collect_warnings(connection, owner, &change, &mut warnings));
+    let estimate = Box::pin(estimate_change(connection, owner, change, &mut warnings));
     let outcome = tokio::time::timeout(ESTIMATE_TIMEOUT, estimate).await;
     if !matches!(outcome, Ok(Ok(()))) {
         notice("note: could not complete the estimate of how many records this change deletes");
@@ -47,6 +47,7 @@ pub(crate) async fn confirm_retention(
         return Ok(());
     }
     warnings.sort();
+    warnings.dedup();
     for warning in &warnings {
         notice(&format!("warning: {warning}"));
     }
@@ -73,6 +74,28 @@ fn confirm_backup_retention(entries: &[ConfigEntry]) -> Result {
         humantime::format_duration(retention)
     );
     require_confirmation(false, &action, "older ones will be deleted permanently")
+}
+
+/// Collects the warnings for the change, and for what it amounts to on brokers with values of their own.
+async fn estimate_change(
+    connection: &Connection,
+    owner: &ConfigResource,
+    change: RetentionChange,
+    warnings: &mut Vec<String>,
+) -> Result {
+    collect_warnings(connection, owner, &change, warnings).await?;
+    if !change.unsets_topic_setting() {
+        return Ok(());
+    }
+    let listed: BrokersResponse = connection.get(paths::BROKERS, &[]).await?;
+    for broker in &listed.brokers {
+        let resource = ConfigResource::Broker(broker.broker_id);
+        let on_broker = change.on_broker(&resource.settings(connection).await?);
+        if on_broker != change {
+            collect_warnings(connection, owner, &on_broker, warnings).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Appends to `warnings`, so that a timeout or one topic's error keeps the results of other topics.
