@@ -19,6 +19,12 @@ pub trait AppCodec<C: RaftTypeConfig>: Clone + Send + Sync + 'static {
     /// Fails if the bytes are not in a format that this release supports.
     fn decode_data(bytes: &[u8]) -> Result<C::D, CodecError>;
 
+    /// Estimates the memory that `data` keeps allocated while it is cached. With `None`, the cache
+    /// counts its stored size.
+    fn memory_bytes(_data: &C::D) -> Option<usize> {
+        None
+    }
+
     /// Encodes `node` and appends it to `out`.
     ///
     /// # Errors

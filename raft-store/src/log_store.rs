@@ -102,7 +102,12 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftLogStorage<C> for LogStore<C, K> {
         for entry in entries {
             let value = encode_entry::<C, K>(&entry).map_err(io::Error::other)?;
             bytes = bytes.saturating_add(value.len());
-            viewed.push((entry.log_id, entry.clone(), value.len()));
+            let memory_bytes = match &entry.payload {
+                openraft::EntryPayload::Normal(data) => K::memory_bytes(data),
+                _ => None,
+            };
+            let memory_bytes = memory_bytes.unwrap_or(value.len()) + size_of_val(&entry);
+            viewed.push((entry.log_id, entry.clone(), memory_bytes));
             stored.push((entry.log_id.index, value));
         }
         let Some(last) = viewed.last().map(|(log_id, ..)| *log_id) else {

@@ -23,8 +23,8 @@ pub enum WriterStep {
 /// The store's memory limits, sync observer and crash-test hook.
 #[derive(Clone)]
 pub struct StoreOptions {
-    /// Size of the recent-entry cache, in stored bytes. Unwritten entries are retained even above
-    /// this limit.
+    /// The memory of the recent-entry cache; see [`crate::AppCodec::memory_bytes`]. Unwritten
+    /// entries are retained even above this limit.
     pub recent_entries_bytes_max: usize,
     /// Maximum bytes of entries queued for the writer. `append` waits when the limit is reached.
     pub pending_bytes_max: usize,
@@ -41,7 +41,7 @@ pub struct StoreOptions {
 impl Default for StoreOptions {
     fn default() -> Self {
         Self {
-            recent_entries_bytes_max: 8 * 1024 * 1024,
+            recent_entries_bytes_max: 32 * 1024 * 1024,
             pending_bytes_max: 64 * 1024 * 1024,
             read_bytes_max: 4 * 1024 * 1024,
             monitor: DiskMonitor::new(Path::new("")),

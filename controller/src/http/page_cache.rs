@@ -40,7 +40,8 @@ impl PageCache {
         if let Some((_, page)) = self.0.lock().iter().find(|(cached, _)| *cached == key) {
             return Ok(page.clone());
         }
-        let page = encode()?;
+        // The encoder's buffer can have twice the page's size.
+        let page = Bytes::from(Vec::from(encode()?).into_boxed_slice());
         let mut pages = self.0.lock();
         pages.push_front((key, page.clone()));
         pages.truncate(PAGES_MAX);

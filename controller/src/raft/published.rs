@@ -124,9 +124,15 @@ pub(crate) struct AppliedEntry {
 }
 
 impl AppliedEntry {
-    /// Returns the size in bytes that the entry counts towards the cache limit.
-    fn bytes(&self) -> usize {
+    /// Returns the bytes that the entry counts towards the limit of a page.
+    fn page_bytes(&self) -> usize {
         let data = self.data.as_ref().map_or(0, |data| data.bytes().len());
+        data.saturating_add(ENTRY_OVERHEAD_BYTES)
+    }
+
+    /// Returns the bytes that the entry counts towards the limit of the cache.
+    fn memory_bytes(&self) -> usize {
+        let data = self.data.as_ref().map_or(0, LogData::memory_bytes);
         data.saturating_add(ENTRY_OVERHEAD_BYTES)
     }
 }
@@ -158,13 +164,13 @@ impl FeedRing {
         {
             self.clear();
         }
-        self.bytes = self.bytes.saturating_add(entry.bytes());
+        self.bytes = self.bytes.saturating_add(entry.memory_bytes());
         self.entries.push_back(entry);
         while self.entries.len() > ENTRIES_MAX
             || (self.bytes > self.bytes_max && self.entries.len() > 1)
         {
             if let Some(oldest) = self.entries.pop_front() {
-                self.bytes = self.bytes.saturating_sub(oldest.bytes());
+                self.bytes = self.bytes.saturating_sub(oldest.memory_bytes());
             }
         }
     }
@@ -183,7 +189,7 @@ impl FeedRing {
         let mut bytes = 0_usize;
         let mut selected = Vec::new();
         for entry in self.entries.iter().skip(skip) {
-            bytes = bytes.saturating_add(entry.bytes());
+            bytes = bytes.saturating_add(entry.page_bytes());
             if bytes > bytes_max && !selected.is_empty() {
                 break;
             }
@@ -195,6 +201,10 @@ impl FeedRing {
 
 #[cfg(test)]
 mod tests {
+    use trimaran_metadata::record::NoOp;
+    use trimaran_metadata::{MetadataEntry, MetadataRecord};
+    use trimaran_types::{MetadataOffset, Timestamp};
+
     use super::*;
 
     fn entry(index: u64) -> AppliedEntry {
@@ -219,6 +229,33 @@ mod tests {
         assert_eq!(indexes(&ring.read_from(7, 10_000).unwrap()), [7, 8, 9, 10]);
         assert_eq!(indexes(&ring.read_from(8, 1).unwrap()), [8]);
         assert_eq!(indexes(&ring.read_from(11, 1).unwrap()), [0; 0]);
+    }
+
+    #[test]
+    fn decoded_records_count_towards_the_limit() {
+        const RECORDS: usize = 100;
+        const BYTES_MAX: usize = 1024 * 1024;
+        let data = LogData::new(MetadataEntry {
+            term: 1,
+            base_offset: MetadataOffset(0),
+            timestamp: Timestamp(0),
+            records: vec![NoOp {}.into(); RECORDS],
+        })
+        .unwrap();
+        let mut ring = FeedRing::new(BYTES_MAX);
+        for index in 0..1_000 {
+            let data = Some(data.clone());
+            ring.push(AppliedEntry {
+                data,
+                ..entry(index)
+            });
+        }
+        let entry_bytes = data.bytes().len() + RECORDS * size_of::<MetadataRecord>();
+        let held_bytes = ring.entries.len() * entry_bytes;
+        assert!(
+            (BYTES_MAX / 2..=BYTES_MAX).contains(&held_bytes),
+            "{held_bytes}"
+        );
     }
 
     #[test]

@@ -21,7 +21,7 @@ use super::types::{ControllerNode, LogData, TypeConfig};
 
 const NODE_VERSION: u8 = 1;
 /// The size of the store's cache on the smallest machines.
-const RECENT_ENTRIES_BYTES_MIN: usize = 256 * 1024;
+const RECENT_ENTRIES_BYTES_MIN: usize = 1024 * 1024;
 
 /// The Raft store of a controller.
 pub(crate) type Store = RaftStore<TypeConfig, StoredCodec>;
@@ -39,6 +39,10 @@ impl AppCodec<TypeConfig> for StoredCodec {
     fn decode_data(bytes: &[u8]) -> Result<LogData, CodecError> {
         LogData::from_bytes(Bytes::copy_from_slice(bytes))
             .map_err(|error| CodecError::new("metadata entry", error))
+    }
+
+    fn memory_bytes(data: &LogData) -> Option<usize> {
+        Some(data.memory_bytes())
     }
 
     fn encode_node(node: &ControllerNode, out: &mut Vec<u8>) -> Result<(), CodecError> {
@@ -100,7 +104,6 @@ impl DiskTimes {
     pub(crate) fn store_options(&self) -> StoreOptions {
         let histogram = self.syncs.clone();
         let defaults = StoreOptions::default();
-        // The cached entries are also held in decoded form, which takes about four times these bytes.
         let full = defaults.recent_entries_bytes_max;
         let cache_bytes = Resources::detect().budget(full, RECENT_ENTRIES_BYTES_MIN);
         StoreOptions {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::vote::leader_id_std::LeaderId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use trimaran_metadata::{EntryError, MetadataEntry};
+use trimaran_metadata::{EntryError, MetadataEntry, MetadataRecord};
 use trimaran_types::DirectoryId;
 
 openraft::declare_raft_types!(
@@ -35,7 +35,7 @@ impl LogData {
     /// # Errors
     /// Fails if the entry exceeds the size limits.
     pub(crate) fn new(entry: MetadataEntry) -> Result<Self, EntryError> {
-        let bytes = Bytes::from(entry.encode()?);
+        let bytes = Bytes::from(entry.encode()?.into_boxed_slice());
         Ok(Self {
             inner: Arc::new((entry, bytes)),
         })
@@ -59,6 +59,14 @@ impl LogData {
     /// Returns the encoded entry.
     pub(crate) fn bytes(&self) -> &Bytes {
         &self.inner.1
+    }
+
+    /// Estimates the memory of both forms. Every decoded record has the size of the largest type, and
+    /// the strings and lists that it owns are assumed to take as much as its encoding.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        size_of::<(MetadataEntry, Bytes)>()
+            + self.entry().records.capacity() * size_of::<MetadataRecord>()
+            + 2 * self.bytes().len()
     }
 }
 
