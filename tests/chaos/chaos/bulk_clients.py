@@ -1,4 +1,4 @@
-"""Clients that keep the brokers' caches full. Their records are few and large, so that the history stays small."""
+"""Clients that keep the brokers' caches full. Most of their records are large and few, so that the history stays small."""
 
 import itertools
 import time
@@ -14,11 +14,17 @@ from chaos.waiting import RECOVERY_SECONDS, Unavailable, Violation
 BURST_SECONDS_MAX = 40
 ASSIGNED_PARTITIONS = 8
 RECORDS_PER_ASSIGNMENT = 40
+PRODUCER_SETTINGS = {
+    "delivery.timeout.ms": 0,
+    "topic.metadata.refresh.interval.ms": 30_000,
+    "request.timeout.ms": 30_000,
+    "socket.timeout.ms": 30_000,
+}
 
 
 @dataclass(frozen=True)
 class BulkTopic:
-    """A topic that receives a burst of records about once a second."""
+    """A topic, and the size and rate of its records."""
 
     name: str
     partitions: int
@@ -33,9 +39,7 @@ def produce(client: Client, topic: BulkTopic) -> None:
     like a leak.
     """
     partitions = itertools.cycle(range(topic.partitions))
-    settings = {"delivery.timeout.ms": 0, "topic.metadata.refresh.interval.ms": 30_000, "request.timeout.ms": 30_000}
-    settings["socket.timeout.ms"] = 30_000
-    with closing(RecordingProducer(client, settings)) as producer:
+    with closing(RecordingProducer(client, PRODUCER_SETTINGS)) as producer:
         burst_records = topic.partitions
         while not client.stop.is_set():
             began = time.monotonic()
@@ -45,6 +49,16 @@ def produce(client: Client, topic: BulkTopic) -> None:
                 raise Violation(f"records for {topic.name} were not acknowledged within {RECOVERY_SECONDS} s")
             client.pause(1)
             burst_records = round(min(time.monotonic() - began, BURST_SECONDS_MAX) * topic.records_per_second)
+
+
+def produce_singly(client: Client, topic: BulkTopic) -> None:
+    """Writes one record to each partition, and waits for them. Every batch therefore has a single record."""
+    with closing(RecordingProducer(client, {**PRODUCER_SETTINGS, "linger.ms": 0})) as producer:
+        while client.pause(topic.partitions / topic.records_per_second):
+            for partition in range(topic.partitions):
+                producer.send(topic.name, partition, padding=client.rng.randbytes(topic.record_bytes))
+            if not producer.flush(RECOVERY_SECONDS):
+                raise Violation(f"records for {topic.name} were not acknowledged within {RECOVERY_SECONDS} s")
 
 
 def draw_positions(client: Client, topic: BulkTopic, count: int) -> dict[int, int]:

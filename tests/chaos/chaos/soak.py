@@ -28,6 +28,8 @@ ARCHIVE = BulkTopic("archive", partitions=BROKERS, record_bytes=32768, records_p
 # Reads of this topic are large and miss the tail cache, so they use the read buffers.
 LONG = BulkTopic("long", partitions=1, record_bytes=32768, records_per_second=3)
 BULK_TOPICS = [WIDE, ARCHIVE, LONG]
+# Each record has a request of its own, whose buffer is much larger than the record.
+SMALL = BulkTopic("small", partitions=12, record_bytes=16, records_per_second=120)
 TIERING = ["remote.storage.enable=true", "local.retention.ms=30000", "file.delete.delay.ms=1000"]
 BROKER_SETTINGS = {
     "num.network.threads": NETWORK_THREADS,
@@ -73,6 +75,7 @@ class Soak(Trial):
         for topic in BULK_TOPICS:
             for body in (bulk_clients.produce, bulk_clients.read_over_http, bulk_clients.read_over_kafka):
                 self._workloads.add(f"{topic.name}-{body.__name__}", partial(body, topic=topic))
+        self._workloads.add(f"{SMALL.name}-produce", partial(bulk_clients.produce_singly, topic=SMALL))
         for node in self._cluster.nodes:
             self._workloads.add(f"{node.name}-monitor", partial(self._monitor, node))
 
@@ -99,6 +102,7 @@ class Soak(Trial):
             create(topic, topics.PARTITIONS, ["segment.ms=10000", *cleanup])
         create(ARCHIVE.name, ARCHIVE.partitions, ["segment.ms=10000", *TIERING])
         create(LONG.name, LONG.partitions, ["segment.bytes=1048576"])
+        create(SMALL.name, SMALL.partitions, [])
         create(WIDE.name, WIDE.partitions, [])
         self._cluster.wait_until_healthy()
 
@@ -129,7 +133,7 @@ class Soak(Trial):
         super()._read_back()
         log.info("reading the bulk topics")
         with ThreadPoolExecutor(BROKERS) as pool:
-            for topic in BULK_TOPICS:
+            for topic in [*BULK_TOPICS, SMALL]:
                 list(pool.map(partial(self._read_partition, topic), range(topic.partitions)))
         for partition in range(WIDE.partitions):
             retry("identical replicas", RECOVERY_SECONDS, partial(self._compare_replicas, f"{WIDE.name}-{partition}"))
