@@ -148,6 +148,7 @@ impl FrameReader {
             if received_bytes == frame_bytes {
                 break;
             }
+            self.grow(LENGTH_BYTES + target_bytes, LENGTH_BYTES + frame_bytes);
             self.fill(LENGTH_BYTES + target_bytes, stream).await?;
         }
         self.reserved_bytes = 0;
@@ -194,6 +195,19 @@ impl FrameReader {
         let next = BytesMut::from(&self.bytes[frame_bytes..]);
         self.bytes.truncate(frame_bytes);
         Ok(std::mem::replace(&mut self.bytes, next).freeze())
+    }
+
+    /// Makes room for `length` bytes of a request that ends at `end`. The buffer doubles, but not beyond
+    /// a large request, because a log that caches the request's batch keeps the spare capacity too.
+    fn grow(&mut self, length: usize, end: usize) {
+        let capacity = self.bytes.capacity();
+        if length > capacity {
+            let capacity_max = end.max(INITIAL_BUFFER_BYTES);
+            let least = length.max(INITIAL_BUFFER_BYTES);
+            let mut grown = BytesMut::with_capacity((2 * capacity).clamp(least, capacity_max));
+            grown.extend_from_slice(&self.bytes);
+            self.bytes = grown;
+        }
     }
 
     async fn fill(
@@ -247,6 +261,19 @@ mod tests {
             assert!(matches!(end, Err(FrameError::Closed)), "{end:?}");
         };
         tokio::join!(sending, receiving);
+    }
+
+    #[tokio::test]
+    async fn large_frame_has_no_spare_capacity() {
+        let budget = ByteBudget::new(8 * 1024 * 1024);
+        for length in [5_000, 80_000, 1_200_000, 2_300_000] {
+            let mut sent = u32::try_from(length).unwrap().to_be_bytes().to_vec();
+            sent.resize(LENGTH_BYTES + length, 7);
+            let request = FrameReader::new(IDLE_MAX)
+                .next(&mut &sent[..], &mut budget.share())
+                .await;
+            assert_eq!(request.unwrap().try_into_mut().unwrap().capacity(), length);
+        }
     }
 
     #[tokio::test]

@@ -36,11 +36,24 @@ pub(super) async fn handle(
         context: caller,
         append_order,
     } = request;
-    let decode_batch = |partition: RequestPartition| {
-        PartitionBatch::new(partition.index, partition.records.into_bytes())
+    // A log caches a batch without a copy if nothing else refers to its buffer. This reference
+    // prevents that for the last of several batches, which would keep all of them allocated.
+    let mut shared_buffer = None;
+    let mut partitions = body.topic_data.iter().flat_map(|it| &it.partition_data);
+    let has_several_batches = partitions.nth(1).is_some();
+    let mut decode_batch = |partition: RequestPartition| {
+        let bytes = partition.records.into_bytes();
+        if has_several_batches && shared_buffer.is_none() && !bytes.is_empty() {
+            shared_buffer = Some(bytes.clone());
+        }
+        PartitionBatch::new(partition.index, bytes)
     };
     let decode_topic = |topic: RequestTopic| {
-        let batches = topic.partition_data.into_iter().map(decode_batch).collect();
+        let batches = topic
+            .partition_data
+            .into_iter()
+            .map(&mut decode_batch)
+            .collect();
         let is_by_id = version >= TOPIC_IDS_FROM;
         (topic_ref(topic.name, topic.topic_id, is_by_id), batches)
     };
@@ -61,6 +74,7 @@ pub(super) async fn handle(
         .records
         .produce_batches(&caller, &context.batch_pipeline, request)
         .await;
+    drop(shared_buffer);
     let mut results = produced.results.into_iter();
     if body.acks == 0 {
         return Err(match results.find_map(|result| result.outcome.err()) {

@@ -115,7 +115,7 @@ impl ReadBuffer {
     /// whole buffer.
     pub(crate) fn into_prefix(mut self, length: usize) -> Bytes {
         let bytes_max = self.bytes.capacity();
-        if bytes_max >= BYTES_MIN && length < bytes_max / 2 {
+        if length < bytes_max / 2 {
             return Bytes::copy_from_slice(&self.bytes[..length]);
         }
         let mut bytes = match bytes_max {
@@ -185,6 +185,14 @@ mod tests {
         let part = buffer.into_prefix(1000);
         assert_eq!(part, vec![7; 1000]);
         assert_eq!(buffers.idle.lock().bytes, MIB);
+    }
+
+    #[test]
+    fn short_prefix_does_not_pin_an_unpooled_buffer() {
+        let mut buffer = Arc::new(ReadBuffers::default()).take(BYTES_MIN - 1);
+        buffer.bytes_mut().resize(BYTES_MIN - 1, 7);
+        let part = buffer.into_prefix(100).try_into_mut().unwrap();
+        assert_eq!(part.capacity(), 100);
     }
 
     #[test]

@@ -3,12 +3,13 @@
 //! Invariant: the chunks are contiguous, and each holds only complete batches.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 use trimaran_records::BatchHeader;
 use trimaran_types::Offset;
 
-/// The maximum number of chunks in one cache, which bounds the overhead of single-record appends.
+/// The maximum number of chunks in one cache, which bounds the work of one read.
 const CHUNKS_MAX: usize = 4096;
 
 /// A chunk that yields at least this much is returned without copying. Smaller ones are
@@ -20,6 +21,8 @@ struct Chunk {
     base: Offset,
     end: Offset,
     bytes: Bytes,
+    /// The memory that the chunk keeps allocated.
+    memory_bytes: usize,
 }
 
 /// The newest batches of a log.
@@ -30,23 +33,46 @@ pub(crate) struct TailCache {
 }
 
 impl TailCache {
-    /// Returns the number of cached bytes.
+    /// Returns the memory that the chunks keep allocated.
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Adds newly appended batches, and evicts the oldest ones beyond `bytes_max`.
-    pub(crate) fn push(&mut self, base: Offset, end: Offset, bytes: Bytes, bytes_max: usize) {
+    /// Adds newly appended batches that keep `memory_bytes` allocated, and evicts the oldest ones
+    /// beyond `bytes_max`.
+    pub(crate) fn push(
+        &mut self,
+        offsets: Range<Offset>,
+        bytes: Bytes,
+        memory_bytes: usize,
+        bytes_max: usize,
+    ) {
+        let (base, end) = (offsets.start, offsets.end);
         if self.chunks.back().is_some_and(|chunk| chunk.end != base) {
             self.clear();
         }
-        self.bytes += bytes.len();
-        self.chunks.push_back(Chunk { base, end, bytes });
-        while self.bytes > bytes_max || self.chunks.len() > CHUNKS_MAX {
-            match self.chunks.pop_front() {
-                Some(chunk) => self.bytes -= chunk.bytes.len(),
-                None => break,
-            }
+        if self.chunks.len() == CHUNKS_MAX {
+            self.evict_oldest();
+        }
+        self.bytes += memory_bytes;
+        self.chunks.push_back(Chunk {
+            base,
+            end,
+            bytes,
+            memory_bytes,
+        });
+        while self.bytes > bytes_max {
+            self.evict_oldest();
+        }
+    }
+
+    fn evict_oldest(&mut self) {
+        if let Some(chunk) = self.chunks.pop_front() {
+            self.bytes -= chunk.memory_bytes;
+        }
+        // A few large chunks may have replaced thousands of small ones.
+        if self.chunks.len() < self.chunks.capacity() / 8 {
+            self.chunks.shrink_to(2 * self.chunks.len());
         }
     }
 
@@ -59,9 +85,7 @@ impl TailCache {
     /// Evicts the chunks that start below `end`, because they no longer match the files.
     pub(crate) fn evict_before(&mut self, end: Offset) {
         while self.chunks.front().is_some_and(|chunk| chunk.base < end) {
-            if let Some(chunk) = self.chunks.pop_front() {
-                self.bytes -= chunk.bytes.len();
-            }
+            self.evict_oldest();
         }
     }
 
@@ -105,7 +129,7 @@ pub(crate) fn slice_batches(
     bytes_max: usize,
 ) -> Bytes {
     let mut parts: Vec<Bytes> = Vec::new();
-    let mut total = 0;
+    let (mut total, mut pinned_bytes) = (0, 0);
     for chunk in chunks {
         let (start, stop) = batch_range(
             chunk,
@@ -116,6 +140,7 @@ pub(crate) fn slice_batches(
         );
         if start < stop {
             total += stop - start;
+            pinned_bytes += chunk.len();
             parts.push(chunk.slice(start..stop));
         }
         let enough = parts.len() == 1 && total >= WITHOUT_COPY_BYTES_MIN;
@@ -123,7 +148,8 @@ pub(crate) fn slice_batches(
             break;
         }
     }
-    if parts.len() == 1 {
+    // A response is charged only for its length, so a small one must not keep a large chunk allocated.
+    if parts.len() == 1 && total >= WITHOUT_COPY_BYTES_MIN.min(pinned_bytes / 2) {
         return parts.remove(0);
     }
     let mut joined = BytesMut::with_capacity(total);

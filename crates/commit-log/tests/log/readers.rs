@@ -5,9 +5,11 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
+use bytes::Bytes;
 use trimaran_commit_log::{
     Log, LogConfig, LogContext, ReadError, TailBudget, check_blocking_allowed, without_blocking,
 };
+use trimaran_records::RecordBatch;
 use trimaran_sim_disk::{Call, CallAction, RuledDisk};
 use trimaran_types::{LeaderEpoch, Offset};
 
@@ -61,6 +63,58 @@ fn tails_of_idle_logs_are_evicted_first_when_memory_is_short() {
     );
     drop(logs);
     assert_eq!(context.tails.used_bytes(), 0);
+}
+
+/// Appends a batch that lies between unused bytes in its buffer, as it does in a request. Returns
+/// whether the cache has kept that buffer, and the memory that the cache counts.
+fn cache_from_buffer(before: usize, value_bytes: usize, after: usize) -> (bool, usize) {
+    let rig = Rig::new();
+    let context = rig.context();
+    let config = LogConfig::default();
+    let mut log = log_in(&context, &rig.root.path().join("t-0"), &config);
+    let batch = batch_of(&[&vec![7; value_bytes]]);
+    let buffer = [&vec![0; before][..], batch.bytes(), &vec![0; after]].concat();
+    let bytes = Bytes::from(buffer).slice(before..before + batch.bytes().len());
+    let address = bytes.as_ptr();
+    let batches = vec![RecordBatch::parse(bytes).unwrap()];
+    let epoch = log.latest_epoch().unwrap();
+    log.append_as_leader(batches, epoch, NOW).unwrap();
+    let cached = log.reader().read(Offset(0), Offset(1), 1 << 20).unwrap();
+    assert_eq!(records_in(cached.clone())[0].2, vec![7; value_bytes]);
+    (cached.as_ptr() == address, context.tails.used_bytes())
+}
+
+#[test]
+fn tail_copies_a_batch_that_fills_little_of_its_buffer() {
+    for (before, value_bytes, after) in [(50, 100, 4_000), (900_000, 100_000, 0)] {
+        let (is_kept, counted_bytes) = cache_from_buffer(before, value_bytes, after);
+        assert!(!is_kept, "{value_bytes}");
+        let with_overhead = value_bytes + 200..value_bytes + 400;
+        assert!(with_overhead.contains(&counted_bytes), "{counted_bytes}");
+    }
+}
+
+#[test]
+fn tail_keeps_a_large_batch_without_a_copy_and_counts_its_spare_capacity() {
+    let (is_kept, counted_bytes) = cache_from_buffer(50, 500_000, 100_000);
+    assert!(is_kept);
+    assert!(
+        (600_000..601_000).contains(&counted_bytes),
+        "{counted_bytes}"
+    );
+}
+
+#[test]
+fn small_read_does_not_pin_a_large_cached_chunk() {
+    let rig = Rig::new();
+    let config = LogConfig::default();
+    let mut log = log_in(&rig.context(), &rig.root.path().join("t-0"), &config);
+    let batches = vec![batch_of(&[b"small"]), batch_of(&[&vec![7; 500_000]])];
+    let epoch = log.latest_epoch().unwrap();
+    log.append_as_leader(batches, epoch, NOW).unwrap();
+    let read = log.reader().read(Offset(0), Offset(1), 1 << 20).unwrap();
+    assert_eq!(records_in(read.clone())[0].2, b"small");
+    assert!(read.is_unique());
 }
 
 /// A corrupt index falls back to a segment scan, but an index that is merely not cached must not.

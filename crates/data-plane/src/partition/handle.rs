@@ -279,6 +279,11 @@ impl PartitionHandle {
         let queued_at = Instant::now();
         let deadline = queued_at + timeout;
         let permits = self.reserve_queue_space(bytes, deadline).await?;
+        // Other callers hold the memory of their whole request until the append completes.
+        let batches = match acks {
+            RequiredAcks::None => batches.into_iter().map(RecordBatch::detached).collect(),
+            RequiredAcks::Leader | RequiredAcks::All => batches,
+        };
         let (reply, receiver) = oneshot::channel();
         let request = Box::new(AppendRequest {
             origin,

@@ -181,6 +181,33 @@ impl RecordBatch {
         Self::from_parts(bytes.freeze(), header)
     }
 
+    /// Returns the bytes in an allocation that nothing else refers to, for a caller that keeps them.
+    ///
+    /// The bytes are copied if they are shared, or if the space before or after them is as large as
+    /// they are. Otherwise a batch could keep a much larger buffer allocated. The result's capacity
+    /// includes the space after the batch, but not the space before it.
+    #[must_use]
+    pub fn into_exclusive_bytes(self) -> BytesMut {
+        match self.bytes.try_into_mut() {
+            // Only `try_reclaim` reveals the space before the bytes.
+            Ok(mut bytes) => match bytes.try_reclaim(bytes.len()) {
+                true => BytesMut::from(&bytes[..]),
+                false => bytes,
+            },
+            Err(shared) => BytesMut::from(&shared[..]),
+        }
+    }
+
+    /// Detaches the batch from the buffer that it was received in; see [`Self::into_exclusive_bytes`].
+    #[must_use]
+    pub fn detached(self) -> Self {
+        Self {
+            header: self.header,
+            has_verified_keys: self.has_verified_keys,
+            bytes: self.into_exclusive_bytes().freeze(),
+        }
+    }
+
     /// Returns the bytes after the header: the records, or their compressed block.
     pub fn record_bytes(&self) -> Bytes {
         self.bytes.slice(BATCH_HEADER_BYTES.min(self.bytes.len())..)

@@ -431,7 +431,16 @@ impl RemoteReader {
         (number, chunk): (usize, Chunk),
         need: Need,
     ) -> Option<Download> {
-        let verify = move |bytes: Bytes| chunk.verify(&bytes).map(|()| Part::Chunk(bytes));
+        let verify = move |bytes: Bytes| {
+            chunk.verify(&bytes)?;
+            // A small download can be a slice of the connection's much larger buffer.
+            Ok(Part::Chunk(
+                match bytes.len() < crate::segment::CHUNK_BYTES / 2 {
+                    true => Bytes::copy_from_slice(&bytes),
+                    false => bytes,
+                },
+            ))
+        };
         let key = (segment_key(id, segment), Some(number));
         self.start(key, chunk.range(), need, verify)
     }

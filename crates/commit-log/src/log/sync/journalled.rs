@@ -14,6 +14,7 @@ use crate::dir::journal::{Journal, PendingEntry, file_id};
 use crate::disk::change_error::{ChangeError, sync_data};
 use crate::disk::{DirFailed, DiskFile};
 use crate::log::Log;
+use crate::log::write::run::Run;
 
 /// Once the journal has made this many of a log's bytes durable, the next flush syncs the segment.
 /// Otherwise megabytes would be synced at once when a half of the journal is full, and every flush
@@ -27,6 +28,8 @@ struct BufferedAppend {
     /// The log end offset after this append.
     end: Offset,
     bytes: Bytes,
+    /// The memory that is reserved for this append in the journal's budget.
+    memory_bytes: usize,
 }
 
 /// A directory's journal, and the log's name in it.
@@ -67,10 +70,11 @@ impl UnsyncedAppends {
 
     /// Buffers an append at `position` that ends at offset `end`, if it fits the limits. A follower
     /// sets `must_copy`, because its bytes are a slice of a large fetch response.
-    pub(crate) fn appended(&mut self, position: u64, end: Offset, bytes: &Bytes, must_copy: bool) {
+    pub(crate) fn appended(&mut self, position: u64, end: Offset, run: &Run, must_copy: bool) {
+        let (bytes, memory_bytes) = (&run.bytes, run.memory_bytes());
         let after = self.bytes.saturating_add(bytes.len());
         if after >= self.journal.flush_bytes_limit()
-            || !self.journal.try_reserve_buffer(bytes.len())
+            || !self.journal.try_reserve_buffer(memory_bytes)
         {
             return self.discard(end);
         }
@@ -84,14 +88,16 @@ impl UnsyncedAppends {
             position,
             end,
             bytes,
+            memory_bytes,
         });
     }
 
     /// Discards all buffered appends. `end` is the log end offset.
     pub(crate) fn discard(&mut self, end: Offset) {
         self.buffered_from = end;
-        self.appends.clear();
-        self.journal.release_buffer(std::mem::take(&mut self.bytes));
+        self.bytes = 0;
+        let memory_bytes = self.appends.drain(..).map(|append| append.memory_bytes);
+        self.journal.release_buffer(memory_bytes.sum());
     }
 
     /// Frees unused capacity.
@@ -104,7 +110,7 @@ impl UnsyncedAppends {
         while let Some(append) = self.appends.pop_front_if(|append| append.end <= end) {
             self.bytes -= append.bytes.len();
             self.journalled_bytes += append.bytes.len();
-            self.journal.release_buffer(append.bytes.len());
+            self.journal.release_buffer(append.memory_bytes);
         }
         if is_in_segment_files {
             self.journalled_bytes = 0;
@@ -114,7 +120,7 @@ impl UnsyncedAppends {
 
 impl Drop for UnsyncedAppends {
     fn drop(&mut self) {
-        self.journal.release_buffer(self.bytes);
+        self.discard(self.buffered_from);
     }
 }
 

@@ -349,6 +349,7 @@ impl Log {
                     base: next_offset,
                     headers: Vec::new(),
                     bytes: bytes.slice(position..position),
+                    spare_bytes: 0,
                     producers: Vec::new(),
                 });
             }
@@ -414,14 +415,13 @@ struct UnstampedRun {
 }
 
 impl UnstampedRun {
-    /// Sets the offsets and epoch: in place for a single unshared batch, or while concatenating
-    /// several.
+    /// Sets the offsets and epoch: in place for a single batch that fills most of an unshared
+    /// buffer, and otherwise in a copy.
     fn stamp(mut self, epoch: LeaderEpoch) -> Run {
         let bytes = if self.batches.len() == 1 {
-            let batch = self.batches.remove(0);
-            batch
-                .stamped(self.headers[0].base_offset, epoch)
-                .into_bytes()
+            let mut bytes = self.batches.remove(0).into_exclusive_bytes();
+            stamp_in_place(&mut bytes, self.headers[0].base_offset, epoch);
+            bytes
         } else {
             let total = self.batches.iter().map(|batch| batch.bytes().len()).sum();
             let mut joined = BytesMut::with_capacity(total);
@@ -430,13 +430,14 @@ impl UnstampedRun {
                 joined.extend_from_slice(batch.bytes());
                 stamp_in_place(&mut joined[start..], header.base_offset, epoch);
             }
-            joined.freeze()
+            joined
         };
         Run {
             rolls: self.rolls,
             base: self.headers[0].base_offset,
             headers: self.headers,
-            bytes,
+            spare_bytes: bytes.capacity() - bytes.len(),
+            bytes: bytes.freeze(),
             producers: self.producers,
         }
     }

@@ -28,8 +28,21 @@ pub(crate) struct Run {
     pub base: Offset,
     pub headers: Vec<BatchHeader>,
     pub bytes: Bytes,
+    /// The unused capacity that stays allocated as long as `bytes` does.
+    pub spare_bytes: usize,
     /// The producer metadata of the batches.
     pub producers: Vec<ProducerBatch>,
+}
+
+/// The memory that a cache needs for a run besides its bytes: a slot in a queue that may be half
+/// empty, the reference count, and the allocator's rounding of a small buffer.
+const RUN_OVERHEAD_BYTES: usize = 192;
+
+impl Run {
+    /// Returns the memory that a cache or a buffer holds while it keeps the run's bytes.
+    pub(crate) const fn memory_bytes(&self) -> usize {
+        self.bytes.len() + self.spare_bytes + RUN_OVERHEAD_BYTES
+    }
 }
 
 /// Decides for each batch whether it starts a new run or segment.
@@ -240,7 +253,7 @@ impl Log {
 
     /// Publishes a written run to readers.
     fn publish(&mut self, run: Run, now: Timestamp, cache_tail: bool) {
-        let interval_bytes = self.config.index_interval_bytes;
+        let (interval_bytes, memory_bytes) = (self.config.index_interval_bytes, run.memory_bytes());
         let (mut offsets, mut times) = (Vec::new(), Vec::new());
         for header in &run.headers {
             if let Some(epoch) = header.leader_epoch {
@@ -262,7 +275,7 @@ impl Log {
         let position = self.active.bytes - run.bytes.len() as u64;
         if let Some(unsynced) = &mut self.unsynced {
             if self.config.flush_messages <= 1 && unsynced.journal().is_contended() {
-                unsynced.appended(position, self.log_end, &run.bytes, !cache_tail);
+                unsynced.appended(position, self.log_end, &run, !cache_tail);
             } else {
                 // The next flush will sync the segment file instead of using the journal, because it
                 // covers many appends or because few logs are flushing.
@@ -298,7 +311,7 @@ impl Log {
         );
         self.shared.with_tail(&mut state, |tail| {
             if cache_tail {
-                tail.push(base, end, run.bytes, bytes_max);
+                tail.push(base..end, run.bytes, memory_bytes, bytes_max);
             } else {
                 // A follower's bytes would pin the leader's whole fetch response in memory.
                 tail.clear();
