@@ -203,8 +203,8 @@ fn plain_log(segment_bytes: u64) -> Original {
         for number in 0..12_u8 {
             let epoch = LeaderEpoch(i32::from(number / 5));
             log.assign_epoch(epoch, log.log_end()).unwrap();
-            // Each batch has 128 bytes, so that a flipped length can point to a later batch.
-            let batch = batch_of(&[&[number; 26], &[number; 27]]);
+            // Each batch has 256 bytes, so that a flipped length can point to a later batch.
+            let batch = batch_of(&[&[number; 88], &[number; 89]]);
             log.append_as_leader(vec![batch], epoch, NOW).unwrap();
         }
     })
@@ -230,7 +230,7 @@ fn dump(disk: &SimDisk) -> (Vec<Offset>, Option<Severity>) {
 
 #[test]
 fn flipped_bit_costs_at_most_its_batch() {
-    let original = plain_log(512);
+    let original = plain_log(1024);
     // The first and last batches of the log, of a segment and of an epoch.
     for index in [0, 3, 4, 5, 9, 11] {
         for bit in 0..70 * 8 {
@@ -284,7 +284,7 @@ fn several_holes_are_reported_and_a_follower_continues_from_any_batch() {
 
 #[test]
 fn missing_segments_and_a_missing_end_keep_their_offsets() {
-    let original = plain_log(512);
+    let original = plain_log(1024);
     for (suffix, lost) in [
         ("00.log", (0, 8)),
         ("08.log", (8, 16)),
@@ -297,7 +297,7 @@ fn missing_segments_and_a_missing_end_keep_their_offsets() {
         assert_eq!(loss.lost, offsets(&[lost]), "{suffix}");
         original.assert_kept(&log, &loss, suffix);
     }
-    for (bytes, first_lost) in [(0, 16), (130, 18), (256, 20), (500, 22)] {
+    for (bytes, first_lost) in [(0, 16), (260, 18), (512, 20), (1000, 22)] {
         let disk = original.copy();
         let last = disk.open(&original.batches[11].file, OpenMode::Existing);
         last.unwrap().truncate(bytes).unwrap();
@@ -323,7 +323,7 @@ fn damaged_last_batch_keeps_its_offsets_without_any_checkpoint() {
 
 #[test]
 fn missing_end_is_left_to_the_bucket() {
-    let original = plain_log(512);
+    let original = plain_log(1024);
     let disk = original.flipped(2, 700);
     remove_files(&disk, "16.log");
     let params = SalvageParams {
@@ -523,7 +523,7 @@ fn producer_continues_after_its_last_batch_is_lost() {
 
 #[test]
 fn interrupted_salvage_is_completed_and_reported() {
-    let original = plain_log(512);
+    let original = plain_log(1024);
     let damaged = original.flipped(1, 700);
     original.erase(&damaged, 5..7);
     remove_files(&damaged, "16.log");
