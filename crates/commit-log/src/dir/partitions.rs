@@ -16,6 +16,7 @@ use crate::segment::partition_metadata;
 /// Longest file name of the usual file systems, in bytes.
 const FILE_NAME_BYTES_MAX: usize = 255;
 const UNCOMPARED_SUFFIX: &str = "_uncompared-stray";
+const UNCOMPARED_DAMAGED_SUFFIX: &str = "_uncompared-damaged";
 
 /// The file with which an operator accepts that a damaged log lacks records that were synced.
 const ACCEPT_DATA_LOSS: &str = "accept-data-loss";
@@ -54,6 +55,10 @@ pub enum RetireReason {
     UncomparedStray(LastRecords),
     /// The log is corrupt and will be replicated again. It is kept until an operator removes it.
     Damaged,
+    /// A damaged log that is still to be compared with a leader which was elected without an ISR.
+    UncomparedDamaged(LastRecords),
+    /// A damaged log that has intact records which its partition lacks.
+    UnmatchedDamaged,
     /// An earlier release found a corrupt journal that may have held more of this log's data, so
     /// the log will be replicated again. It is kept until an operator removes it.
     Distrusted,
@@ -68,18 +73,22 @@ impl RetireReason {
             Self::CommittedStray => "_committed-stray",
             Self::UncomparedStray(..) => UNCOMPARED_SUFFIX,
             Self::Damaged => "-damaged",
+            Self::UncomparedDamaged(..) => UNCOMPARED_DAMAGED_SUFFIX,
+            Self::UnmatchedDamaged => "_unmatched-damaged",
             Self::Distrusted => "-distrusted",
         }
     }
 }
 
-/// A log that was retired as [`RetireReason::UncomparedStray`].
+/// A log that was retired as [`RetireReason::UncomparedStray`] or [`RetireReason::UncomparedDamaged`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UncomparedStray {
     /// Its partition.
     pub id: TopicIdPartition,
     /// Its last records.
     pub records: LastRecords,
+    /// Whether it was set aside because it is damaged.
+    pub is_damaged: bool,
     /// Its former name, which may be shortened.
     name: TopicPartition,
     dir_name: String,
@@ -87,7 +96,9 @@ pub struct UncomparedStray {
 
 impl UncomparedStray {
     fn parse(dir_name: &str) -> Option<Self> {
-        let (name, fields) = dir_name.strip_suffix(UNCOMPARED_SUFFIX)?.rsplit_once('.')?;
+        let damaged = dir_name.strip_suffix(UNCOMPARED_DAMAGED_SUFFIX);
+        let stem = damaged.or_else(|| dir_name.strip_suffix(UNCOMPARED_SUFFIX))?;
+        let (name, fields) = stem.rsplit_once('.')?;
         let name = parse_partition_dir(name)?;
         let mut fields = fields.split('_');
         let topic_id = TopicId::from_uuid(fields.next()?.parse().ok()?);
@@ -103,6 +114,7 @@ impl UncomparedStray {
                 partition: name.partition,
             },
             records: LastRecords { last, committed },
+            is_damaged: damaged.is_some(),
             name,
             dir_name: dir_name.to_owned(),
         })
@@ -131,7 +143,8 @@ pub(super) fn retired_name(
     reason: RetireReason,
 ) -> String {
     let last_record = match reason {
-        RetireReason::UncomparedStray(LastRecords { last, committed }) => {
+        RetireReason::UncomparedStray(LastRecords { last, committed })
+        | RetireReason::UncomparedDamaged(LastRecords { last, committed }) => {
             let committed = committed.unwrap_or((Offset(-1), LeaderEpoch::FIRST));
             let records = last.into_iter().chain([committed]);
             records.fold(String::new(), |text, (offset, epoch)| {
@@ -218,7 +231,17 @@ impl LogDir {
         topic_id: TopicId,
         partition: &TopicPartition,
     ) -> Result<Option<PathBuf>, LogDirError> {
-        let moved = self.retire_logs(std::slice::from_ref(partition), RetireReason::Damaged)?;
+        self.retire_damaged_as(topic_id, partition, RetireReason::Damaged)
+    }
+
+    /// Works like [`Self::retire_damaged`], with the name for `reason`.
+    pub fn retire_damaged_as(
+        &self,
+        topic_id: TopicId,
+        partition: &TopicPartition,
+        reason: RetireReason,
+    ) -> Result<Option<PathBuf>, LogDirError> {
+        let moved = self.retire_logs(std::slice::from_ref(partition), reason)?;
         // If the directory or its `partition.metadata` is missing, `retire_logs` had no topic id
         // with which to free the slot.
         self.context

@@ -339,7 +339,7 @@ impl Replicas {
             if is_damaged {
                 // The corrupt log may be in a different directory from its replacement.
                 for dir in replicas.dirs.working() {
-                    replicas.quarantine(dir, id.topic_id, &name)?;
+                    replicas.quarantine(dir, id, &name)?;
                 }
                 // Remove the entry now, so that a retry does not quarantine the remains of a failed
                 // attempt.
@@ -422,7 +422,7 @@ impl Replicas {
                 if is_spare && damage_of(&cause) == Some(DamageCause::Missing) =>
             {
                 tracing::warn!(partition = %topic, %cause, "a log is missing");
-                self.quarantine(log_dir, id.topic_id, topic)?;
+                self.quarantine(log_dir, id, topic)?;
                 open_log(dir, topic, id, settings, LogOrigin::New)
             }
             opened => opened,

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use trimaran_commit_log::{LastRecords, RetireReason, last_intact_record};
 use trimaran_metadata::PartitionState;
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::replica::ReplicaEnd;
-use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicPartition};
+use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicIdPartition, TopicPartition};
 
 use super::panics::AbandonedLog;
 use super::startup_scan::{is_relied_on, is_spare};
@@ -322,7 +323,7 @@ impl Replicas {
     pub(super) fn quarantine(
         &self,
         log_dir: &DataDir,
-        topic_id: TopicId,
+        id: TopicIdPartition,
         topic: &TopicPartition,
     ) -> Result<(), CreateError> {
         let failed = |cause| CreateError::SetAside {
@@ -336,10 +337,14 @@ impl Replicas {
             let partition = topic.clone();
             return Err(CreateError::TooManyDamaged { partition, kept });
         }
+        let reason = self.quarantine_reason(log_dir, id, topic);
         let moved = log_dir
             .dir
-            .retire_damaged(topic_id, topic)
+            .retire_damaged_as(id.topic_id, topic, reason)
             .map_err(failed)?;
+        if reason != RetireReason::Damaged {
+            self.dirs.count_strays();
+        }
         let kept = self.dirs.count_damaged();
         self.recreated_count.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(
@@ -348,5 +353,36 @@ impl Replicas {
              delete the old directory when the partition is in sync"
         );
         Ok(())
+    }
+
+    /// Returns the name under which a damaged log is set aside. It is compared with the leader if that was elected
+    /// without an ISR after the log's last record, because the damaged log had no part in that election (P-LOUD).
+    fn quarantine_reason(
+        &self,
+        log_dir: &DataDir,
+        id: TopicIdPartition,
+        topic: &TopicPartition,
+    ) -> RetireReason {
+        let image = self.context.current_image();
+        let history = image.partition(id).map(|state| &state.history);
+        let history = history.filter(|history| history.unclean_epoch.is_none());
+        let last = history
+            .and_then(|history| history.empty_isr_epoch)
+            .and_then(|election| {
+                let (disk, dir) = (
+                    log_dir.dir.context().disk.as_ref(),
+                    log_dir.dir.partition_dir(topic),
+                );
+                last_intact_record(disk, &dir)
+                    .ok()?
+                    .filter(|(_, epoch)| *epoch < election)
+            });
+        match last {
+            Some(_) => RetireReason::UncomparedDamaged(LastRecords {
+                last,
+                committed: None,
+            }),
+            None => RetireReason::Damaged,
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Compares with their leaders the logs that were moved away while this broker was down or cut off (ADR 0060).
 //!
 //! A log is deleted once its leader is known to have all its records, and kept as a stray log if the leader lacks
-//! any. A comparison without a result is repeated.
+//! any. A comparison without a result is repeated. Some damaged logs are compared in the same way, and always kept.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -140,7 +140,10 @@ impl Replicas {
         let mut results = Vec::new();
         for stray in listed.await.ok().flatten().unwrap_or_default() {
             let image = self.context.current_image();
-            let reason = self.compare(&image, stray.id, stray.records).await;
+            let reason = match stray.is_damaged {
+                true => self.compare_damaged(&image, &stray).await,
+                false => self.compare(&image, stray.id, stray.records).await,
+            };
             results.extend(reason.map(|reason| (stray, reason)));
         }
         if !results.is_empty() {
@@ -223,6 +226,25 @@ impl Replicas {
                 false => RetireReason::CommittedStray,
             },
         )
+    }
+
+    /// Returns the name for a damaged log that was set aside, or `None` if that cannot be decided yet.
+    async fn compare_damaged(
+        &self,
+        image: &MetadataImage,
+        log: &UncomparedStray,
+    ) -> Option<RetireReason> {
+        let (Some(partition), Some((offset, epoch))) =
+            (image.partition_ref(log.id), log.records.last)
+        else {
+            let is_restorable = image.deleted_topics.get(log.id.topic_id).is_some();
+            return (!is_restorable).then_some(RetireReason::Damaged);
+        };
+        Some(match self.query_leader(image, partition, offset).await? {
+            LeaderRecord::InEpoch(found) if found == epoch => RetireReason::Damaged,
+            LeaderRecord::Deleted | LeaderRecord::Compacted => RetireReason::Damaged,
+            LeaderRecord::InEpoch(_) | LeaderRecord::Missing => RetireReason::UnmatchedDamaged,
+        })
     }
 
     /// Returns whether the history shows that the other replicas got all records of this broker's log, and their

@@ -28,6 +28,14 @@ pub(super) fn problems(dirs: &[SetAsideDir]) -> Vec<Problem> {
         remedy,
         partitions: count,
     });
+    let unmatched = describe(dirs, "_unmatched-damaged").map(|(count, remedy)| Problem {
+        kind: kinds::SET_ASIDE_LOGS.to_owned(),
+        severity: Severity::Degraded,
+        summary: format!("damaged logs with records that their leaders lack were set aside as logs/*_unmatched-damaged: {count}"),
+        cause: "no replica was in sync, and these logs could not take part in the election; their records may have been acknowledged".to_owned(),
+        remedy,
+        partitions: count,
+    });
     let others = CAUSES.into_iter().filter_map(|(suffix, cause)| {
         let (count, remedy) = describe(dirs, suffix)?;
         Some(Problem {
@@ -40,7 +48,12 @@ pub(super) fn problems(dirs: &[SetAsideDir]) -> Vec<Problem> {
         })
     });
     let losses = dirs.iter().filter_map(of_loss).take(LOSSES_MAX);
-    committed.into_iter().chain(losses).chain(others).collect()
+    committed
+        .into_iter()
+        .chain(unmatched)
+        .chain(losses)
+        .chain(others)
+        .collect()
 }
 
 /// Returns the number of logs whose names end in `suffix`, and the remedy, which names the first.

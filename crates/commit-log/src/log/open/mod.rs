@@ -110,10 +110,8 @@ impl Log {
         let restored =
             producer_files.restore(context, dir, &params, config.compacted, &recovered)?;
         let flushed_end_slot = claim_flushed_end_slot(context, dir, &params, recovered.log_end)?;
-        let lost_from = first_segment.and_then(|first| {
-            let start = expected_start(context, dir, &params, epochs.as_ref())?;
-            (start < first).then_some(start)
-        });
+        let lost_from = first_segment
+            .and_then(|first| lost_from(&params, epochs.as_ref(), first, recovered.log_end));
         let parts = LogParts {
             epochs_on_disk: epochs.unwrap_or_default(),
             recovered,
@@ -146,22 +144,28 @@ impl Log {
     }
 }
 
-/// Returns the offset from which the log must have its records, if anything shows that. A deletion records the new
-/// start before it removes a file. A log that begins anew at a later offset first clears its epochs and its recovery
-/// point, and records its start only afterwards.
-pub(super) fn expected_start(
-    context: &LogContext,
-    dir: &Path,
+/// Returns the offset from which the log must have its records. A deletion stores the new start before it removes a
+/// file, and a log that begins anew at a later offset stores it before its first append.
+pub(super) fn expected_start(params: &LogOpenParams, epochs: Option<&EpochCache>) -> Offset {
+    // A log without a stored start begins at 0, unless the checkpoint was lost. The epochs then tell.
+    let first_epoch = || Some(epochs?.entries().first()?.start);
+    params
+        .log_start
+        .or_else(first_epoch)
+        .unwrap_or(Offset::ZERO)
+}
+
+/// Returns the offset from which segments are missing before the one at `first`.
+fn lost_from(
     params: &LogOpenParams,
     epochs: Option<&EpochCache>,
+    first: Offset,
+    log_end: Offset,
 ) -> Option<Offset> {
-    let recovery_point = partition_of(dir).and_then(|name| context.recovery_points.get(&name));
-    let stored = params.log_start.unwrap_or(Offset::ZERO);
-    // A log without a stored start begins at 0, unless the checkpoint was lost. The epochs then tell.
-    if recovery_point > Some(Offset::ZERO) && (params.log_start.is_some() || epochs.is_none()) {
-        return Some(stored);
-    }
-    Some(epochs?.entries().first()?.start.max(stored))
+    // A log that begins anew clears its epochs first, so a crash can leave it empty with its former start.
+    let has_begun_anew =
+        log_end == first && epochs.is_none_or(|epochs| epochs.entries().is_empty());
+    Some(expected_start(params, epochs)).filter(|start| *start < first && !has_begun_anew)
 }
 
 /// Returns the directory's journal, if any, with the log's name. Purges the log's existing entries,

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
-pub use set_aside_log::{BatchOutcome, SetAsideLog};
+pub use set_aside_log::{BatchOutcome, SetAsideLog, last_intact_record};
 
 use super::open::{OpenError, expected_start, io_error_at, sync_dir, write_error_at};
 use super::swap::finish_swap::finish_swap;
@@ -139,7 +139,7 @@ impl Salvage<'_> {
         let log_start = stored.log_start.unwrap_or(Offset::ZERO);
         let epochs = atomic_file::read_text(disk, &dir.join(LEADER_EPOCH_CHECKPOINT))?;
         let epochs = epochs.as_deref().and_then(epoch_file::parse);
-        let start = expected_start(self.log_dir.context(), dir, &stored, epochs.as_ref());
+        let start = expected_start(&stored, epochs.as_ref());
         let epochs = epochs.unwrap_or_default();
         let gaps_allowed =
             self.params.is_compacted || entries.iter().any(|entry| entry.name == GAPS_ALLOWED);
@@ -286,16 +286,14 @@ impl Salvage<'_> {
 fn live_segments(
     mut segments: BTreeMap<Offset, Option<u64>>,
     log_start: Offset,
-    start: Option<Offset>,
+    start: Offset,
 ) -> BTreeMap<Offset, Option<u64>> {
     if let Some(&first) = segments.range(..=log_start).next_back().map(|it| it.0) {
         return segments.split_off(&first);
     }
-    let missing = match segments.keys().next() {
-        Some(first) => start.filter(|start| start < first),
-        None => Some(start.unwrap_or(log_start)),
-    };
-    segments.extend(missing.map(|base| (base, None)));
+    if segments.keys().next().is_none_or(|first| start < *first) {
+        segments.insert(start, None);
+    }
     segments
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use trimaran_records::{BatchHeader, RecordBatch, TransactionEnd};
-use trimaran_types::{Offset, ProducerId, TopicId};
+use trimaran_types::{LeaderEpoch, Offset, ProducerId, TopicId};
 
 use super::list_segments;
 use super::survey::{Part, Survey, SurveyedSegment, changed_meanwhile, open_segment};
@@ -38,6 +38,36 @@ pub enum BatchOutcome {
 
 /// A position for [`SetAsideLog::read`]: a segment's index, a part's index and a file position.
 type Cursor = (usize, usize, u64);
+
+/// Returns the offset and the leader epoch of the last intact record of the damaged log in `dir`. It verifies only
+/// the segments from the one with that record on. Blocks.
+///
+/// # Errors
+/// Fails on an I/O error.
+pub fn last_intact_record(
+    disk: &dyn Disk,
+    dir: &Path,
+) -> io::Result<Option<(Offset, LeaderEpoch)>> {
+    for segment in list_segments(&disk.list(dir)?).into_iter().rev() {
+        let survey = Survey {
+            disk,
+            dir,
+            segments: [segment].into(),
+            known_end: Offset::ZERO,
+            gaps_allowed: true,
+        };
+        let segments = survey.run()?;
+        let mut parts = segments.iter().flat_map(|segment| &segment.parts).rev();
+        let last = parts.find_map(|part| match part {
+            Part::Run(run) => Some((run.offsets.end.plus(-1), run.epoch)),
+            Part::Hole(_) => None,
+        });
+        if last.is_some() {
+            return Ok(last);
+        }
+    }
+    Ok(None)
+}
 
 /// A log that is only read. It may be damaged, and its disk may be read-only.
 #[derive(Debug)]

@@ -19,6 +19,7 @@ use std::path::PathBuf;
 
 use trimaran_types::Offset;
 
+use crate::dir::LogDirError;
 use crate::disk::{DirFailed, DiskDir};
 use crate::log::reader::{ReadError, end_before, find_batch};
 use crate::log::shared::SegmentView;
@@ -141,7 +142,12 @@ impl Log {
         self.reset_segments(&removed, dir_handle.as_ref())
             .map_err(|error| self.context().health.fail("truncate", self.dir(), &error))?;
         self.record_log_start();
-        Ok(())
+        // Without the stored start, the next recovery would take the earlier offsets for lost segments. If the
+        // disk is full, the next checkpoint stores it.
+        match self.context().write_log_starts() {
+            Err(LogDirError::DirFailed(failed)) => Err(failed.into()),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the segment and position of the first batch that extends past `offset`, and the end

@@ -401,3 +401,57 @@ async fn replica_without_a_log_is_reported_while_its_partition_has_no_leader() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn damaged_log_is_compared_with_a_leader_that_was_elected_without_an_isr() {
+    for lacks_record in [true, false] {
+        let (mut pair, id) = replicated_record().await;
+        pair.quorum.change(&[MetadataVersion::V12.record().into()]);
+        pair.append(ONE, id, "b").await.unwrap();
+        assert!(pair.stop(TWO).await);
+        pair.shrink_isr(id, &[ONE]);
+        if lacks_record {
+            pair.append(ONE, id, "c").await.unwrap();
+        }
+        assert!(pair.stop(ONE).await);
+        // Only the first batch is damaged.
+        let segment = pair.log_dir(ONE, "t-0").join("00000000000000000000.log");
+        let mut bytes = std::fs::read(&segment).unwrap();
+        bytes[trimaran_records::BATCH_HEADER_BYTES] ^= 1;
+        std::fs::write(segment, bytes).unwrap();
+        pair.set_isr(id, TWO, &[TWO]);
+        pair.restart(TWO).await;
+        pair.restart(ONE).await;
+        pair.until_isr(id, &[TWO, ONE]).await;
+        until(|| pair.dirs_ending_in(ONE, "_uncompared-damaged").is_empty()).await;
+        assert_eq!(pair.dirs_ending_in(ONE, "-damaged").len(), 1);
+        let unmatched = pair.dirs_ending_in(ONE, "_unmatched-damaged");
+        assert_eq!(unmatched.len(), usize::from(lacks_record));
+    }
+}
+
+#[tokio::test]
+async fn oldest_segment_that_is_lost_before_any_checkpoint_is_copied_again() {
+    let (mut pair, id) = replicated_record().await;
+    pair.set_config(id, "segment.ms", "1");
+    let dir = pair.log_dir(TWO, "t-0");
+    let segments = || {
+        let files = std::fs::read_dir(&dir).unwrap().flatten();
+        files
+            .filter(|file| file.path().extension() == Some("log".as_ref()))
+            .count()
+    };
+    while segments() < 2 {
+        pair.append(ONE, id, "b").await.unwrap();
+    }
+    pair.crash(TWO).await;
+    pair.shrink_isr(id, &[ONE]);
+    std::fs::remove_file(dir.join("00000000000000000000.log")).unwrap();
+    drop(std::fs::remove_file(dir.join("leader-epoch-checkpoint")));
+    pair.restart(TWO).await;
+    pair.until_isr(id, &[ONE, TWO]).await;
+    assert_eq!(
+        read_all(&pair.broker(TWO).replicas.get(id).unwrap())[0],
+        "a"
+    );
+}
