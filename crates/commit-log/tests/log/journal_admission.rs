@@ -30,7 +30,8 @@ fn goes_through_journal(root: &Path, log: &mut Log, flusher: &Flusher) -> bool {
 fn logs_that_delay_flushes_use_no_journal_memory() {
     let root = tempfile::tempdir().unwrap();
     let limits = JournalLimits {
-        buffered_bytes_max: 1_000,
+        // Either append below fits with its overhead, but both together do not.
+        buffered_bytes_max: 1_500,
         ..LIMITS
     };
     let context = LogContext::standalone(Arc::new(RealDisk), root.path());
