@@ -196,8 +196,10 @@ async fn compare(
         is_compacted: target.is_compacted,
     };
     let TopicPartition { topic, partition } = &target.partition;
-    let mut from = Offset::ZERO;
+    let (mut from, mut stable_end) = (Offset::ZERO, Offset::ZERO);
     if let (Some(_), Some((first, oldest))) = (target.topic_id, source.first_and_oldest()?) {
+        let stable = offsets(connection, topic, *partition, Isolation::ReadCommitted).await?;
+        stable_end = stable.end_offset;
         let isolation = Isolation::ReadUncommitted;
         let bounds = offsets(connection, topic, *partition, isolation).await?;
         rules.offsets = bounds.beginning_offset..bounds.end_offset;
@@ -213,6 +215,12 @@ async fn compare(
     source.rewind();
     let mut next = source.next_record()?;
     while reader.position() < end {
+        // The partition lacks a committed record if it has aborted its own copy.
+        let isolation = match reader.position() < stable_end {
+            true => Isolation::ReadCommitted,
+            false => Isolation::ReadUncommitted,
+        };
+        reader = reader.with_isolation(isolation);
         for record in read_more(&mut reader, &target.partition).await? {
             while let Some(local) = next.take_if(|local| local.offset <= record.offset) {
                 let counterpart = Some(&record).filter(|record| record.offset == local.offset);

@@ -158,7 +158,14 @@ impl Outcome {
             let records = counted(self.missing_records, "record");
             report.paragraph(format!("{name} lacks {records}; --restore appends them"));
         } else if self.missing_records == 0 && self.is_set_aside && !arguments.discard {
-            report.paragraph("nothing is left to restore; --discard deletes the log");
+            report.paragraph(match self.effect_of_discarding() {
+                Some(effect) => format!(
+                    "--restore would append nothing; --discard asks first, because {effect}"
+                ),
+                None => {
+                    "the partition has all committed records; --discard deletes the log".to_owned()
+                }
+            });
         }
         report.finish()
     }
