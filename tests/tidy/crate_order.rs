@@ -7,7 +7,7 @@ use super::workspace::{metadata, short_name};
 /// The layers, lowest first, each with its crates. A crate may use those of lower layers.
 const LAYERS: &[&str] = &[
     "types runtime platform limits load certificates kerberos test-support",
-    "records kafka-wire security replication schemas config logging disk-health",
+    "records kafka-wire security replication schemas config logging disk-health clock",
     "metadata transport commit-log remote-log raft-store",
     "api coordinator sim-disk data-plane",
     "kafka-client kafka-admin telemetry rest-body diagnosis test-replicas",

@@ -12,6 +12,7 @@ const NODE_CODE: &[&str] = &[
     "controller/src",
     "raft-store/src",
     "crates/api/src",
+    "crates/clock/src",
     "crates/commit-log/src",
     "crates/data-plane/src",
     "crates/disk-health/src",

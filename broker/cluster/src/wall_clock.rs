@@ -1,19 +1,14 @@
-//! Reads and formats wall-clock time for record timestamps. It is never used for deadlines.
+//! Reads this node's own clock, for credentials and diagnostics, and formats times.
+//!
+//! A time that is stored, or by which stored data expires, comes from [`trimaran_clock::ClusterClock`].
 
 use std::time::{Duration, UNIX_EPOCH};
 
+pub use trimaran_clock::local_time as now;
 use trimaran_types::Timestamp;
 
 /// The last millisecond of the year 9999, which is the latest time that RFC 3339 can represent.
 const MAX_TIMESTAMP_MS: i64 = 253_402_300_799_999;
-
-/// Returns the current wall-clock time.
-pub fn now() -> Timestamp {
-    let since = trimaran_runtime::wall_clock()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    Timestamp(i64::try_from(since.as_millis()).unwrap_or(MAX_TIMESTAMP_MS))
-}
 
 /// Formats a timestamp as RFC 3339 with milliseconds, clamped to the years 1970 to 9999.
 pub fn to_rfc3339(timestamp: Timestamp) -> String {

@@ -4,20 +4,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
+use trimaran_clock::ClusterClock;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
-use trimaran_types::{BrokerId, ClusterId, KafkaError, TopicIdPartition, TopicPartition};
+use trimaran_types::{
+    BrokerId, ClusterId, KafkaError, Timestamp, TopicIdPartition, TopicPartition,
+};
 
 use crate::{OpError, OpResult, Reason, RequestContext};
 
 /// How long a response waits for a committed change to reach this broker's metadata.
 const METADATA_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The latest metadata that this broker has received. Front ends can read only the two ids.
+/// The latest metadata that this broker has received. Front ends can read only the two ids and the time.
 #[derive(Debug)]
 pub struct BrokerMetadata {
     broker_id: BrokerId,
     cluster_id: ClusterId,
     image: watch::Receiver<Arc<MetadataImage>>,
+    clock: ClusterClock,
 }
 
 impl BrokerMetadata {
@@ -50,12 +54,24 @@ Err(OpError::new(KafkaError::PolicyViolation, message))
         broker_id: BrokerId,
         cluster_id: ClusterId,
         image: watch::Receiver<Arc<MetadataImage>>,
+        clock: ClusterClock,
     ) -> Self {
         Self {
             broker_id,
             cluster_id,
             image,
+            clock,
         }
+    }
+
+    /// Returns the time for what this broker stores; see [`ClusterClock::now`].
+    pub fn now(&self) -> Timestamp {
+        self.clock.now()
+    }
+
+    /// Returns the time by which stored data expires; see [`ClusterClock::expiry_time`].
+    pub(crate) fn expiry_time(&self) -> Timestamp {
+        self.clock.expiry_time()
     }
 
     pub fn broker_id(&self) -> BrokerId {

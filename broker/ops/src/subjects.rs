@@ -133,6 +133,7 @@ impl Ops {
             parts.broker_id,
             parts.cluster_id,
             parts.image,
+            router.local().context().clock.clone(),
         ));
         let controllers = Arc::new(Controllers {
             request_timeout: requests.timeout,

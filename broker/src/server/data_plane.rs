@@ -74,10 +74,12 @@ pub(super) async fn open(
         network: Arc::clone(&network) as _,
         image: member.image.clone(),
         lease: member.lease.clone(),
+        clock: member.clock,
         replication: config.replication.clone(),
         log_defaults: Arc::new(LogDefaults {
             broker_id: config.broker_id,
             log: config.logs.log_defaults(),
+            file: config.logs.topic_defaults.clone(),
         }),
         disks: Arc::clone(&member.locked_dirs.disks),
         failures: Arc::default(),

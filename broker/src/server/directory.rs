@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use trimaran_clock::ClusterClock;
 use trimaran_commit_log::{
     Disk, JournalLimits, LogDir, LogDirError, MetaProperties, RealDisk, UnsyncedLimits,
 };
@@ -112,10 +113,11 @@ pub(super) async fn lock_directories(
     cluster_id: ClusterId,
     broker_id: BrokerId,
     journal: Option<JournalLimits>,
+    clock: ClusterClock,
 ) -> Result<LogDirs, Fatal> {
     let (disk, log_dirs) = (Arc::clone(disk), log_dirs.to_owned());
     let locking = trimaran_runtime::spawn_blocking(move || {
-        lock_all(&disk, &log_dirs, cluster_id, broker_id, journal)
+        lock_all(&disk, &log_dirs, cluster_id, broker_id, journal, clock)
     });
     let locked = locking.await.map_err(|_| Fatal::TaskEnded {
         task: "locking the log directories",
@@ -138,9 +140,10 @@ fn lock_all(
     cluster_id: ClusterId,
     broker_id: BrokerId,
     journal: Option<JournalLimits>,
+    clock: ClusterClock,
 ) -> Result<LogDirs, Fatal> {
     let mut locked = LogDirs::default();
-    let mut disks = LogDisks::default();
+    let mut disks = LogDisks::new(clock);
     for log_dir in log_dirs {
         let directory_id = DirectoryId::from_uuid(Uuid::new_v4());
         let opened = disks.add(disk, log_dir, |disk| {

@@ -18,6 +18,7 @@ use trimaran_broker_cluster::session::{
 use trimaran_broker_ops::diagnosis::support::SupportConfig;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
 use trimaran_broker_rest::inter_node::NodeLinks;
+use trimaran_clock::ClusterClock;
 use trimaran_commit_log::{Disk, LogDir};
 use trimaran_config::ConfigError;
 use trimaran_metadata::MetadataImage;
@@ -42,6 +43,7 @@ pub(super) struct RegisteredBroker {
     /// The client for all requests to the controllers except the metadata feed and the session.
     pub(super) controllers: Arc<ControllerClient>,
     pub(super) locked_dirs: LogDirs,
+    pub(super) clock: ClusterClock,
     pub(super) image: watch::Receiver<Arc<MetadataImage>>,
     /// The topics that the metadata log removes while the broker catches up.
     pub(super) removed: RemovedTopics,
@@ -72,9 +74,10 @@ pub(super) async fn join(
     if let Some(stored) = stored_cluster {
         check_cluster_id(config, stored, "the log directories", "log.dirs")?;
     }
+    let clock = ClusterClock::unknown();
     // Lock initialised directories before reading or writing anything else in them.
     let locked_dirs = match stored_cluster {
-        Some(cluster_id) => Some(lock_dirs(config, disk, cluster_id).await?),
+        Some(cluster_id) => Some(lock_dirs(config, disk, cluster_id, &clock).await?),
         None => None,
     };
     let follower = MetadataFollower::open(FollowerStart {
@@ -93,7 +96,7 @@ pub(super) async fn join(
     check_cluster_id(config, cluster_id, "the controllers", controllers_key)?;
     let locked_dirs = match locked_dirs {
         Some(locked_dirs) => locked_dirs,
-        None => lock_dirs(config, disk, cluster_id).await?,
+        None => lock_dirs(config, disk, cluster_id, &clock).await?,
     };
     readiness.set_phase(Phase::Registering);
     let identity = identity(config, addresses, &locked_dirs);
@@ -115,6 +118,9 @@ pub(super) async fn join(
         config: config.session.clone(),
         disks: Arc::clone(&locked_dirs.disks),
         allows_bypass: config.replication.detects_stragglers,
+        clock: clock.clone(),
+        is_combined: config.is_combined,
+        file_defaults: config.logs.topic_defaults.clone(),
         lag_time_max: config.replication.lag_time_max,
         stop: stop.clone(),
     });
@@ -125,6 +131,7 @@ pub(super) async fn join(
         peers: PeerClient::new(peer_connector(config, links), cluster_id),
         controllers,
         locked_dirs,
+        clock,
         image,
         removed,
         feed,
@@ -141,10 +148,18 @@ async fn lock_dirs(
     config: &BrokerConfig,
     disk: &Arc<dyn Disk>,
     cluster_id: ClusterId,
+    clock: &ClusterClock,
 ) -> Result<LogDirs, Fatal> {
     let (dirs, journal) = (&config.logs.dirs, config.logs.journal);
-    let mut locked =
-        directory::lock_directories(disk, dirs, cluster_id, config.broker_id, journal).await?;
+    let mut locked = directory::lock_directories(
+        disk,
+        dirs,
+        cluster_id,
+        config.broker_id,
+        journal,
+        clock.clone(),
+    )
+    .await?;
     for dir in &mut locked.dirs {
         dir.limit_caches(config.logs.cache_bytes, config.logs.cached_files);
     }

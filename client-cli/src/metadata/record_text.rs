@@ -3,9 +3,9 @@
 use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{
     BrokerRegistrationChange, Config, ConfigResourceType, DeferredMarker, DeleteSubjectVersions,
-    FailoverPoint, LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorPhase, MirrorTopic,
-    Partition, PartitionChange, ProducerIds, RegisterBroker, RemotePartition, RemoteState, Schema,
-    SoftDeleteTopic, SubjectVersion,
+    FailoverPoint, FileDefaults, LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorPhase,
+    MirrorTopic, Partition, PartitionChange, ProducerIds, RegisterBroker, RemotePartition,
+    RemoteState, Schema, SoftDeleteTopic, SubjectVersion,
 };
 use trimaran_types::BrokerId;
 use trimaran_types::heartbeat::SpaceLevel;
@@ -76,6 +76,7 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
         MetadataRecord::SchemaMode(set) => registry_setting(set.subject.as_ref(), "mode", set.mode),
         MetadataRecord::RemotePartition(it) => remote_partition(it, state),
         MetadataRecord::PurgeBackup(it) => format!("backup of {} purged", it.topic_id),
+        MetadataRecord::FileDefaults(it) => file_defaults(it),
         MetadataRecord::Mirror(it) => mirror(it),
         MetadataRecord::RemoveMirror(it) => format!("mirror {} deleted", it.name),
         MetadataRecord::MirrorTopic(it) => mirror_topic(it),
@@ -344,6 +345,17 @@ fn partition_change(changed: &PartitionChange, state: &ReplayState) -> String {
         broker_suffix.unwrap_or_default()
     ));
     text
+}
+
+fn file_defaults(record: &FileDefaults) -> String {
+    let owner = record
+        .broker_id
+        .map_or_else(|| "cluster".to_owned(), |id| format!("broker-{id}"));
+    let values = record.values.iter();
+    let values: Vec<_> = values
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
+    format!("{owner}: file defaults [{}]", values.join(", "))
 }
 
 fn setting(config: &Config) -> String {

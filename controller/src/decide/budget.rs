@@ -145,6 +145,15 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         | MetadataRecord::SchemaMode(SchemaMode { subject, .. }) => {
             (0, 0, subject.as_ref().map_or(0, |name| name.as_str().len()))
         }
+        MetadataRecord::FileDefaults(record) => {
+            // MessagePack puts at most five bytes before a string.
+            let values = record.values.iter();
+            (
+                0,
+                0,
+                values.map(|(name, it)| name.len() + it.len() + 10).sum(),
+            )
+        }
         MetadataRecord::Annotation(record) => (0, 0, record.text.len()),
         MetadataRecord::LogDirectories(record) => {
             (0, 0, record.log_dirs.iter().map(directory_bytes_max).sum())

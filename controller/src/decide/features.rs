@@ -18,6 +18,7 @@ use trimaran_security::acl::ResourceType;
 use trimaran_security::quota::QuotaKind;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId, KafkaError};
 
+use super::settings::{BrokerFiles, separate_file_defaults};
 use super::{Decision, DecisionError};
 
 /// The largest record batch that a broker can read if it only knows `metadata.version` 2.
@@ -30,6 +31,8 @@ pub(crate) struct SupportedLevels {
     pub controllers: BTreeMap<ControllerId, Option<MetadataVersion>>,
     /// The levels of the brokers, by registration.
     pub brokers: BTreeMap<(BrokerId, BrokerEpoch), Option<MetadataVersion>>,
+    /// The topic defaults that the brokers have reported, which level 12 stores in a layer of their own.
+    pub files: BrokerFiles,
 }
 
 /// Sets the cluster to the requested level, or by default to the highest that all nodes support.
@@ -61,6 +64,9 @@ pub(crate) fn update_features(
     };
     if to != from {
         records.push(to.record().into());
+    }
+    if from < MetadataVersion::V12 && to >= MetadataVersion::V12 {
+        records.extend(separate_file_defaults(view, &supported.files)?);
     }
     if request.validate_only {
         records.clear();

@@ -204,6 +204,9 @@ impl TestCluster {
         HeartbeatRequest {
             disks: Vec::new(),
             allows_bypass: true,
+            clock: None,
+            is_combined: false,
+            file_defaults: BTreeMap::new(),
             broker_id: BrokerId(broker),
             broker_epoch: self.epoch(broker),
             metadata_end: self.image.position.next_offset,

@@ -10,6 +10,7 @@ use trimaran_api::ApiError;
 use trimaran_api::controller::QuorumStatus;
 use trimaran_api::problems::{Problem, Severity};
 use trimaran_api::rpc::Connector;
+use trimaran_clock::ClockCensus;
 use trimaran_disk_health::DiskJudge;
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{ControllerId, MetadataOffset};
@@ -21,7 +22,7 @@ use crate::bootstrap::BootstrapState;
 use crate::config::ControllerConfig;
 use crate::proposer::{Proposer, UncleanElections};
 use crate::raft::{DiskTimes, RaftNode, quorum_status};
-use crate::sessions::{BrokerSessions, disk_problem, space_problem};
+use crate::sessions::{BrokerSessions, ReportedFiles, disk_problem, space_problem};
 
 /// The time that a peer's request waits for a starting node. Rejecting a vote request would cost
 /// the candidate a full election timeout.
@@ -126,6 +127,9 @@ pub(crate) struct Node {
     pub(crate) disk_times: DiskTimes,
     /// The disks of all voters, while this controller is active.
     pub(crate) voter_disks: Mutex<DiskJudge<ControllerId>>,
+    /// The clocks of all nodes, while this controller is active.
+    pub(crate) clocks: Mutex<ClockCensus>,
+    pub(crate) reported_files: ReportedFiles,
     pub(crate) unclean_elections: UncleanElections,
     /// The metadata version with which the cluster was formed.
     pub(crate) initial_version: MetadataVersion,

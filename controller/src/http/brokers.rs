@@ -14,18 +14,19 @@ use serde::Deserialize;
 use tokio::sync::oneshot;
 use trimaran_api::ApiError;
 use trimaran_api::controller::{
-    AlterBrokerConfigsRequest, BrokerState, BrokerStatus, BrokersResponse, HeartbeatRequest,
-    HeartbeatResponse, ProducerIdsRequest, RegisterBrokerRequest, RemoveBrokerRequest,
-    RemoveBrokerResponse, SessionLease,
+    AlterBrokerConfigsRequest, BrokerState, BrokerStatus, BrokersResponse, ClusterTime,
+    HeartbeatRequest, HeartbeatResponse, ProducerIdsRequest, RegisterBrokerRequest,
+    RemoveBrokerRequest, RemoveBrokerResponse, SessionLease,
 };
-use trimaran_metadata::{BrokerRegistration, MetadataImage};
+use trimaran_clock::local_time;
+use trimaran_metadata::{BrokerRegistration, MetadataImage, MetadataVersion};
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError};
 
 use super::app::{App, Node};
 use super::codec::{HandlerResult, encode_response};
 use super::forward::{ADMIN_WAIT, HEARTBEAT_WAIT, on_leader, on_leader_or_locally};
 use crate::decide::brokers::{self, HeartbeatContext, HeartbeatOutcome, RegisterContext};
-use crate::decide::settings::alter_broker_configs;
+use crate::decide::settings::{alter_broker_configs, unreported_broker};
 use crate::decide::{Decision, FollowUp, allocate_producer_ids};
 use crate::proposer::Confirm;
 use crate::sessions::SILENCE_MS_MIN;
@@ -38,6 +39,9 @@ const _: () = assert!(LEASE_MAX.as_millis() < SILENCE_MS_MIN as u128);
 
 /// Interval between keep-alive line feeds, which let both sides detect a dead peer.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a change waits for the first heartbeats at a new active controller.
+const REPORTS_WAIT: Duration = Duration::from_secs(2);
 
 /// Registers a broker, and responds after the commit.
 pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
@@ -100,6 +104,10 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
         let mut request: HeartbeatRequest = call.message()?;
         clamp_metadata_end(&call.node, &mut request);
         record_heartbeat(&call.node, &request);
+        let respond = |response: HeartbeatResponse| {
+            let time = Some(cluster_time(&call.node));
+            call.respond(&HeartbeatResponse { time, ..response })
+        };
         let request = Arc::new(request);
         let logged_request = Arc::clone(&request);
         loop {
@@ -126,7 +134,7 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
             });
             let outcome = tokio::select! {
                 biased;
-                Ok(response) = early_response_rx => return call.respond(&response),
+                Ok(response) = early_response_rx => return respond(response),
                 outcome = proposal => outcome?,
             };
             if outcome.follow_up == FollowUp::DecideAgain {
@@ -138,13 +146,28 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
                 }
                 // Each heartbeat takes one step of a planned stop, so that the other brokers keep up.
                 tokio::time::sleep(DELAY_AFTER_URGENT).await;
-                return call.respond(&outcome.response);
+                return respond(outcome.response);
             }
             let image = call.node.raft.published().image();
-            return call.respond(&with_lease(&call.node, outcome.response, &image));
+            return respond(with_lease(&call.node, outcome.response, &image));
         }
     })
     .await
+}
+
+/// Updates the cluster's time from the latest readings. While there are too few, the previous time continues.
+fn cluster_time(node: &Node) -> ClusterTime {
+    let (image, clock) = (node.raft.published().image(), node.raft.clock());
+    let brokers = image.brokers.iter().map(|broker| broker.broker_id);
+    let mut census = node.clocks.lock();
+    let now = clock.now();
+    census.record_voter(node.raft.identity().controller_id, local_time(), now);
+    if let Some(median) = census.median(brokers, now) {
+        clock.cluster().update(median, Duration::ZERO);
+    }
+    ClusterTime {
+        median: clock.cluster().bounds(),
+    }
 }
 
 fn heartbeat_context(
@@ -258,6 +281,11 @@ fn record_heartbeat(node: &Node, request: &HeartbeatRequest) {
         .is_some_and(|broker| broker.broker_epoch == request.broker_epoch);
     if is_current && let Some(term) = node.proposer.active_term() {
         let now = node.raft.clock().now();
+        if let Some(time) = request.clock {
+            let mut census = node.clocks.lock();
+            census.record_broker(request.broker_id, request.is_combined, time, now);
+        }
+        node.reported_files.record(request);
         let mut sessions = node.sessions.lock();
         sessions.begin_term(term, &image, now);
         sessions.record_heartbeat(request.broker_id, request.metadata_end, now);
@@ -421,13 +449,31 @@ pub(super) async fn open_session(
 pub(super) async fn alter_configs(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: AlterBrokerConfigsRequest = call.message()?;
+        if request.broker_id.is_none() && request.configs.iter().any(|it| it.value.is_none()) {
+            wait_for_reported_files(&call.node).await;
+        }
+        let node = Arc::clone(&call.node);
         let decided = call.propose_with_follow_up(
-            move |view| alter_broker_configs(view, &request),
+            move |view| alter_broker_configs(view, &request, &node.reported_files.current(view)),
             |altered| altered.follow_up,
         );
         call.respond(&decided.await?.configs)
     })
     .await
+}
+
+/// Gives the brokers a moment to report their files to a controller that has just become active.
+pub(super) async fn wait_for_reported_files(node: &Node) {
+    let deadline = tokio::time::Instant::now() + REPORTS_WAIT;
+    while tokio::time::Instant::now() < deadline {
+        let image = node.raft.published().image();
+        if image.metadata_version() >= MetadataVersion::V12
+            || unreported_broker(&image, &node.reported_files.current(&image)).is_none()
+        {
+            return;
+        }
+        tokio::time::sleep(REPORTS_WAIT / 40).await;
+    }
 }
 
 /// Allocates a block of producer ids, and responds after the commit.

@@ -10,14 +10,16 @@ use trimaran_api::controller::{
     ClockOffset, ClusterStatus, FeaturesStatus, NodeFeatures, UpdateFeaturesRequest,
 };
 use trimaran_api::{paths, rpc};
+use trimaran_clock::local_time;
 use trimaran_metadata::MetadataVersion;
 use trimaran_transport::NodeName;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId};
 
 use super::app::{App, Node};
+use super::brokers::wait_for_reported_files;
 use super::codec::HandlerResult;
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use super::status::{cluster_status, wall_clock};
+use super::status::cluster_status;
 use crate::config::{broker_name, controller_name, pinning_headers};
 use crate::decide::features::{SupportedLevels, highest_common_level, update_features};
 use crate::proposer::Confirm;
@@ -37,7 +39,7 @@ pub(super) async fn status(State(app): State<Arc<App>>, request: Request) -> Han
         call.respond(&FeaturesStatus {
             metadata_version: image.metadata_version(),
             metadata_version_possible: highest_common_level(&image, &supported).ok(),
-            nodes: reports.iter().map(NodeReport::features).collect(),
+            nodes: reports.iter().map(|it| it.features(&call.node)).collect(),
         })
     })
     .await
@@ -48,8 +50,13 @@ pub(super) async fn update(State(app): State<Arc<App>>, request: Request) -> Han
     let own_status = &cluster_status(&app);
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: UpdateFeaturesRequest = call.message()?;
-        let supported = supported_levels(&query_all_nodes(&call.node, own_status).await);
+        let mut supported = supported_levels(&query_all_nodes(&call.node, own_status).await);
+        if !request.allow_downgrade {
+            wait_for_reported_files(&call.node).await;
+        }
+        let node = Arc::clone(&call.node);
         let decided = call.propose(Confirm::Quorum, move |view| {
+            supported.files = node.reported_files.current(view);
             update_features(view, &request, &supported)
         });
         let updated = decided.await?;
@@ -64,7 +71,7 @@ pub(super) async fn update(State(app): State<Arc<App>>, request: Request) -> Han
 /// Queries the status of every voter and every registered broker.
 pub(super) async fn node_statuses(node: &Node, own_status: &ClusterStatus) -> Vec<NodeFeatures> {
     let reports = query_all_nodes(node, own_status).await;
-    reports.iter().map(NodeReport::features).collect()
+    reports.iter().map(|it| it.features(node)).collect()
 }
 
 /// A controller or broker to query.
@@ -105,12 +112,17 @@ impl NodeReport {
             .map(|status| status.metadata_version_max)
     }
 
-    fn features(&self) -> NodeFeatures {
+    fn features(&self, node: &Node) -> NodeFeatures {
+        let is_combined = match self.target {
+            QueriedNode::Broker(id, _) => node.clocks.lock().shares_voter_clock(id),
+            QueriedNode::Controller(_) => false,
+        };
         NodeFeatures {
             node: self.target.label(),
             version: self.status.as_ref().map(|status| status.version.clone()),
             metadata_version_max: self.level(),
             clock_offset: self.clock_offset,
+            is_combined,
             limits: self
                 .status
                 .iter()
@@ -147,7 +159,7 @@ async fn query_all_nodes(node: &Node, own_status: &ClusterStatus) -> Vec<NodeRep
         let request = rpc::Request::get(paths::CLUSTER)
             .headers(pinning_headers(&node.connector, target.name()))
             .timeout(QUERY_TIMEOUT);
-        let sent = wall_clock();
+        let sent = local_time();
         let response = request.call::<ClusterStatus>(&node.connector, &address);
         let own = node.raft.identity().cluster_id;
         // Ignore a response from another cluster, or from another node that has taken the address.
@@ -157,7 +169,7 @@ async fn query_all_nodes(node: &Node, own_status: &ClusterStatus) -> Vec<NodeRep
         NodeReport {
             target,
             status,
-            clock_offset: clock.map(|clock| ClockOffset::measure(sent, clock, wall_clock())),
+            clock_offset: clock.map(|clock| ClockOffset::measure(sent, clock, local_time())),
         }
     });
     join_all(queries).await
@@ -174,5 +186,6 @@ fn supported_levels(reports: &[NodeReport]) -> SupportedLevels {
     SupportedLevels {
         controllers,
         brokers,
+        ..SupportedLevels::default()
     }
 }

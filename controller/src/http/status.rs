@@ -20,6 +20,7 @@ use trimaran_api::controller::{CertificateStatus, ClusterStatus};
 use trimaran_api::limits::Reporter;
 use trimaran_api::rest::nodes::{LogLevelChanges, LogLevels};
 use trimaran_api::{ApiError, Probe, exposition};
+use trimaran_clock::local_time;
 use trimaran_logging::levels;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_transport::{CertificateInfo, Peer, TlsStatus};
@@ -45,18 +46,12 @@ pub(super) fn cluster_status(app: &App) -> ClusterStatus {
         metadata_version_max: MetadataVersion::LATEST,
         panics: trimaran_logging::describe_panics(),
         limits: trimaran_api::problems::Problem::of_limits(Reporter::Controller),
-        clock: Some(wall_clock()),
+        clock: Some(local_time()),
         certificate: app
             .access()
             .tls()
             .map(|tls| certificate_status(&tls.status())),
     }
-}
-
-/// Returns the time on this node's clock.
-pub(super) fn wall_clock() -> Timestamp {
-    let since_epoch = trimaran_runtime::wall_clock().duration_since(UNIX_EPOCH);
-    Timestamp(i64::try_from(since_epoch.unwrap_or_default().as_millis()).unwrap_or(i64::MAX))
 }
 
 fn certificate_status(status: &TlsStatus) -> CertificateStatus {

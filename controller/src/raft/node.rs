@@ -127,8 +127,8 @@ impl RaftNode {
         &self.membership_lock
     }
 
-    pub(crate) fn clock(&self) -> Clock {
-        self.clock
+    pub(crate) const fn clock(&self) -> &Clock {
+        &self.clock
     }
 
     /// Returns openraft's handle.

@@ -8,11 +8,13 @@ use trimaran_api::controller::{BootstrapStatus, VoterStatus};
 use trimaran_api::paths;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_api::rpc::Request;
+use trimaran_clock::ClockCensus;
 use trimaran_disk_health::DiskJudge;
 use trimaran_metadata::settings::{HealingMode, MaintenanceSettings};
 use trimaran_metadata::{BrokersImage, PartitionState};
 use trimaran_types::TopicIdPartition;
 
+use super::clocks::watch_clocks;
 use super::comparisons::compare_logs;
 use super::disks::judge_voter_disks;
 use crate::config::{controller_name, pinning_headers};
@@ -31,11 +33,13 @@ pub(super) async fn maintain(node: Arc<Node>) {
     loop {
         node.problems.lock().clear();
         *node.voter_disks.lock() = DiskJudge::default();
+        *node.clocks.lock() = ClockCensus::default();
+        node.raft.clock().cluster().reset();
         let is_active = active_term.borrow_and_update().is_some();
         tokio::select! {
             () = stopping.cancelled() => return,
             changed = active_term.changed() => if changed.is_err() { return },
-            _ = async { tokio::join!(heal(&node), watch_voters(&node), judge_voter_disks(&node), compare_logs(&node)) }, if is_active => {}
+            _ = async { tokio::join!(heal(&node), watch_voters(&node), judge_voter_disks(&node), watch_clocks(&node), compare_logs(&node)) }, if is_active => {}
         }
     }
 }

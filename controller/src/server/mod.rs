@@ -4,6 +4,7 @@
 //! `lifecycle` opens the listener and bootstraps the directory, and `running` starts and stops Raft
 //! and the background tasks.
 
+mod clocks;
 mod comparisons;
 mod deleted_topics;
 mod disks;

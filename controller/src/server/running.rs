@@ -28,7 +28,7 @@ use crate::raft::{
     DiskTimes, Identity, RaftNode, Store, complete_membership_changes, elect_if_sole_voter,
     follow_downgrades, initialize_membership, transfer_leadership, watch_leader,
 };
-use crate::sessions::{BrokerSessions, restore_leaders, watch_sessions};
+use crate::sessions::{BrokerSessions, ReportedFiles, restore_leaders, watch_sessions};
 
 /// A node with its tasks.
 pub(super) struct RunningNode {
@@ -72,7 +72,7 @@ impl RunningNode {
         let (proposer_task, proposer) = ProposerTask::new(
             raft.handle().clone(),
             Arc::clone(raft.published()),
-            raft.clock(),
+            raft.clock().clone(),
             raft.watch_leadership(),
             config.request_timeout,
         );
@@ -92,6 +92,8 @@ impl RunningNode {
             unclean_elections,
             initial_version: bootstrap_status.metadata_version,
             voter_disks: Mutex::default(),
+            clocks: Mutex::default(),
+            reported_files: ReportedFiles::default(),
             problems: Mutex::default(),
         });
         let tasks = TaskTracker::new();

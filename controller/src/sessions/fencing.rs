@@ -234,7 +234,7 @@ async fn propose_step(
     + Send
     + 'static,
 ) -> Result<(FollowUp, bool), ProposeError> {
-    let (shared, clock) = (Arc::clone(sessions), sessions.clock);
+    let (shared, clock) = (Arc::clone(sessions), sessions.clock.clone());
     let proposal = sessions.proposer.propose(confirm, move |view| {
         let is_renewed =
             cause == Cause::SessionTimeout && shared.lock().is_valid(broker, clock.now());

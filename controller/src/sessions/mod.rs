@@ -10,12 +10,14 @@
 
 mod disks;
 mod fencing;
+mod files;
 mod monitor;
 mod shared;
 mod table;
 
 pub(crate) use disks::{disk_problem, log_disk_verdicts, space_problem};
 pub(crate) use fencing::{DELAY_AFTER_URGENT, SessionGuard};
+pub(crate) use files::ReportedFiles;
 pub(crate) use monitor::{restore_leaders, watch_sessions};
 pub(crate) use shared::BrokerSessions;
 pub(crate) use table::SILENCE_MS_MIN;

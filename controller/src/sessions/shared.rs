@@ -42,7 +42,7 @@ impl BrokerSessions {
             session_timeout,
             proposer,
             published: Arc::clone(raft.published()),
-            clock: raft.clock(),
+            clock: raft.clock().clone(),
             connector: raft.connector().clone(),
             stopping: raft.stopping(),
         }

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
+use trimaran_clock::ClusterClock;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerEpoch, BrokerId};
 
@@ -30,6 +31,8 @@ pub struct BrokerContext {
     /// While this lease is valid, local leaders need not confirm their leadership with the
     /// controllers.
     pub lease: watch::Receiver<Option<LeaderLease>>,
+    /// The cluster's time.
+    pub clock: ClusterClock,
     /// The replication settings.
     pub replication: ReplicationConfig,
     /// The log settings that apply unless a topic overrides them.

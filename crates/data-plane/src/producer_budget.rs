@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use trimaran_commit_log::{EvictableProducer, Evictions, ProducerAccount, eviction_quotas};
 use trimaran_types::{Timestamp, TopicId, TopicPartition};
 
-use crate::partition::{Clock, PartitionHandle};
+use crate::partition::PartitionHandle;
 use crate::replicas::Replicas;
 
 /// The memory that a producer in one log takes on average, in bytes.
@@ -72,9 +72,14 @@ impl ProducerBudget {
         (evicted_at.elapsed() < WINDOW_PERIOD).then_some(window)
     }
 
-    pub(crate) fn record_evictions(&self, partition: &TopicPartition, evictions: Evictions) {
+    pub(crate) fn record_evictions(
+        &self,
+        partition: &TopicPartition,
+        evictions: Evictions,
+        now: Timestamp,
+    ) {
         self.evicted.fetch_add(evictions.count, Ordering::Relaxed);
-        let age_ms = Clock::wall().0.saturating_sub(evictions.latest_activity.0);
+        let age_ms = now.0.saturating_sub(evictions.latest_activity.0);
         let length = Duration::from_millis(age_ms.max(0).unsigned_abs());
         let mut shortest = self.shortest_window.lock();
         // Steady evictions renew the window well before it ends, so that it never seems to recover.
@@ -187,6 +192,7 @@ impl Replicas {
                         count: 0,
                         latest_activity,
                     },
+                    self.context().clock.now(),
                 );
             }
         }

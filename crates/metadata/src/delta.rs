@@ -84,7 +84,8 @@ impl ImageDelta {
     /// Computes the changes from `old` to `new`, ignoring their log positions.
     pub fn between(old: &MetadataImage, new: &MetadataImage) -> Self {
         let mut delta = Self {
-            cluster_config: old.configs.cluster_map() != new.configs.cluster_map(),
+            cluster_config: old.configs.cluster_map() != new.configs.cluster_map()
+                || old.configs.file_defaults() != new.configs.file_defaults(),
             features: old.features != new.features,
             producer_ids: old.producer_ids != new.producer_ids,
             acls: !old.acls.is_same(&new.acls) && old.acls != new.acls,
@@ -131,6 +132,10 @@ impl ImageDelta {
         }
         let brokers = old.configs.brokers_map().diff(new.configs.brokers_map());
         delta.broker_configs = brokers.map(|item| into_key_old_new(item).0).collect();
+        let files = old.configs.broker_files().diff(new.configs.broker_files());
+        delta
+            .broker_configs
+            .extend(files.map(|item| into_key_old_new(item).0));
         let groups = old.configs.groups_map().diff(new.configs.groups_map());
         delta.group_configs = groups.map(|item| into_key_old_new(item).0).collect();
         delta.client_metrics = !old.configs.has_same_subscriptions(&new.configs);

@@ -9,11 +9,13 @@ use trimaran_types::TopicIdPartition;
 
 use crate::MetadataVersion;
 use crate::entry::{EntryError, decode_formatted, require_supported_records};
-use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRef, TopicImage};
+use crate::image::{
+    BrokerRegistration, ConfigsImage, ImagePosition, MetadataImage, PartitionRef, TopicImage,
+};
 use crate::record::{
     AccessControlEntry, ClientQuota, Config, ConfigResourceType, DecodedRecord, DelegationToken,
-    FeatureLevel, LogDirectories, MetadataRecord, Partition, ProducerIds, PurgeBackup,
-    RegisterBroker, RemotePartition, ScopedToken, Topic, UserScramCredential,
+    FeatureLevel, FileDefaults, LogDirectories, MetadataRecord, Partition, ProducerIds,
+    PurgeBackup, RegisterBroker, RemotePartition, ScopedToken, Topic, UserScramCredential,
 };
 use crate::replay::InvalidRecord;
 use crate::snapshot_replay::SnapshotReplay;
@@ -149,7 +151,8 @@ pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     for topic in image.topics.iter() {
         append_topic_records(topic, &mut records);
     }
-    append_config_records(image, &mut records);
+    append_config_records(&image.configs, &mut records);
+    append_file_defaults(&image.configs, &mut records);
     let producer_ids = &image.producer_ids;
     if let Some(owner) = producer_ids.last_block {
         records.push(
@@ -174,7 +177,10 @@ pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
 /// settings of the cluster and of groups, ACLs, credentials, quotas and the schema registry.
 pub fn portable_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
-    append_config_records(image, &mut records);
+    // The other cluster has other files, so this one's defaults travel as dynamic values.
+    let mut configs = image.configs.clone();
+    configs.merge_file_defaults();
+    append_config_records(&configs, &mut records);
     append_security_records(image, &mut records);
     image.schemas.append_records(&mut records);
     records.retain(is_portable);
@@ -258,6 +264,7 @@ pub fn record_class(record: &MetadataRecord) -> RecordClass {
         | R::MirrorPartition(_)
         | R::MirrorAcl(_)
         | R::FailoverPoint(_)
+        | R::FileDefaults(_)
         | R::PurgeBackup(_) => RecordClass::Local,
         // A snapshot has only the results of these changes.
         R::UnregisterBroker(_)
@@ -354,8 +361,18 @@ fn partition_record(partition_ref: PartitionRef<'_>) -> Partition {
     }
 }
 
-fn append_config_records(image: &MetadataImage, records: &mut Vec<MetadataRecord>) {
-    let configs = &image.configs;
+fn append_file_defaults(configs: &ConfigsImage, records: &mut Vec<MetadataRecord>) {
+    let of_brokers = configs.broker_files().iter();
+    let of_brokers = of_brokers.map(|(id, values)| (Some(*id), values));
+    for (broker_id, values) in of_brokers.chain([(None, configs.file_defaults())]) {
+        if !values.is_empty() {
+            let values = values.clone();
+            records.push(FileDefaults { broker_id, values }.into());
+        }
+    }
+}
+
+fn append_config_records(configs: &ConfigsImage, records: &mut Vec<MetadataRecord>) {
     let topics = configs
         .topics_map()
         .iter()

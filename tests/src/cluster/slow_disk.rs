@@ -1,13 +1,13 @@
 //! [`SlowDisk`]: simulates a shared disk with configurable sync latency, on which I/O to a directory can be slow, hang or fail.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use tempfile::TempDir;
 
 use super::ClusterSpec;
+use super::preload::compile;
 
 const SOURCE: &str = include_str!("slow-disk.c");
 
@@ -33,29 +33,7 @@ impl SlowDisk {
     pub fn build() -> Result<Option<Self>> {
         let dir = tempfile::tempdir().context("cannot create a directory for the slow disk")?;
         let disk = Self { dir };
-        let source = disk.dir.path().join("slow-disk.c");
-        std::fs::write(&source, SOURCE)?;
-        let mut compiler = Command::new("cc");
-        compiler.args(["-O2", "-shared", "-fPIC", "-o"]);
-        let compiled = compiler
-            .arg(disk.library())
-            .arg(source)
-            .arg("-ldl")
-            .output();
-        match compiled {
-            Ok(output) => {
-                let reason = String::from_utf8_lossy(&output.stderr).into_owned();
-                ensure!(
-                    output.status.success(),
-                    "cannot compile the slow disk library: {reason}"
-                );
-                Ok(Some(disk))
-            }
-            Err(error) => {
-                trimaran_test_support::skip(format!("no C compiler found: {error}"));
-                Ok(None)
-            }
-        }
+        Ok(compile(SOURCE, &disk.library())?.then_some(disk))
     }
 
     /// Returns `spec` with the library preloaded into every node.

@@ -92,4 +92,5 @@ mod two_clusters;
 mod unclean_election;
 mod undelete;
 mod without_quorum;
+mod wrong_clocks;
 mod zero_copy_reads;

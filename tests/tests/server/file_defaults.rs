@@ -38,6 +38,17 @@ async fn failed_start(cluster: &mut Cluster) -> Result<String> {
     Ok(last_line.to_owned())
 }
 
+/// Returns the values of the brokers' files that apply to the cluster, as JSON.
+async fn file_layer(cluster: &Cluster) -> Result<String> {
+    let arguments = ["metadata", "get", "configs/file_defaults"];
+    cluster.trimaran(&arguments).await
+}
+
+async fn downgrade_to_11(cluster: &Cluster) -> Result<()> {
+    let arguments = ["features", "downgrade", "--metadata-version", "11"];
+    cluster.trimaran(&arguments).await.map(drop)
+}
+
 /// Waits until the effective setting `name` of `topic` is `expected`.
 async fn expect_setting(cluster: &Cluster, topic: &str, name: &str, expected: &str) -> Result<()> {
     let (rest, admin) = cluster.clients()?;
@@ -45,8 +56,11 @@ async fn expect_setting(cluster: &Cluster, topic: &str, name: &str, expected: &s
     let path = format!("/v3/clusters/{cluster_id}/topics/{topic}/configs/{name}");
     until(&format!("{name}={expected}"), TIMEOUT, async || {
         let response = rest.get(&path).await?;
-        // A value with this source is in the file, but not in the metadata that the replicas use.
-        let is_applied = response.body["source"] != "STATIC_BROKER_CONFIG";
+        // A value with this source may be in the file, but not in the metadata that the replicas use.
+        let is_applied = response.body["source"] != "STATIC_BROKER_CONFIG"
+            || file_layer(cluster)
+                .await?
+                .contains(&format!("\"{expected}\""));
         ensure!(
             is_applied && response.body["value"] == expected,
             "{response}"
@@ -95,11 +109,23 @@ fn configured_defaults_apply_to_topics() {
 
 #[test]
 fn rolling_restart_changes_and_removes_a_default() {
+    check_rolling_restart(false);
+}
+
+#[test]
+fn rolling_restart_changes_and_removes_a_default_below_version_12() {
+    check_rolling_restart(true);
+}
+
+fn check_rolling_restart(is_downgraded: bool) {
     let key = "log.retention.hours";
     let spec = ClusterSpec::new(1, 2).broker_setting(key, 1);
     scenario(&spec, async |cluster: &mut Cluster| {
         let (_, admin) = cluster.clients()?;
         admin.create_topic(TOPIC, 1, 2, &[]).await?;
+        if is_downgraded {
+            downgrade_to_11(cluster).await?;
+        }
         let other = NodeName::Broker(2);
         for (name, hours, expected_ms) in [
             (BROKER, Some("2"), "7200000"),
@@ -112,6 +138,9 @@ fn rolling_restart_changes_and_removes_a_default() {
         ] {
             restart_with(cluster, name, key, hours).await?;
             expect_setting(cluster, TOPIC, "retention.ms", expected_ms).await?;
+            let log = cluster.trimaran(&["metadata", "log"]).await?;
+            let removals = log.matches("log.retention.ms back to its default").count();
+            ensure!(removals == 0 || expected_ms == "604800000", "{log}");
         }
         Ok(())
     });
@@ -130,9 +159,32 @@ fn dynamic_default_takes_precedence_until_it_is_unset() {
         restart_with(cluster, BROKER, key, Some("2000")).await?;
         expect_setting(cluster, TOPIC, "segment.ms", "9000").await?;
         let log = cluster.node(BROKER)?.log();
-        ensure!(log.matches("trimaran config set log.roll.ms=2000").count() == 1);
+        ensure!(log.matches("trimaran config unset log.roll.ms").count() == 1);
         cluster.trimaran(&["config", "unset", key]).await?;
         expect_setting(cluster, TOPIC, "segment.ms", "2000").await
+    });
+}
+
+#[test]
+fn removed_override_gives_way_to_the_file_across_a_downgrade_and_an_upgrade() {
+    let spec = ClusterSpec::new(1, 1).broker_setting("log.retention.hours", 1);
+    scenario(&spec, async |cluster: &mut Cluster| {
+        let (_, admin) = cluster.clients()?;
+        admin.create_topic(TOPIC, 1, 1, &[]).await?;
+        let key = "log.retention.ms";
+        downgrade_to_11(cluster).await?;
+        cluster
+            .trimaran(&["config", "set", "log.retention.ms=9000000"])
+            .await?;
+        cluster.trimaran(&["config", "unset", key]).await?;
+        expect_setting(cluster, TOPIC, "retention.ms", "3600000").await?;
+        let log = cluster.trimaran(&["metadata", "log"]).await?;
+        ensure!(!log.contains("back to its default"), "{log}");
+
+        // The upgrade must remove the dynamic value, which would otherwise hide the changed file.
+        cluster.trimaran(&["features", "upgrade"]).await?;
+        restart_with(cluster, BROKER, "log.retention.hours", Some("2")).await?;
+        expect_setting(cluster, TOPIC, "retention.ms", "7200000").await
     });
 }
 
@@ -142,13 +194,9 @@ fn unlimited_retention_becomes_the_cluster_default() {
         .broker_setting("log.retention.hours", -1)
         .broker_setting("log.retention.bytes", -1);
     scenario(&spec, async |cluster: &mut Cluster| {
-        let (rest, admin) = cluster.clients()?;
-        let path = format!("/v3/clusters/{}/broker-configs", admin.cluster_id().await?);
+        let layer: serde_json::Value = serde_json::from_str(&file_layer(cluster).await?)?;
         for name in ["log.retention.ms", "log.retention.bytes"] {
-            let response = rest.get(&path).await?;
-            let mut defaults = response.body["data"].as_array().into_iter().flatten();
-            let is_unlimited = defaults.any(|it| it["name"] == name && it["value"] == "-1");
-            ensure!(is_unlimited, "{name}: {response}");
+            ensure!(layer[name] == "-1", "{name}: {layer}");
         }
         Ok(())
     });

@@ -1,14 +1,16 @@
 //! [`Session`]: the task that sends heartbeats, one at a time (KIP-631).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse, RegisterBrokerResponse};
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{headers, paths};
+use trimaran_clock::{ClusterClock, local_time};
 use trimaran_data_plane::disks::LogDisks;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::heartbeat::StragglingLeaders;
@@ -17,7 +19,7 @@ use trimaran_types::{Backoff, ClusterId, DirectoryId, KafkaError};
 use super::registration::register_once;
 use super::{
     BrokerIdentity, DamageReport, LeaderLease, SessionError, SessionIntent, SessionState,
-    connection, register,
+    connection, controller_clock, register,
 };
 use crate::ControllerClient;
 use crate::metadata_follower::FeedStatus;
@@ -74,6 +76,12 @@ pub struct SessionStart {
     pub disks: Arc<LogDisks>,
     /// Whether the controllers may bypass a slow log directory of this broker.
     pub allows_bypass: bool,
+    /// The cluster's time, which each response updates.
+    pub clock: ClusterClock,
+    /// Whether this process also runs the controller with the broker's id.
+    pub is_combined: bool,
+    /// The topic defaults in the broker's configuration.
+    pub file_defaults: BTreeMap<String, String>,
     /// Intervals and timeouts.
     pub config: SessionConfig,
     /// How long a follower may go without fetching before its leader removes it from the ISR.
@@ -93,6 +101,8 @@ pub struct Session {
     /// runtime.
     progress: Option<LastProgress>,
     backoff: Backoff,
+    /// Notified by each response without the cluster's time.
+    lacks_time: Arc<Notify>,
 }
 
 impl Session {
@@ -107,6 +117,7 @@ impl Session {
             lease: watch::Sender::new(None),
             progress: None,
             backoff: RETRY_BACKOFF,
+            lacks_time: Arc::default(),
         }
     }
 
@@ -139,8 +150,14 @@ impl Session {
             self.start.cluster_id,
             self.state.subscribe(),
         );
+        let comparison = controller_clock::compare(
+            Arc::clone(&self.start.controllers),
+            self.start.clock.clone(),
+            Arc::clone(&self.lacks_time),
+        );
         tokio::select! {
             () = stop.cancelled() => Ok(()),
+            () = comparison => Ok(()),
             () = connection => Ok(()),
             () = disks.watch() => Ok(()),
             result = self.heartbeat_loop() => result,
@@ -202,6 +219,7 @@ impl Session {
                     self.lease
                         .send_replace(self.lease_from(sent, reported, &response));
                     self.backoff.reset();
+                    self.update_clock(sent, &response);
                     self.on_response(response);
                     self.complete_registration().await;
                     self.interval(reported)
@@ -275,6 +293,9 @@ impl Session {
             log_dirs: damage.log_dirs.clone(),
             disks: self.start.disks.statuses(),
             allows_bypass: self.start.allows_bypass,
+            clock: Some(local_time()),
+            is_combined: self.start.is_combined,
+            file_defaults: self.start.file_defaults.clone(),
             stragglers: StragglingLeaders {
                 heartbeat_interval_ms: u64::try_from(
                     self.start.config.heartbeat_interval.as_millis(),
@@ -314,6 +335,14 @@ impl Session {
             reported == SessionIntent::SERVING && all_directories_online && !response.is_fenced;
         let granted = response.lease.filter(|_| may_hold_lease)?;
         Some(LeaderLease::new(sent, granted, self.start.lag_time_max))
+    }
+
+    fn update_clock(&self, sent: Instant, response: &HeartbeatResponse) {
+        match response.time.map(|time| time.median) {
+            Some(Some(median)) => self.start.clock.update(median, sent.elapsed()),
+            Some(None) => {}
+            None => self.lacks_time.notify_one(),
+        }
     }
 
     fn on_response(&self, response: HeartbeatResponse) {

@@ -8,6 +8,7 @@
 //! The session runs on its own thread, so that slow disk I/O cannot delay it.
 
 mod connection;
+mod controller_clock;
 mod heartbeats;
 mod registration;
 mod state;

@@ -79,6 +79,7 @@ async fn heartbeat(
     }
     let response = HeartbeatResponse {
         disks: Default::default(),
+        time: Some(Default::default()),
         is_caught_up: true,
         is_fenced: request.want_fence,
         should_shut_down: request.want_shutdown,
@@ -160,6 +161,9 @@ fn start_session_with(
     let session = Session::new(SessionStart {
         disks: Arc::default(),
         allows_bypass: true,
+        clock: Default::default(),
+        is_combined: false,
+        file_defaults: Default::default(),
         controllers: Arc::new(ControllerClient::new(connector, vec![address]).following_active()),
         identity: BrokerIdentity {
             broker_id: BrokerId(1),

@@ -114,6 +114,10 @@ impl CoordinatedState for Shard {
         self.wall_time = wall_time;
     }
 
+    fn limit_expiry(&mut self, limit: Timestamp) {
+        self.groups.limit_expiry(limit);
+    }
+
     fn apply_image(&mut self, image: &Arc<MetadataImage>) {
         if Arc::ptr_eq(&self.image, image) {
             return;

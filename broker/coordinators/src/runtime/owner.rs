@@ -91,7 +91,7 @@ impl<S: CoordinatedState> Owner<S> {
             match loaded {
                 Ok(records) => {
                     tracing::debug!(%partition, records, "{} loaded", S::STATE_NAME);
-                    shard.set_time(self.clock.now(), Clock::wall());
+                    shard.set_time(self.clock.now(), self.log.clock().now());
                     shard.start();
                     return shard;
                 }
@@ -153,7 +153,8 @@ impl<S: CoordinatedState> Owner<S> {
         jobs: &mut Vec<Job<S>>,
         held: &mut HeldJobs<S>,
     ) -> Result<(), Failure> {
-        shard.set_time(self.clock.now(), Clock::wall());
+        shard.set_time(self.clock.now(), self.log.clock().now());
+        shard.limit_expiry(self.log.clock().expiry_time());
         let image = Arc::clone(&self.images.borrow_and_update());
         let bytes_max = batch_bytes_max(&image, S::topic(&self.shared).name);
         shard.apply_image(&image);
@@ -191,14 +192,15 @@ impl<S: CoordinatedState> Owner<S> {
         writes.extend(shard.take_pending_writes());
         let started_at = Instant::now();
         let committed = if !writes.is_empty() {
-            self.log.append(&writes, bytes_max, Clock::wall()).await
+            let now = self.log.clock().now();
+            self.log.append(&writes, bytes_max, now).await
         } else if !replies.is_empty() || shard.has_pending_responses() {
             // Confirm the leadership before replying, because a new leader may have written since.
             self.log.confirm().await
         } else {
             Ok(())
         };
-        shard.set_time(self.clock.now(), Clock::wall());
+        shard.set_time(self.clock.now(), self.log.clock().now());
         shard.on_round_finished(
             &committed,
             (!writes.is_empty()).then(|| started_at.elapsed()),
@@ -295,6 +297,7 @@ mod tests {
         fn start(&mut self) {}
 
         fn set_time(&mut self, _: MonotonicTime, _: Timestamp) {}
+        fn limit_expiry(&mut self, _: Timestamp) {}
 
         fn apply_image(&mut self, _: &Arc<MetadataImage>) {}
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, PartitionOffsets, ReadQuery, RequiredAcks};
+use trimaran_clock::ClusterClock;
 use trimaran_coordinator::{EncodedRecord, ProducerIdentity};
-use trimaran_data_plane::partition::{AppendOrigin, Clock, PartitionError};
+use trimaran_data_plane::partition::{AppendOrigin, PartitionError};
 use trimaran_data_plane::replicas::Replicas;
 use trimaran_records::{
     BATCH_HEADER_BYTES, BatchBuilder, BatchProducer, DecompressLimits, EndMarker, RecordBatch,
@@ -102,6 +103,10 @@ pub(super) struct PartitionLog {
 }
 
 impl PartitionLog {
+    pub(super) fn clock(&self) -> &ClusterClock {
+        &self.local.context().clock
+    }
+
     pub(super) fn new(id: TopicIdPartition, epoch: LeaderEpoch, local: Arc<Replicas>) -> Self {
         Self {
             id,
@@ -238,7 +243,8 @@ impl PartitionLog {
             value: None,
         };
         let writes = [PendingWrite::Records(vec![no_op])];
-        self.append(&writes, BATCH_BYTES, Clock::wall()).await?;
+        self.append(&writes, BATCH_BYTES, self.clock().now())
+            .await?;
         let offsets = self.local.unconfirmed_offsets(self.id);
         offsets.map_err(CoordinationError::Log)
     }

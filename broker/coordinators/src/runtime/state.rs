@@ -40,6 +40,9 @@ pub trait CoordinatedState: Sized + Send + 'static {
     /// Sets the time that operations use until the next call.
     fn set_time(&mut self, now: MonotonicTime, wall_time: Timestamp);
 
+    /// Keeps the stored state that expires after `limit`, whatever the wall time is.
+    fn limit_expiry(&mut self, limit: Timestamp);
+
     /// Applies the latest metadata image.
     fn apply_image(&mut self, image: &Arc<MetadataImage>);
 

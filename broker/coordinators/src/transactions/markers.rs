@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use trimaran_api::paths;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rpc::Request;
+use trimaran_broker_cluster::ControllerClient;
 use trimaran_broker_cluster::peer::routing::PartitionRouter;
-use trimaran_broker_cluster::{ControllerClient, wall_clock};
 use trimaran_coordinator::{PendingMarkers, ProducerIdentity};
 use trimaran_data_plane::replicas::marker_in;
 use trimaran_metadata::record::DeferredMarker;
@@ -65,7 +65,7 @@ impl MarkerSender {
         let marker = EndMarker {
             end: pending.end,
             coordinator_epoch: epoch.0,
-            timestamp: wall_clock::now(),
+            timestamp: self.router.local().context().clock.now(),
         };
         let batch = if pending.is_epoch_bumped {
             marker.to_bumped_batch(producer, producer_epoch)

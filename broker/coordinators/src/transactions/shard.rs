@@ -21,6 +21,9 @@ use crate::runtime::{
     ShardContext, TRANSACTIONS_TOPIC,
 };
 
+/// The interval between attempts to expire what is due by this broker's clock, but not by the cluster's time.
+const EXPIRY_RETRY_MS: u64 = 1_000;
+
 /// The configuration of the transaction coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionsConfig {
@@ -74,6 +77,7 @@ pub struct TransactionShard {
     pub(super) load_start: ConnectionId,
     now: MonotonicTime,
     pub(super) wall_time: Timestamp,
+    expiry_limit: Timestamp,
     pub(super) pending_writes: Vec<PendingWrite>,
     /// The markers to write once the current round is committed.
     pending_markers: Vec<PendingMarkers>,
@@ -119,6 +123,7 @@ impl CoordinatedState for TransactionShard {
             load_start: ConnectionId(Instant::now()),
             now: MonotonicTime(0),
             wall_time: Timestamp(0),
+            expiry_limit: Timestamp(0),
             pending_writes: Vec::new(),
             pending_markers: Vec::new(),
             outcomes: OutcomeCounts::default(),
@@ -173,14 +178,19 @@ impl CoordinatedState for TransactionShard {
         self.wall_time = wall_time;
     }
 
+    fn limit_expiry(&mut self, limit: Timestamp) {
+        self.expiry_limit = limit;
+    }
+
     fn apply_image(&mut self, _: &Arc<MetadataImage>) {}
 
     fn tick(&mut self) {
-        let tombstones = self.http.outcomes.expire(self.wall_time);
+        let expiry_time = self.wall_time.min(self.expiry_limit);
+        let tombstones = self.http.outcomes.expire(expiry_time);
         if !tombstones.is_empty() {
             self.pending_writes.push(PendingWrite::Records(tombstones));
         }
-        for decision in self.transactions.tick(self.wall_time) {
+        for decision in self.transactions.tick(self.wall_time, expiry_time) {
             if decision.markers.is_some() {
                 self.outcomes.add_timeout();
             }
@@ -190,12 +200,20 @@ impl CoordinatedState for TransactionShard {
     }
 
     fn next_deadline(&self) -> Option<MonotonicTime> {
-        let deadlines = [
-            self.transactions.next_deadline(),
+        let ms_until = |deadline: Timestamp, from: Timestamp| {
+            u64::try_from(deadline.0.saturating_sub(from.0)).unwrap_or(0)
+        };
+        let expiries = [
+            self.transactions.next_expiry(),
             self.http.outcomes.next_deadline(),
         ];
-        let deadline = deadlines.into_iter().flatten().min()?;
-        let remaining_ms = u64::try_from(deadline.0.saturating_sub(self.wall_time.0)).unwrap_or(0);
+        let expiry = expiries.into_iter().flatten().min().map(|deadline| {
+            let by_limit = ms_until(deadline, self.expiry_limit).min(EXPIRY_RETRY_MS);
+            ms_until(deadline, self.wall_time).max(by_limit)
+        });
+        let timeout = self.transactions.next_timeout();
+        let timeout = timeout.map(|deadline| ms_until(deadline, self.wall_time));
+        let remaining_ms = expiry.into_iter().chain(timeout).min()?;
         Some(self.now.plus_ms(remaining_ms))
     }
 

@@ -6,7 +6,6 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_data_plane::log_tiering::UploadStatus;
 
 use super::BackupOps;
@@ -112,7 +111,7 @@ impl BackupOps {
             (
                 "backup_age_seconds",
                 "Time since metadata and offsets were last saved; only on the broker that saves them",
-                written_at.map(|at| wall_clock::now().0.saturating_sub(at.0) as f64 / 1e3),
+                written_at.map(|at| self.metadata.now().0.saturating_sub(at.0) as f64 / 1e3),
             ),
         ];
         for (name, help, value) in gauges {

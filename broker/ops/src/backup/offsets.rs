@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_coordinators::groups::CoordinatorHandle;
 use trimaran_broker_coordinators::groups::queues::{ResetShareOffsets, SnapshotQueue};
 use trimaran_coordinator::{GroupId, OffsetToCommit};
@@ -36,7 +35,7 @@ pub(super) struct RestoredTopics {
 impl BackupOps {
     pub(super) async fn save_offsets(&self) -> OpResult<SavedOffsets> {
         let (taken_at, context) = (
-            wall_clock::now(),
+            self.metadata.now(),
             RequestContext::internal(INTERNAL_TIMEOUT),
         );
         let listed = self.groups.list_groups(&context).await?;

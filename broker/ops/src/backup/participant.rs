@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout, timeout_at};
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
-use trimaran_broker_cluster::wall_clock;
 
 use trimaran_metadata::record::PartitionPoint;
 use trimaran_metadata::settings::RemoteMode;
@@ -109,7 +108,7 @@ impl BackupOps {
     pub async fn run_step(&self, step: BackupStep) -> OpResult<StepResult> {
         let transactions = &self.transactions.transaction_coordinators;
         let mut result = StepResult {
-            at: wall_clock::now(),
+            at: self.metadata.now(),
             metadata_index: self.metadata.image().position.index,
             groups: Vec::new(),
             partitions: Vec::new(),

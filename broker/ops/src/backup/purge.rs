@@ -2,7 +2,6 @@
 
 use serde_json::json;
 use trimaran_api::rest::backup::{BackupTopicState, PurgedBackups};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{TopicId, TopicName};
 
@@ -61,7 +60,7 @@ impl BackupOps {
         }
         backup
             .purges
-            .extend(topic_ids.iter().map(|id| (*id, wall_clock::now())));
+            .extend(topic_ids.iter().map(|id| (*id, self.metadata.now())));
         bucket
             .save(&backup_key(bucket.cluster()), &backup, version)
             .await?;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_coordinators::groups::SnapshotGroups;
 use trimaran_broker_coordinators::groups::queues::ExportQueues;
 use trimaran_broker_coordinators::runtime::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -37,7 +36,7 @@ impl BackupOps {
         image: &MetadataImage,
         holds_commits: bool,
     ) -> SourceCut {
-        let id = DatedId::new(wall_clock::now());
+        let id = DatedId::new(self.metadata.now());
         let mut cut = SourceCut {
             inconsistency: (!holds_commits).then(|| "commits were not held".to_owned()),
             ..SourceCut::default()

@@ -10,7 +10,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use trimaran_api::rest::backup::BackupTopicState;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_data_plane::log_tiering::Failing;
 use trimaran_metadata::settings::{MaintenanceSettings, RemoteMode, has_checkpoints};
 use trimaran_metadata::{ImageDelta, MetadataImage};
@@ -118,7 +117,7 @@ impl BackupOps {
             self.writer
                 .lock()
                 .complete_at
-                .get_or_insert_with(wall_clock::now);
+                .get_or_insert_with(|| self.metadata.now());
             Box::pin(writer.step(&mut topics)).await;
         }
     }
@@ -223,7 +222,7 @@ impl Writer<'_> {
         let (backup, _) = read_backup(self.bucket, self.bucket.cluster()).await?;
         let history = backup.map(|backup| backup.history).unwrap_or_default();
         let previous = self.checkpoint(history.newest()).await?;
-        let id = DatedId::new(history.next_time(wall_clock::now()));
+        let id = DatedId::new(history.next_time(self.ops.metadata.now()));
         let mut cut = Cut::new(id, self.ops.metadata.image(), previous);
         let accepts_inconsistency = self.schedule.accepts_inconsistency(Instant::now());
         self.ops.take_cut(&mut cut, accepts_inconsistency).await;
@@ -281,7 +280,7 @@ impl Writer<'_> {
         let offsets = self.ops.save_offsets().await;
         self.follow_topics(topics);
         let image = Arc::clone(&topics.image);
-        let now = wall_clock::now();
+        let now = self.ops.metadata.now();
         let mut previous = previous.unwrap_or_else(|| Backup::of(&image, now));
         if previous.metadata_end > image.position.next_offset {
             return Err(unavailable(
@@ -294,7 +293,7 @@ impl Writer<'_> {
         self.inherit_topics(&mut previous, &owner).await?;
         let removed: BTreeSet<TopicId> = topics.purged.iter().map(|(id, _)| *id).collect();
         let earliest =
-            Timestamp(now.0.saturating_sub_unsigned(
+            Timestamp(self.ops.metadata.expiry_time().0.saturating_sub_unsigned(
                 MaintenanceSettings::from_image(&image).backup_retention_ms,
             ));
         let mut backup = previous.follow(&image, &removed, now, earliest);

@@ -9,7 +9,6 @@ use trimaran_api::body::{from_msgpack, to_msgpack};
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_broker_cluster::peer::routing::RoutingError;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_coordinators::runtime::Handle;
 use trimaran_broker_coordinators::transactions::{
     BeginHttpTransaction, CheckHttpMarkers, EndHttpTransaction, FindHttpOutcome, HttpAttempt,
@@ -177,7 +176,7 @@ impl Run {
             .map_err(aborted)?;
         let producer = (transaction.producer.producer, transaction.producer.epoch);
         let outcome = StoredOutcome {
-            committed_at: wall_clock::now(),
+            committed_at: self.ops.metadata.now(),
             fingerprint: self.request.fingerprint,
             response: to_msgpack(&(producer, &written))
                 .map_err(internal_error)?

@@ -10,7 +10,6 @@ use std::time::Duration;
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
 use trimaran_api::controller::{MirrorChange, MirrorEvent, MirrorLeaderReport};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_data_plane::partition::{AppendOrigin, PartitionHandle, PartitionRole};
 use trimaran_metadata::record::{Mirror, MirrorPhase};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
@@ -100,7 +99,7 @@ impl MirrorOps {
                     leader_epoch,
                     event,
                 }),
-                Ok(None) => progress.advance(partition),
+                Ok(None) => progress.advance(partition, self.metadata.now()),
                 Err(error) => progress.fail(partition, &error),
             }
         }
@@ -288,7 +287,12 @@ impl MirrorOps {
             end.start = Some(status.log_start)
                 .filter(|start| *start > Offset::ZERO && !status.is_start_unknown);
         }
-        let markers = closing_markers(log_end, &producers, &image.producer_ids, wall_clock::now());
+        let markers = closing_markers(
+            log_end,
+            &producers,
+            &image.producer_ids,
+            self.metadata.now(),
+        );
         if !markers.is_empty() {
             if duty.topic.partition(duty.id.partition).end.is_none() {
                 return Ok(MirrorEvent::Ended(end));

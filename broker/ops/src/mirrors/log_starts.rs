@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use trimaran_api::controller::{MirrorChange, MirrorEvent, MirrorLeaderReport};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::record::Mirror;
 use trimaran_mirror::rules::settings::SettingsPlan;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster};
@@ -53,7 +52,7 @@ pub(super) async fn find_short_logs(
                 continue;
             };
             if unexpired.is_none() {
-                unexpired = first_unexpired(source, cluster, &name, settings).await;
+                unexpired = first_unexpired(source, cluster, &name, settings, facts.now).await;
             }
             let is_full = settings
                 .retention("retention.bytes")
@@ -79,10 +78,11 @@ async fn first_unexpired(
     cluster: &SourceCluster,
     name: &str,
     settings: &SettingsPlan,
+    now: Timestamp,
 ) -> Option<Vec<Option<Offset>>> {
     let since = settings
         .retention("retention.ms")
-        .map_or(0, |ms| wall_clock::now().0.saturating_sub_unsigned(ms));
+        .map_or(0, |ms| now.0.saturating_sub_unsigned(ms));
     let topic = SourceCluster {
         brokers: cluster.brokers.clone(),
         topics: [(name.to_owned(), cluster.topics.get(name)?.clone())].into(),

@@ -10,7 +10,6 @@ use trimaran_api::controller::MirrorChange;
 use trimaran_api::rest::mirrors::{
     MirroredTopicStatus, OffsetConflict, PromoteMirrorRequest, Promotion,
 };
-use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorTopic};
 use trimaran_mirror::rules::promotion::{Action, Event, PromotionAttempt, PromotionFacts};
 use trimaran_mirror::rules::selection::Selection;
@@ -127,7 +126,7 @@ impl MirrorOps {
         };
         if !promoter.topics.is_empty() {
             Box::pin(promoter.wait_until_complete()).await?;
-            promotion.offsets_copied_at = Some(wall_clock::now());
+            promotion.offsets_copied_at = Some(self.metadata.now());
         }
         self.change(context, name, end).await?;
         promotion.warnings = ended_earlier(selected.len() - promoter.topics.len());

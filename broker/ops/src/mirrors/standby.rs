@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use trimaran_api::controller::MirrorChange;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::record::{FeatureLevel, Mirror, MirrorPhase};
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion, has_same_catalog};
 use trimaran_mirror::rules::catalog::{CatalogChange, CatalogPlan, Deviation, Exceptions};
@@ -122,9 +121,12 @@ pub(super) struct Cuts {
 }
 
 impl Cuts {
-    pub(super) async fn take(&mut self, source: &mut Source) -> OpResult<PendingCut> {
+    pub(super) async fn take(
+        &mut self,
+        source: &mut Source,
+        taken_at: Timestamp,
+    ) -> OpResult<PendingCut> {
         let requested_at = Instant::now();
-        let taken_at = wall_clock::now();
         let holds_commits = self.next_hold_at.is_none_or(|time| time <= requested_at);
         let result: OpResult<SourceCut> = SourceQuery::Cut { holds_commits }.send(source).await;
         if holds_commits {

@@ -9,7 +9,6 @@ use trimaran_api::rest::mirrors::{
     MirrorList, MirrorState, MirrorStatus, MirroredPartitionStatus, MirroredTopicStatus,
     OffsetConflict, OpenTransaction, SkippedTopic,
 };
-use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop, MirrorTopic};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
 use trimaran_mirror::fetcher::PartitionProgress;
@@ -108,6 +107,8 @@ pub(super) type PartitionReports = BTreeMap<TopicIdPartition, PartitionReport>;
 
 /// The metadata and the reports from which statuses are derived.
 pub(super) struct StatusFacts {
+    /// When the reports were collected.
+    pub now: Timestamp,
     pub image: std::sync::Arc<MetadataImage>,
     pub partitions: PartitionReports,
     pub syncs: BTreeMap<String, SyncReport>,
@@ -200,7 +201,7 @@ impl MirrorOps {
     }
 
     fn local_progress(&self) -> MirrorReport {
-        let (mut report, now) = (MirrorReport::default(), wall_clock::now());
+        let (mut report, now) = (MirrorReport::default(), self.metadata.now());
         let age = |at: Timestamp| u64::try_from(now.0.saturating_sub(at.0)).unwrap_or(0);
         for (name, local) in self.local.lock().iter() {
             report
@@ -307,6 +308,7 @@ impl MirrorOps {
             );
         }
         StatusFacts {
+            now: self.metadata.now(),
             image,
             partitions,
             syncs,
@@ -379,7 +381,7 @@ impl StatusFacts {
                 .zip(partition.leader)
                 .is_none_or(|(broker, leader)| broker == leader)
         };
-        let now = wall_clock::now();
+        let now = self.now;
         let mut readiness = assess(&status, is_known, self.consistent_at(mirror, &copied), now);
         if self.only_broker.is_none()
             || self.only_broker == syncing_broker(&self.image, &mirror.name)

@@ -259,7 +259,7 @@ impl MirrorOps {
         report
             .errors
             .extend(Box::pin(self.sync_access(mirror, source)).await);
-        let started_at = wall_clock::now();
+        let started_at = self.metadata.now();
         let groups =
             Box::pin(source.groups(&cluster, &Selection::new(&mirror.scope)?.groups)).await?;
         let groups = SourceGroups {
@@ -283,8 +283,8 @@ impl MirrorOps {
         state: &mut SyncState,
         report: &mut SyncReport,
     ) -> OpResult<()> {
-        let started_at = wall_clock::now();
-        let latest = state.cuts.take(source).await;
+        let started_at = self.metadata.now();
+        let latest = state.cuts.take(source, self.metadata.now()).await;
         let followed =
             Box::pin(self.follow_catalog(mirror, source, &mut state.catalog, report)).await;
         let latest = latest?;
@@ -388,7 +388,7 @@ impl MirrorOps {
     ) {
         let cluster = self.in_phase(mirror, cluster.clone(), MirrorPhase::is_writable);
         report.source_ends = source.offsets(&cluster, Boundary::End).await;
-        report.source_seen_at = Some(wall_clock::now());
+        report.source_seen_at = Some(self.metadata.now());
     }
 
     /// Creates and updates the mirror's topics, and returns the plan, in which those that failed are skipped.

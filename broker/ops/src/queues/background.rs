@@ -7,7 +7,6 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use trimaran_api::replica::{ReadBounds, TimestampQuery};
 use trimaran_broker_cluster::peer::routing::BoundsWatch;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_coordinators::groups::queues::{
     ObserveLog, QueueTask, QueueTaskKind, UNREAD_RECORDS_LOW,
 };
@@ -132,7 +131,7 @@ impl QueueOps {
             Some(ShareOffsetReset::Earliest) => Ok(bounds.log_start),
             None | Some(ShareOffsetReset::Latest) => Ok(bounds.readable_end),
             Some(ShareOffsetReset::ByDuration { ms }) => {
-                let time = Timestamp(wall_clock::now().0.saturating_sub_unsigned(ms).max(0));
+                let time = Timestamp(self.metadata.now().0.saturating_sub_unsigned(ms).max(0));
                 let start = ReadStart::Time(TimestampQuery::AtLeast(time));
                 self.records
                     .resolve_start(task.partition, start, isolation(&settings))

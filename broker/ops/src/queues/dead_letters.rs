@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, RequiredAcks};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_coordinators::groups::queues::{FinishDeadLetters, NextDeadLetters, QueueTask};
 use trimaran_coordinator::{DeadLetter, Disposition, Lease, OffsetRange};
 use trimaran_data_plane::partition::batch_bytes_max;
@@ -111,7 +110,9 @@ impl QueueOps {
         let source = image.topics.get(task.partition.topic_id);
         let source = source.map_or("", |it| it.name.as_str());
         let mut writer =
-            BatchWriter::new(batch_bytes_max(&image, topic), || Some(letter_producer()));
+            BatchWriter::new(batch_bytes_max(&image, topic), self.metadata.now(), || {
+                Some(letter_producer())
+            });
         let mut stored = Vec::new();
         for letter in &letters {
             let end = unread_from.map_or(letter.range.end, |it| it.min(letter.range.end));
@@ -270,10 +271,14 @@ pub(super) struct BatchWriter {
 }
 
 impl BatchWriter {
-    pub(super) fn new(bytes_max: usize, producer: fn() -> Option<BatchProducer>) -> Self {
+    pub(super) fn new(
+        bytes_max: usize,
+        timestamp: Timestamp,
+        producer: fn() -> Option<BatchProducer>,
+    ) -> Self {
         Self {
             bytes_max,
-            timestamp: wall_clock::now(),
+            timestamp,
             full: Vec::new(),
             producer,
             open: new_batch(bytes_max, producer()),

@@ -390,7 +390,11 @@ impl Redrive<'_> {
         let causes = ops
             .check_copies(topic, letters.iter().map(|it| &it.record).collect())
             .await?;
-        let mut writer = BatchWriter::new(batch_bytes_max(&ops.metadata.image(), topic), || None);
+        let mut writer = BatchWriter::new(
+            batch_bytes_max(&ops.metadata.image(), topic),
+            ops.metadata.now(),
+            || None,
+        );
         for (letter, cause) in letters.into_iter().zip(causes) {
             match cause {
                 None if writer.push_copy(&letter.record, &[]) => self.outcome.appended += 1,

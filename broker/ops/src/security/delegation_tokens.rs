@@ -233,7 +233,7 @@ impl SecurityOps {
     pub async fn remove_expired_delegation_tokens(self) {
         let interval_ms = self.authorizer.security.delegation_tokens.check_interval_ms;
         loop {
-            let now = wall_clock::now();
+            let now = self.metadata.expiry_time();
             // A standby would copy the tokens again, until its source removes them.
             let is_due = self.metadata.with_image(|image| {
                 image.delegation_tokens.expired(now).next().is_some()

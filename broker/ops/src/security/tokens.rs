@@ -31,7 +31,7 @@ impl SecurityOps {
         context: &RequestContext,
         request: IssueTokenBody,
     ) -> OpResult<TokenData> {
-        let grant = to_grant(context, request)?;
+        let grant = to_grant(context, request, self.metadata.now())?;
         let access = self.authorizer.access(context);
         match grant.is_prefix {
             true => access.require_on_any(grant.operation, ResourceType::Topic)?,
@@ -197,7 +197,11 @@ impl Authorizer {
     }
 }
 
-fn to_grant(context: &RequestContext, request: IssueTokenBody) -> OpResult<TokenGrant> {
+fn to_grant(
+    context: &RequestContext,
+    request: IssueTokenBody,
+    issued_at: Timestamp,
+) -> OpResult<TokenGrant> {
     let invalid = |message: &str| Err(OpError::new(KafkaError::InvalidRequest, message));
     let (topic, is_prefix) = match (request.topic, request.topic_prefix) {
         (Some(topic), None) => (topic.to_string(), false),
@@ -221,7 +225,6 @@ fn to_grant(context: &RequestContext, request: IssueTokenBody) -> OpResult<Token
     {
         return invalid(&format!("`key` may have at most {KEY_BYTES_MAX} bytes"));
     }
-    let issued_at = wall_clock::now();
     Ok(TokenGrant {
         issuer: context.principal.clone(),
         operation: match request.permission {

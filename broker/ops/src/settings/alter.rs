@@ -227,6 +227,7 @@ impl SettingsOps {
                 };
                 let request = AlterBrokerConfigsRequest {
                     broker_id,
+                    file: None,
                     configs,
                     validate_only,
                 };
@@ -315,7 +316,13 @@ impl SettingsOps {
         }
         let entries = {
             let image = self.metadata.image();
-            let overrides = resource.overrides(&image);
+            let mut overrides = resource.overrides(&image);
+            if *resource == SettingsResource::Cluster {
+                // A list operation starts from the files' value, as it does below metadata.version 12.
+                for (name, value) in image.configs.file_defaults() {
+                    overrides.entry(name).or_insert(value);
+                }
+            }
             let entries = edits.into_iter().map(|edit| edited_entry(&overrides, edit));
             entries.collect::<OpResult<Vec<_>>>()?
         };

@@ -56,8 +56,10 @@ impl TopicInheritance<'_> {
             let mut configs = self.image.configs.broker(broker);
             configs.find_map(|(key, value)| (key == name).then_some(value))
         });
-        let of_cluster = self.image.cluster_default(setting.name).1;
-        let of_file = self.file.get(name).map(String::as_str);
+        let mut dynamic = self.image.configs.cluster();
+        let of_cluster = dynamic.find_map(|(key, value)| (key == name).then_some(value));
+        let of_file = self.image.configs.file_defaults().get(name);
+        let of_file = of_file.or_else(|| self.file.get(name)).map(String::as_str);
         let configured = [
             (of_broker, ConfigSource::DynamicBrokerConfig),
             (of_cluster, ConfigSource::DynamicDefaultBrokerConfig),
@@ -93,7 +95,11 @@ pub(crate) fn describe_broker(
         values.add(name, Some(value), ConfigSource::DynamicBrokerConfig);
     }
     values.add_cluster(image);
-    for (name, value) in file {
+    let file_defaults = image.configs.file_defaults();
+    let own = file
+        .iter()
+        .filter(|(name, _)| !file_defaults.contains_key(*name));
+    for (name, value) in file_defaults.iter().chain(own) {
         let visible = Some(value.as_str()).filter(|_| !is_sensitive(name));
         values.add(name, visible, ConfigSource::StaticBrokerConfig);
     }

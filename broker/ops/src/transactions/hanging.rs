@@ -16,7 +16,6 @@ use trimaran_api::rest::transactions::{
     EndHangingTransaction, EndedTransaction, TransactionOutcome,
 };
 use trimaran_api::rpc::{CallError, Request};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_coordinators::runtime::TRANSACTIONS_TOPIC;
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_data_plane::partition::PartitionRole;
@@ -198,7 +197,7 @@ impl TransactionOps {
             },
             // A higher epoch would fence the producer's coordinator.
             coordinator_epoch: hanging.producer.coordinator_epoch.unwrap_or(0),
-            timestamp: wall_clock::now(),
+            timestamp: self.metadata.now(),
         };
         let batches = vec![marker.to_batch(producer, epoch)];
         let appended = self

@@ -8,7 +8,6 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio::time::timeout;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_coordinators::runtime::{CoordinationError, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use trimaran_broker_coordinators::transactions::{
     DescribeTransaction, ListStates, ListTransactions, TransactionListing, TransactionMetrics,
@@ -106,7 +105,8 @@ impl TransactionOps {
         let pattern = pattern.map_err(|error| {
             OpError::new(KafkaError::InvalidRegularExpression, error.to_string())
         })?;
-        let ago = |duration_ms| Timestamp(wall_clock::now().0.saturating_sub_unsigned(duration_ms));
+        let ago =
+            |duration_ms| Timestamp(self.metadata.now().0.saturating_sub_unsigned(duration_ms));
         let request = ListTransactions {
             states: filter.states,
             producers: filter.producers,

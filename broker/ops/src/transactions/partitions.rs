@@ -3,7 +3,6 @@
 
 use serde_json::json;
 use trimaran_api::replica::RequiredAcks;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_coordinator::ProducerIdentity;
 use trimaran_data_plane::partition::PartitionError;
@@ -98,7 +97,7 @@ impl TransactionOps {
         let marker = EndMarker {
             end: request.end,
             coordinator_epoch: request.coordinator_epoch,
-            timestamp: wall_clock::now(),
+            timestamp: self.metadata.now(),
         };
         let ProducerIdentity { producer, epoch } = request.producer;
         let batch = if request.has_bumped_epoch {

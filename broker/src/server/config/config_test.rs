@@ -248,15 +248,8 @@ fn unlimited_values_select_the_upper_bound() {
     assert_eq!(groups.classic_session_timeout_max_ms, 2_147_483_647);
     let never = Duration::from_millis(NEVER_MS);
     assert_eq!(config.logs.retention_check_interval, never);
-    assert_eq!(config.logs.log_defaults().retention_ms, None);
-    assert!(
-        parse_config("")
-            .unwrap()
-            .logs
-            .log_defaults()
-            .retention_ms
-            .is_some()
-    );
+    assert_eq!(config.logs.topic_defaults["log.retention.ms"], "-1");
+    assert!(parse_config("").unwrap().logs.topic_defaults.is_empty());
 }
 
 #[test]

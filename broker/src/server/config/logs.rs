@@ -13,7 +13,7 @@ use trimaran_config::{ConfigError, Resources, Settings};
 use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig};
 use trimaran_metadata::settings::CLEANER_RATE;
 
-use super::topic_defaults::{self, RETENTION_MS, UNLIMITED_RETENTION};
+use super::topic_defaults;
 use super::{DAY_MS, MIB, NEVER_MS, duration_setting};
 
 /// The log directories and their maintenance.
@@ -53,13 +53,9 @@ impl LogsConfig {
     /// Returns the log configuration of a topic without overrides.
     pub fn log_defaults(&self) -> LogConfig {
         let expiration_ms = self.producer_id_expiration.as_millis();
-        let defaults = LogConfig::default();
-        let retention = self.topic_defaults.get(RETENTION_MS);
-        let is_retention_unlimited = retention.is_some_and(|time| time == UNLIMITED_RETENTION);
         LogConfig {
             producer_id_expiration_ms: u64::try_from(expiration_ms).unwrap_or(u64::MAX),
-            retention_ms: defaults.retention_ms.filter(|_| !is_retention_unlimited),
-            ..defaults
+            ..LogConfig::default()
         }
     }
 

@@ -56,6 +56,8 @@ pub struct BrokerConfig {
     pub cluster_id: Option<ClusterId>,
     /// `broker.rack`: the failure domain, for the placement and the selection of replicas.
     pub rack: Option<String>,
+    /// Whether the process also runs the controller with this id. It has no setting.
+    pub is_combined: bool,
     /// The log directories and their maintenance.
     pub logs: LogsConfig,
     /// `controller.quorum.bootstrap.servers`: at least one controller address, as `host:port`.
@@ -185,6 +187,7 @@ impl BrokerConfig {
             broker_id: BrokerId(settings.required("node.id", "set it to this broker's unique id")?),
             cluster_id: cluster_id.as_deref().map(ClusterId::from_setting),
             rack: settings.optional("broker.rack")?,
+            is_combined: false,
             logs: LogsConfig::from_settings(&settings, resources)?,
             controllers: addresses::controllers(&settings)?,
             authorization: AuthorizationConfig::from_settings(&settings, &listeners, &mut unused)?,

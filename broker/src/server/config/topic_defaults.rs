@@ -8,7 +8,7 @@ use trimaran_metadata::settings::{AllowedValues, MAINTENANCE_SETTINGS, TOPIC_SET
 /// The name of the default retention time in the cluster metadata.
 pub(in crate::server) const RETENTION_MS: &str = "log.retention.ms";
 /// The value of an unlimited retention time.
-pub(in crate::server) const UNLIMITED_RETENTION: &str = "-1";
+const UNLIMITED_RETENTION: &str = "-1";
 
 const RETENTION_BYTES: &str = "log.retention.bytes";
 const LAG_MIN: &str = "log.cleaner.min.compaction.lag.ms";

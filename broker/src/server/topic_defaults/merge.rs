@@ -10,8 +10,6 @@ pub(super) type Values = BTreeMap<String, String>;
 pub(super) struct Merge {
     /// The cluster defaults to change. `None` removes one.
     pub(super) changes: BTreeMap<String, Option<String>>,
-    /// The cluster's values that differ from the configured ones and take precedence.
-    pub(super) overrides: Values,
     /// The base of the next merge, once the changes are committed.
     pub(super) base: Values,
 }
@@ -26,10 +24,7 @@ pub(super) fn merge(configured: &Values, base: &Values, cluster: &Values) -> Mer
     for (name, value) in configured {
         merge.base.insert(name.clone(), value.clone());
         match cluster.get(name) {
-            Some(current) if current == value => {}
-            Some(current) if base.get(name) != Some(current) => {
-                merge.overrides.insert(name.clone(), current.clone());
-            }
+            Some(current) if current == value || base.get(name) != Some(current) => {}
             _ => {
                 merge.changes.insert(name.clone(), Some(value.clone()));
             }
@@ -94,7 +89,6 @@ mod tests {
         for (value, order) in [("2", [0, 1, 2]), ("3", [2, 0, 1]), ("1", [1, 2, 0])] {
             let merges = order.map(|broker| cluster.start(broker, Some(value)));
             assert_eq!(merges.each_ref().map(|it| it.changes.len()), [1, 0, 0]);
-            assert!(merges.iter().all(|it| it.overrides.is_empty()));
             assert_eq!(cluster.defaults, retention(Some(value)));
         }
     }
@@ -104,7 +98,7 @@ mod tests {
         let mut cluster = Cluster::started_with("1");
         cluster.start(0, Some("2"));
         for _ in 0..2 {
-            assert_eq!(cluster.start(1, Some("1")).overrides, retention(Some("2")));
+            assert!(cluster.start(1, Some("1")).changes.is_empty());
             assert_eq!(cluster.defaults, retention(Some("2")));
         }
         cluster.start(0, Some("1"));
@@ -144,7 +138,7 @@ mod tests {
         cluster.defaults = retention(Some("9"));
         for value in [Some("1"), Some("2"), Some("-1"), None] {
             let merge = cluster.start(0, value);
-            assert_eq!(merge.overrides, retention(value.and(Some("9"))));
+            assert!(merge.changes.is_empty());
             assert_eq!(cluster.defaults, retention(Some("9")));
         }
     }
@@ -153,7 +147,7 @@ mod tests {
     fn new_broker_does_not_limit_an_unlimited_retention() {
         let mut cluster = Cluster::default();
         cluster.start(0, Some("-1"));
-        assert_eq!(cluster.start(1, Some("1")).overrides, retention(Some("-1")));
+        assert!(cluster.start(1, Some("1")).changes.is_empty());
         assert_eq!(cluster.defaults, retention(Some("-1")));
     }
 }

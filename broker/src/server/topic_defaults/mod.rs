@@ -1,8 +1,9 @@
 //! Writes the topic defaults of a broker's configuration to the cluster metadata, where all replicas
 //! and the controllers read them.
 //!
-//! `merge` decides the changes, and `base_file` stores what the next start needs to tell a changed
-//! configuration from a value that an operator has set dynamically.
+//! From `metadata.version` 12, the metadata stores the file as a layer of its own (ADR 0072). Below, the
+//! values become dynamic cluster defaults: `merge` decides the changes, and `base_file` stores what the next
+//! start needs to tell a changed configuration from a value that an operator has set (ADR 0041).
 
 mod base_file;
 mod merge;
@@ -13,14 +14,15 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use trimaran_api::controller::{AlterBrokerConfigsRequest, BrokerConfigs, ConfigEntry};
+use trimaran_api::controller::{AlterBrokerConfigsRequest, BrokerConfigs, BrokerFile, ConfigEntry};
 use trimaran_api::paths;
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_broker_cluster::ControllerClient;
+use trimaran_broker_cluster::session::SessionState;
 use trimaran_commit_log::{Disk, LogDir};
 use trimaran_config::ConfigError;
-use trimaran_metadata::MetadataImage;
-use trimaran_types::{Backoff, KafkaError};
+use trimaran_metadata::{MetadataImage, MetadataVersion};
+use trimaran_types::{Backoff, BrokerId, KafkaError};
 
 use self::base_file::BaseFile;
 use self::merge::{Merge, Values, merge};
@@ -33,9 +35,8 @@ use super::tasks::Tasks;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(100, 5_000);
 
-/// Merges the configured topic defaults into the cluster's, and returns once the broker's image has
-/// them. From then on, a task restores any of them that is unset dynamically, because in Kafka the
-/// configured value then applies again.
+/// Publishes the configured topic defaults, and returns once the broker's image has them. From then on, a
+/// task publishes them again whenever the metadata lacks them.
 pub(super) async fn apply(
     config: &BrokerConfig,
     disk: &Arc<dyn Disk>,
@@ -48,27 +49,20 @@ pub(super) async fn apply(
         return Ok(());
     };
     let mut writer = DefaultsWriter {
+        broker_id: config.broker_id,
+        session: member.state.clone(),
         configured: config.logs.topic_defaults.clone(),
         base: load_base(&base_file),
         base_file,
         controllers: Arc::clone(&member.controllers),
         images: member.image.clone(),
     };
-    let Merge {
-        overrides, base, ..
-    } = writer.merge();
-    if base.is_empty() && writer.base.is_empty() {
+    let is_stored = has_stored_file(&writer.images.borrow(), config.broker_id);
+    if writer.configured.is_empty() && writer.base.is_empty() && !is_stored {
         return Ok(());
     }
     writer.write_at_start().await?;
-    for (name, value) in overrides {
-        let configured = writer.configured.get(&name).map_or("", String::as_str);
-        tracing::warn!(
-            "the cluster default {name}={value} takes precedence over this broker's configuration, \
-             because an operator or a broker with another configuration has set it; to change it, \
-             run: trimaran config set {name}={configured}"
-        );
-    }
+    writer.warn_about_overrides();
     tasks.run_forever("topic defaults", stop, writer.maintain());
     Ok(())
 }
@@ -86,6 +80,8 @@ fn load_base(file: &BaseFile) -> Values {
 }
 
 struct DefaultsWriter {
+    broker_id: BrokerId,
+    session: watch::Receiver<SessionState>,
     configured: Values,
     base: Values,
     base_file: BaseFile,
@@ -94,9 +90,32 @@ struct DefaultsWriter {
 }
 
 impl DefaultsWriter {
-    fn merge(&self) -> Merge {
-        let cluster = cluster_defaults(&self.images.borrow());
-        merge(&self.configured, &self.base, &cluster)
+    /// Returns the configured values that differ from the cluster's, each with the cluster's.
+    fn differences(&self) -> Vec<(&str, &str, Option<String>)> {
+        let image = self.images.borrow();
+        let values = self.configured.iter().map(|(name, value)| {
+            let current = image.configs.cluster_value(name).map(str::to_owned);
+            (name.as_str(), value.as_str(), current)
+        });
+        let differing = values.filter(|(_, value, current)| current.as_deref() != Some(value));
+        differing.collect()
+    }
+
+    fn warn_about_overrides(&self) {
+        for (name, configured, current) in self.differences() {
+            let Some(value) = current else { continue };
+            let image = Arc::clone(&self.images.borrow());
+            let in_files = image.configs.file_defaults().get(name);
+            let command = match in_files.is_some_and(|it| it == configured) {
+                true => format!("unset {name}"),
+                false => format!("set {name}={configured}"),
+            };
+            tracing::warn!(
+                "the cluster default {name}={value} takes precedence over this broker's configuration, \
+                 because an operator or a broker with another configuration has set it; to change it, \
+                 run: trimaran config {command}"
+            );
+        }
     }
 
     /// Retries until the controllers accept or reject the changes.
@@ -120,7 +139,12 @@ impl DefaultsWriter {
     }
 
     fn rejection(&self, message: &str) -> Fatal {
-        let names: Vec<String> = self.merge().changes.into_keys().collect();
+        let mut names: Vec<&str> = self.differences().iter().map(|(name, ..)| *name).collect();
+        let removed = self
+            .base
+            .keys()
+            .filter(|it| !self.configured.contains_key(*it));
+        names.extend(removed.map(String::as_str));
         Fatal::Setting(ConfigError::Unusable {
             key: names.join("', '"),
             cause: format!(
@@ -130,7 +154,7 @@ impl DefaultsWriter {
         })
     }
 
-    /// Merges again whenever the metadata changes.
+    /// Writes again whenever the metadata changes.
     async fn maintain(mut self) {
         let mut backoff = RETRY_BACKOFF;
         loop {
@@ -146,10 +170,39 @@ impl DefaultsWriter {
         }
     }
 
-    /// Commits the changes of a merge, and then saves its base.
     async fn write(&mut self) -> Result<(), CallError> {
-        let before = cluster_defaults(&self.images.borrow_and_update());
-        let Merge { changes, base, .. } = merge(&self.configured, &self.base, &before);
+        loop {
+            let image = Arc::clone(&self.images.borrow_and_update());
+            if !has_file_layer(&image) {
+                return self.write_merged(cluster_defaults(&image)).await;
+            }
+            if self.is_settled(&image) {
+                break;
+            }
+            self.commit(Vec::new()).await?;
+            let mut images = self.images.clone();
+            let settled = images.wait_for(|it| !has_file_layer(it) || self.is_settled(it));
+            let _ = tokio::time::timeout(CHANGE_TIMEOUT, settled).await;
+        }
+        // A downgrade needs the base.
+        if self.base != self.configured {
+            self.save_base(self.configured.clone()).await;
+        }
+        Ok(())
+    }
+
+    /// Returns whether `image` has this process's file, or shows that another process has replaced this one.
+    fn is_settled(&self, image: &MetadataImage) -> bool {
+        let stored = image.configs.broker_files().get(&self.broker_id);
+        let epoch = self.session.borrow().broker_epoch;
+        let registration = image.brokers.get(self.broker_id);
+        stored.map_or(self.configured.is_empty(), |it| *it == self.configured)
+            || registration.is_none_or(|it| it.broker_epoch > epoch)
+    }
+
+    /// Commits the changes of a merge into the dynamic values `before`, and then saves its base.
+    async fn write_merged(&mut self, before: Values) -> Result<(), CallError> {
+        let Merge { changes, base } = merge(&self.configured, &self.base, &before);
         if !changes.is_empty() {
             let entries = changes.clone().into_iter();
             self.commit(
@@ -162,12 +215,12 @@ impl DefaultsWriter {
         if base != self.base {
             self.save_base(base).await;
         }
-        // Other brokers can overwrite a value or restore a removed one at once, so this waits only
-        // until the values that were set have changed.
+        // Other brokers can overwrite a value at once, and their files can keep a removed one, so this waits
+        // only until the values that were set have changed.
         let has_changed = |image: &Arc<MetadataImage>| {
             let after = cluster_defaults(image);
             let mut set = changes.iter().filter(|(_, value)| value.is_some());
-            set.all(|(name, _)| after.get(name) != before.get(name))
+            has_file_layer(image) || set.all(|(name, _)| after.get(name) != before.get(name))
         };
         let mut images = self.images.clone();
         let _ = tokio::time::timeout(CHANGE_TIMEOUT, images.wait_for(has_changed)).await;
@@ -179,16 +232,15 @@ impl DefaultsWriter {
             broker_id: None,
             configs,
             validate_only: false,
+            file: Some(BrokerFile {
+                broker_id: self.broker_id,
+                values: self.configured.clone(),
+            }),
         };
         let request = Request::post(paths::BROKER_CONFIGS).json(&change);
         let _: BrokerConfigs = self.controllers.change(request, CHANGE_TIMEOUT).await?;
-        let describe = |ConfigEntry { name, value }: &ConfigEntry| match value {
-            Some(value) => format!("{name}={value}"),
-            None => format!("{name} removed"),
-        };
-        let changes: Vec<String> = change.configs.iter().map(describe).collect();
         tracing::info!(
-            changes = changes.join(", "),
+            defaults = ?self.configured,
             "applied this broker's topic defaults to the cluster"
         );
         Ok(())
@@ -208,6 +260,14 @@ impl DefaultsWriter {
             );
         }
     }
+}
+
+fn has_file_layer(image: &MetadataImage) -> bool {
+    image.metadata_version() >= MetadataVersion::V12
+}
+
+fn has_stored_file(image: &MetadataImage, broker: BrokerId) -> bool {
+    image.configs.broker_files().contains_key(&broker)
 }
 
 fn cluster_defaults(image: &MetadataImage) -> Values {

@@ -72,6 +72,7 @@ impl TestReplicas {
             network: Arc::clone(&network) as _,
             image: images.subscribe(),
             lease: watch::channel(None).1,
+            clock: Default::default(),
             replication: ReplicationConfig {
                 detects_stragglers: false,
                 fetch_shards: 1,
@@ -83,6 +84,7 @@ impl TestReplicas {
             },
             log_defaults: Arc::new(LogDefaults {
                 broker_id: LOCAL,
+                file: Default::default(),
                 log: LogConfig {
                     flush_messages: i64::MAX.unsigned_abs(),
                     ..LogConfig::default()

@@ -78,6 +78,7 @@ pub(super) fn heartbeat_with_budget(
     let current = ControlState::from_registration(registration);
     let decision = |state: ControlState, (records, follow_up): (Vec<MetadataRecord>, FollowUp)| {
         let response = HeartbeatResponse {
+            time: None,
             is_caught_up,
             is_fenced: state.is_fenced(),
             should_shut_down: state == ControlState::ShutdownNow,

@@ -25,6 +25,9 @@ fn all_support_latest(cluster: &TestCluster) -> SupportedLevels {
         brokers: brokers
             .map(|broker| ((broker.broker_id, broker.broker_epoch), newest))
             .collect(),
+        files: (cluster.image.brokers.iter())
+            .map(|broker| (broker.broker_id, BTreeMap::new()))
+            .collect(),
     }
 }
 

@@ -46,7 +46,7 @@ impl TestNode {
         let (task, proposer) = ProposerTask::new(
             raft.handle().clone(),
             Arc::clone(raft.published()),
-            raft.clock(),
+            raft.clock().clone(),
             raft.watch_leadership(),
             config.request_timeout,
         );
@@ -216,7 +216,7 @@ async fn reactivation_waits_for_abandoned_in_flight_entries() {
     let (mut task, proposer) = ProposerTask::new(
         node.raft.handle().clone(),
         Arc::clone(node.raft.published()),
-        node.raft.clock(),
+        node.raft.clock().clone(),
         leadership_rx,
         Duration::from_secs(10),
     );

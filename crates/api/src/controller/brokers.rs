@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use trimaran_clock::TimeBounds;
 use trimaran_disk_health::DiskStatus;
 use trimaran_metadata::{ListenerEndpoint, MetadataVersion};
 use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::heartbeat::{DirectoryReport, PeerReachability};
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset,
-    PartitionIndex, TopicId, TopicIdPartition,
+    PartitionIndex, Timestamp, TopicId, TopicIdPartition,
 };
 
 use crate::problems::Problem;
@@ -125,6 +126,16 @@ pub struct HeartbeatRequest {
     /// `replica.straggler.detection.enable`: whether the broker's slow directories may be bypassed.
     #[serde(default)]
     pub allows_bypass: bool,
+    /// The time on the broker's own clock. Brokers of release 0.3.0 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock: Option<Timestamp>,
+    /// Whether the broker's process also runs the controller with the same id.
+    #[serde(default)]
+    pub is_combined: bool,
+    /// The topic defaults in the broker's configuration. Below `metadata.version` 12, the controller
+    /// has no other record of them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub file_defaults: BTreeMap<String, String>,
 }
 
 /// The response to a heartbeat.
@@ -143,6 +154,16 @@ pub struct HeartbeatResponse {
     /// The verdict on the log directories of all brokers.
     #[serde(default)]
     pub disks: DiskVerdict,
+    /// The cluster's time. Controllers of release 0.3.0 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<ClusterTime>,
+}
+
+/// The cluster's time according to the active controller (ADR 0071).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterTime {
+    /// The median of the nodes' clocks, or `None` until most of them have reported.
+    pub median: Option<TimeBounds>,
 }
 
 /// The log directories that leaders keep out of their ISRs (ADR 0050).

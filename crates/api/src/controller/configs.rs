@@ -19,6 +19,19 @@ pub struct AlterBrokerConfigsRequest {
     /// Whether to validate the request without applying it.
     #[serde(default)]
     pub validate_only: bool,
+    /// The configuration of the broker that sends the request. From `metadata.version` 12 the controller
+    /// stores it and ignores `configs`; below, it applies only `configs`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<BrokerFile>,
+}
+
+/// The topic defaults and cluster settings in a broker's configuration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrokerFile {
+    /// The broker.
+    pub broker_id: BrokerId,
+    /// The normalised values by the name of the cluster setting.
+    pub values: BTreeMap<String, String>,
 }
 
 /// The dynamic settings of one broker or of all brokers.

@@ -45,6 +45,9 @@ pub struct NodeFeatures {
     /// How far the node's clock is ahead of the active controller's, if the node reported its time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_offset: Option<ClockOffset>,
+    /// Whether the node is a broker that runs in the process of a voter, and so shares its clock.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_combined: bool,
 }
 
 /// The bounds of the difference between two clocks. A slow response widens them, but they stay true.

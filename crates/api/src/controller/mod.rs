@@ -25,15 +25,15 @@ pub use alter_partition::{
 };
 pub use bootstrap::{BootstrapRequest, BootstrapStatus, BootstrapVoter};
 pub use brokers::{
-    BrokerState, BrokerStatus, BrokersResponse, DamageCause, DamagedReplica, DiskVerdict,
-    HeartbeatRequest, HeartbeatResponse, REPLICAS_REPORTED_MAX, RegisterBrokerRequest,
+    BrokerState, BrokerStatus, BrokersResponse, ClusterTime, DamageCause, DamagedReplica,
+    DiskVerdict, HeartbeatRequest, HeartbeatResponse, REPLICAS_REPORTED_MAX, RegisterBrokerRequest,
     RegisterBrokerResponse, RemoveBrokerRequest, RemoveBrokerResponse, SessionLease,
     WRITTEN_REPORTED_MAX,
 };
 pub use cluster::{CertificateStatus, ClusterStatus};
 pub use configs::{
     AlterBrokerConfigsRequest, AlterGroupConfigsRequest, AlterSubscriptionRequest, BrokerConfigs,
-    GroupConfigs, SubscriptionConfigs,
+    BrokerFile, GroupConfigs, SubscriptionConfigs,
 };
 pub use features::{
     ClockOffset, FeaturesStatus, NodeFeatures, UpdateFeaturesRequest, UpdateFeaturesResponse,

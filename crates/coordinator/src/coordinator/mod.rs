@@ -19,6 +19,7 @@ mod mixed_test;
 use std::collections::BTreeMap;
 
 use trimaran_metadata::ImageDelta;
+use trimaran_types::Timestamp;
 
 use crate::classic::ClassicGroup;
 use crate::consumer;
@@ -41,6 +42,8 @@ pub struct Coordinator {
     /// The streams groups that have members.
     streams: BTreeMap<GroupId, ActiveGroup>,
     timers: Timers,
+    /// No offset expires by a later time than this.
+    expiry_limit: Timestamp,
 }
 
 impl Coordinator {
@@ -52,7 +55,13 @@ impl Coordinator {
             classic: BTreeMap::new(),
             streams: BTreeMap::new(),
             timers: Timers::default(),
+            expiry_limit: Timestamp(i64::MAX),
         }
+    }
+
+    /// Keeps the offsets that expire after `limit`, whatever the wall time is.
+    pub const fn limit_expiry(&mut self, limit: Timestamp) {
+        self.expiry_limit = limit;
     }
 
     /// Applies a record from the log.

@@ -50,7 +50,11 @@ impl Coordinator {
         }
         if expired.offset_expiry {
             let mut changes = Changes::new(&mut self.groups);
-            let more = offsets::expire(&mut changes, &self.settings, context);
+            let limited = Context {
+                wall_time: context.wall_time.min(self.expiry_limit),
+                ..context
+            };
+            let more = offsets::expire(&mut changes, &self.settings, limited);
             decision.extend(changes.into_decision(()));
             let delay_ms = if more {
                 0

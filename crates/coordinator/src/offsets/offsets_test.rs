@@ -120,6 +120,19 @@ fn offsets_expire_one_retention_period_after_the_group_empties() {
 }
 
 #[test]
+fn offsets_do_not_expire_after_the_expiry_limit() {
+    let mut world = World::new(&[("hotels", 1)]);
+    let hotels = partition("hotels", 0);
+    let committed = world.commit(Committer::Standalone, hotels.clone(), 3);
+    committed.unwrap();
+    for (limit, expected) in [(0, Some(3)), (i64::MAX, None)] {
+        world.coordinator.limit_expiry(Timestamp(limit));
+        world.advance_time(8 * DAY);
+        assert_eq!(world.committed(&hotels), expected);
+    }
+}
+
+#[test]
 fn deletion_of_offsets_and_groups_requires_no_subscribers() {
     let mut world = World::new(&[("flights", 2), ("hotels", 1)]);
     let both = [partition("flights", 0), partition("hotels", 0)];

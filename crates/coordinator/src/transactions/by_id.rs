@@ -31,8 +31,10 @@ pub struct Transactions {
     pub(super) settings: TransactionSettings,
     /// The state derived from the log. Only [`Self::apply`] changes it.
     pub(super) by_id: BTreeMap<TransactionalId, Transaction>,
-    /// The deadlines of transaction timeouts and id expiry, earliest first.
+    /// When the ongoing transactions time out, earliest first.
     pub(super) timeouts: BTreeSet<(Timestamp, TransactionalId)>,
+    /// When the idle ids expire, earliest first.
+    pub(super) expiries: BTreeSet<(Timestamp, TransactionalId)>,
 }
 
 impl Transactions {
@@ -42,6 +44,7 @@ impl Transactions {
             settings,
             by_id: BTreeMap::new(),
             timeouts: BTreeSet::new(),
+            expiries: BTreeSet::new(),
         }
     }
 
@@ -75,13 +78,18 @@ impl Transactions {
         let expiration_ms = self.settings.id_expiration_ms;
         let deadline_of = |transaction: &Transaction| transaction.deadline(expiration_ms);
         if let Some(deadline) = self.by_id.get(&id).and_then(deadline_of) {
-            self.timeouts.remove(&(deadline, id.clone()));
+            let entry = (deadline, id.clone());
+            self.timeouts.remove(&entry);
+            self.expiries.remove(&entry);
         }
         match transaction {
             Some(transaction) => {
                 let deadline = deadline_of(&transaction);
-                self.timeouts
-                    .extend(deadline.map(|deadline| (deadline, id.clone())));
+                let deadlines = match transaction.state {
+                    TransactionState::Ongoing => &mut self.timeouts,
+                    _ => &mut self.expiries,
+                };
+                deadlines.extend(deadline.map(|deadline| (deadline, id.clone())));
                 self.by_id.insert(id, transaction);
             }
             None => drop(self.by_id.remove(&id)),

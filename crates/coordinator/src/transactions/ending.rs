@@ -244,25 +244,32 @@ impl Transactions {
         self.write(id, transaction, Ok(()))
     }
 
-    /// Returns when [`Self::tick`] must next be called.
-    pub fn next_deadline(&self) -> Option<Timestamp> {
+    /// Returns when the next transaction times out.
+    pub fn next_timeout(&self) -> Option<Timestamp> {
         self.timeouts.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Aborts timed-out transactions and deletes expired ids. Further deadlines may already be due
-    /// when it returns.
-    pub fn tick(&mut self, now: Timestamp) -> Vec<TransactionDecision<()>> {
+    /// Returns when the next id expires.
+    pub fn next_expiry(&self) -> Option<Timestamp> {
+        self.expiries.first().map(|(deadline, _)| *deadline)
+    }
+
+    /// Aborts the transactions that have timed out by `now`, and deletes the ids that have expired by
+    /// `expiry_time`. Further deadlines may already be due when it returns.
+    pub fn tick(&mut self, now: Timestamp, expiry_time: Timestamp) -> Vec<TransactionDecision<()>> {
         let mut steps = Vec::new();
         while steps.len() < EXPIRED_PER_TICK_MAX
             && let Some((deadline, id)) = self.timeouts.first().cloned()
             && deadline <= now
         {
-            steps.push(match self.by_id.get(&id) {
-                Some(stored) if stored.state == TransactionState::Ongoing => {
-                    self.fence(now, &id, Some(stored.epoch), Ok(()))
-                }
-                _ => self.expire_id(id),
-            });
+            let epoch = self.by_id.get(&id).map(|stored| stored.epoch);
+            steps.push(self.fence(now, &id, epoch, Ok(())));
+        }
+        while steps.len() < EXPIRED_PER_TICK_MAX
+            && let Some((deadline, id)) = self.expiries.first().cloned()
+            && deadline <= expiry_time
+        {
+            steps.push(self.expire_id(id));
         }
         steps
     }

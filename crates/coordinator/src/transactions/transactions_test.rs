@@ -117,7 +117,10 @@ impl World {
     }
 
     pub(super) fn tick(&mut self) {
-        for step in self.transactions.tick(Timestamp(self.now)) {
+        for step in self
+            .transactions
+            .tick(Timestamp(self.now), Timestamp(self.now))
+        {
             self.append_decision(step).unwrap();
         }
     }
@@ -266,7 +269,7 @@ fn a_transaction_that_takes_too_long_is_aborted() {
         assert_eq!(world.state(), TransactionState::Ongoing);
         world.now += 1;
         assert_eq!(
-            world.transactions.next_deadline(),
+            world.transactions.next_timeout(),
             Some(Timestamp(world.now))
         );
         world.tick();
@@ -494,9 +497,12 @@ fn unused_transactional_id_expires() {
     let mut world = World::new();
     world.initialize(None).unwrap();
     world.now += 7 * 24 * 60 * 60 * 1_000;
+    let (now, expiry_time) = (Timestamp(world.now), Timestamp(world.now - 1));
+    assert!(world.transactions.tick(now, expiry_time).is_empty());
     world.tick();
     assert_eq!(world.transactions.iter().count(), 0);
     assert_eq!(world.replayed().iter().count(), 0);
-    assert_eq!(world.transactions.next_deadline(), None);
+    assert_eq!(world.transactions.next_timeout(), None);
+    assert_eq!(world.transactions.next_expiry(), None);
     assert_eq!(world.initialize(None).unwrap().producer, ProducerId(2));
 }

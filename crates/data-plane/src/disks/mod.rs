@@ -14,6 +14,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
+use trimaran_clock::ClusterClock;
 use trimaran_commit_log::{DirHealth, Disk, LogDir, OpenMode};
 use trimaran_disk_health::{DiskFault, DiskMonitor, DiskStatus, MonitorThread, PROBE_CONTENT};
 use trimaran_types::DirectoryId;
@@ -37,9 +38,18 @@ struct LogDisk {
 pub struct LogDisks {
     disks: Vec<LogDisk>,
     bypassed: Mutex<BTreeMap<DirectoryId, u32>>,
+    clock: ClusterClock,
 }
 
 impl LogDisks {
+    /// Creates an empty set, whose files get their modification times from `clock`.
+    pub fn new(clock: ClusterClock) -> Self {
+        Self {
+            clock,
+            ..Self::default()
+        }
+    }
+
     /// Lets `open` open the directory at `path` on a file system that times its calls.
     ///
     /// # Errors
@@ -54,6 +64,7 @@ impl LogDisks {
         let disk: Arc<dyn Disk> = Arc::new(TimedDisk {
             inner: Arc::clone(disk),
             monitor: Arc::clone(&monitor),
+            clock: self.clock.clone(),
         });
         let dir = open(Arc::clone(&disk))?;
         self.disks.push(LogDisk {

@@ -1,4 +1,5 @@
-//! [`TimedDisk`]: a file system that reports its reads, writes and syncs to a monitor.
+//! [`TimedDisk`]: a file system that reports its reads, writes and syncs to a monitor, and that dates
+//! writes by the cluster's time.
 
 use std::io;
 use std::ops::Range;
@@ -6,6 +7,7 @@ use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 
+use trimaran_clock::ClusterClock;
 use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenMode, is_cache_only};
 use trimaran_disk_health::{DiskCall, DiskMonitor};
 use trimaran_types::Timestamp;
@@ -15,14 +17,18 @@ use trimaran_types::Timestamp;
 pub(super) struct Timed<T> {
     pub(super) inner: T,
     pub(super) monitor: Arc<DiskMonitor>,
+    pub(super) clock: ClusterClock,
 }
 
 pub(super) type TimedDisk = Timed<Arc<dyn Disk>>;
 
 impl TimedDisk {
     fn wrap<T>(&self, inner: T) -> Timed<T> {
-        let monitor = Arc::clone(&self.monitor);
-        Timed { inner, monitor }
+        Timed {
+            inner,
+            monitor: Arc::clone(&self.monitor),
+            clock: self.clock.clone(),
+        }
     }
 }
 
@@ -90,6 +96,16 @@ impl Timed<Arc<dyn DiskFile>> {
         }
         self.monitor.time_transfer(DiskCall::Read, read)
     }
+
+    /// The kernel dates a write by this node's clock, and retention uses that time for records without a
+    /// usable timestamp.
+    fn correct_modification_time(&self) {
+        if let Some(time) = self.clock.correction()
+            && let Err(error) = self.inner.set_modified_at(time)
+        {
+            tracing::warn!(%error, "cannot correct the modification time of a file");
+        }
+    }
 }
 
 impl DiskFile for Timed<Arc<dyn DiskFile>> {
@@ -112,7 +128,9 @@ impl DiskFile for Timed<Arc<dyn DiskFile>> {
                 .write_all_at(position, bytes)
                 .map(|()| bytes.len())
         };
-        self.monitor.time_transfer(DiskCall::Write, write).map(drop)
+        self.monitor.time_transfer(DiskCall::Write, write)?;
+        self.correct_modification_time();
+        Ok(())
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -120,7 +138,9 @@ impl DiskFile for Timed<Arc<dyn DiskFile>> {
     }
 
     fn truncate(&self, bytes: u64) -> io::Result<()> {
-        self.inner.truncate(bytes)
+        self.inner.truncate(bytes)?;
+        self.correct_modification_time();
+        Ok(())
     }
 
     fn bytes(&self) -> io::Result<u64> {
@@ -145,5 +165,35 @@ impl DiskFile for Timed<Arc<dyn DiskFile>> {
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         self.inner.descriptor()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use trimaran_clock::{TimeBounds, local_time};
+    use trimaran_commit_log::RealDisk;
+
+    use super::*;
+
+    #[test]
+    fn writes_are_dated_by_the_clusters_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let (clock, time) = (
+            ClusterClock::unknown(),
+            Timestamp(local_time().0 + 86_400_000),
+        );
+        clock.update(TimeBounds::between(time, time), Duration::ZERO);
+        let disk = TimedDisk {
+            inner: Arc::new(RealDisk),
+            monitor: DiskMonitor::new(dir.path()),
+            clock,
+        };
+        let file = disk.create_private(&dir.path().join("file")).unwrap();
+        file.write_all_at(0, b"records").unwrap();
+        assert!(file.modified_at().unwrap() >= Some(time));
+        file.truncate(1).unwrap();
+        assert!(file.modified_at().unwrap() >= Some(time));
     }
 }

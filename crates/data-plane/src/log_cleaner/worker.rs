@@ -12,8 +12,9 @@ use trimaran_types::{BrokerId, Offset, TopicName};
 
 use super::Shared;
 use crate::config::LogCleanerConfig;
+use crate::context::BrokerContext;
 use crate::failures::FailureKind;
-use crate::partition::{Clock, PartitionHandle, TopicSettings};
+use crate::partition::{LogDefaults, PartitionHandle, TopicSettings};
 use crate::replicas::CorruptionOutcome;
 
 /// A log that is eligible for compaction.
@@ -66,8 +67,14 @@ impl Shared {
     /// Acquires the dirtiest eligible log that no other thread is compacting.
     fn acquire_dirtiest(&self) -> Option<(Candidate, CleanPlan)> {
         let image = self.replicas.context().current_image();
-        let local_id = self.replicas.context().broker_id;
-        let now = Clock::wall();
+        let BrokerContext {
+            clock,
+            log_defaults,
+            ..
+        } = self.replicas.context();
+        // A delete horizon that this broker's clock alone dates could be far in the past.
+        clock.bounds()?;
+        let now = clock.expiry_time();
         let handles = self.replicas.table().all();
         self.queue.lock().retain(&handles);
         self.recheck_last_in_sync();
@@ -81,7 +88,7 @@ impl Shared {
             {
                 return None;
             }
-            let settings = compaction_settings(&image, local_id, topic);
+            let settings = compaction_settings(&image, log_defaults, topic);
             let status = handle.status();
             // Compact only committed, flushed records below the first unstable offset.
             let limit = status.high_watermark.min(status.flushed_end);
@@ -99,13 +106,11 @@ impl Shared {
                 return None;
             }
             let state = image.partition(handle.id())?;
-            let config = TopicSettings::from_image(
-                &image,
-                topic,
-                state,
-                &self.replicas.context().log_defaults,
-            )
-            .log;
+            let config = TopicSettings::from_image(&image, topic, state, log_defaults).log;
+            // The replica may still have the policy of an older image, to which `settings` do not belong.
+            if !config.compacted {
+                return None;
+            }
             let candidate = Candidate {
                 handle,
                 settings,
@@ -250,13 +255,19 @@ impl Shared {
     ) -> Result<CleanReport, CleanError> {
         let producer_ends = candidate.handle.producer_ends_blocking();
         let producer_ends = producer_ends.ok_or(CleanError::Stopped)?;
+        // Tombstones are purged by the earliest possible time, and new delete horizons count from the latest.
+        let clock = &self.replicas.context().clock;
+        let (now, latest) = (clock.expiry_time(), clock.bounds().map(|it| it.latest));
+        let uncertainty_ms = latest.map_or(0, |latest| latest.0.abs_diff(now.0));
+        let mut settings = candidate.settings;
+        settings.delete_retention_ms = settings.delete_retention_ms.saturating_add(uncertainty_ms);
         let job = CleanJob {
             log: candidate.handle.reader(),
             config: &candidate.config,
             plan,
-            settings: &candidate.settings,
+            settings: &settings,
             producer_ends: &producer_ends,
-            now: Clock::wall(),
+            now,
         };
         let mut control = OwnerControl {
             shared: self,
@@ -296,14 +307,10 @@ impl CleanControl for OwnerControl<'_> {
 /// that is invalid anyway falls back to the default.
 pub(super) fn compaction_settings(
     image: &MetadataImage,
-    local_id: BrokerId,
+    log_defaults: &LogDefaults,
     topic: &TopicName,
 ) -> CompactionSettings {
-    let setting = |key: &str| {
-        image
-            .effective_config_on_broker(local_id, topic, key)
-            .map(str::trim)
-    };
+    let setting = |key: &str| log_defaults.resolve(image, topic, key).map(str::trim);
     let number = |key: &str| -> Option<u64> { setting(key)?.parse().ok() };
     let ratio = |key: &str| -> Option<f64> {
         let ratio: f64 = setting(key)?.parse().ok()?;

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use trimaran_clock::ClusterClock;
 use trimaran_metadata::record::RemoteState;
 use trimaran_metadata::settings::{RemoteMode, has_checkpoints};
 use trimaran_metadata::{MetadataImage, MetadataVersion};
@@ -19,8 +20,8 @@ use trimaran_types::Offset;
 use super::cleanup::CleanupSchedule;
 use super::{Failing, Leadership, LogTiering, RETRY_PAUSE_MAX};
 use crate::partition::{
-    Clock, Deposed, Event, PartitionError, PartitionHandle, PartitionRole, RemoteEvent,
-    RemoteSettings, remote_error,
+    Deposed, Event, PartitionError, PartitionHandle, PartitionRole, RemoteEvent, RemoteSettings,
+    remote_error,
 };
 use crate::replicas::leads_in;
 
@@ -277,7 +278,7 @@ impl LeaderTask {
             // The restore of this topic had no use for the manifest, so it is replaced.
             self.bucket.check_owner().await?;
             self.bucket
-                .reclaim(id, Some(self.empty_manifest(kind)), Clock::wall())
+                .reclaim(id, Some(self.empty_manifest(kind)), self.clock().now())
                 .await?;
             stored = self.bucket.manifest(id).await?;
         }
@@ -347,8 +348,9 @@ impl LeaderTask {
         if !manifest.open_transactions.is_empty() && !state.history.uncompared.is_empty() {
             self.require_accepted_loss(&manifest, log_end)?;
         }
+        let now = self.clock().now();
         let writer = self.claim(stored, manifest).await?;
-        writer.abort_open_transactions(Clock::wall()).await?;
+        writer.abort_open_transactions(now).await?;
         let end = writer.manifest().end;
         let state = match writer.manifest().kind {
             ManifestKind::Tiered => RemoteState::RestoredAt(end),
@@ -391,6 +393,10 @@ impl LeaderTask {
             return Err(Deposed);
         }
         Ok(LocalLog { offsets, epochs })
+    }
+
+    pub(super) fn clock(&self) -> &ClusterClock {
+        &self.tiering.replicas.context().clock
     }
 
     pub(super) fn empty_manifest(&self, kind: ManifestKind) -> Manifest {
@@ -445,7 +451,7 @@ impl LeaderTask {
                 let segments = self.handle().reader().segment_sizes().into_iter();
                 let pending = segments.filter(|(base, _)| *base >= manifest.end);
                 let local_bytes = pending.map(|(_, bytes)| bytes).sum();
-                manifest.retained_start(settings.retention, local_bytes, Clock::wall())
+                manifest.retained_start(settings.retention, local_bytes, self.clock().expiry_time())
             }
         };
         let start = retained.max(requested.unwrap_or(Offset::ZERO));

@@ -9,7 +9,7 @@ use trimaran_types::{Offset, TopicIdPartition};
 use super::LogTiering;
 use super::leader::{LeaderTask, StepError};
 use super::upload::stable_end;
-use crate::partition::{Clock, Deposed};
+use crate::partition::Deposed;
 
 /// A repair that awaits the leader's task.
 #[derive(Debug)]
@@ -63,8 +63,14 @@ impl LeaderTask {
         suspect: &[Offset],
     ) -> Result<Vec<String>, StepError> {
         let id = self.handle().id();
-        let mut repair =
-            Repair::begin(&self.bucket, id, self.leadership.epoch, kind, Clock::wall()).await?;
+        let mut repair = Repair::begin(
+            &self.bucket,
+            id,
+            self.leadership.epoch,
+            kind,
+            self.clock().now(),
+        )
+        .await?;
         if kind == ManifestKind::Copy {
             if !repair.find_damage(suspect).await?.is_empty() {
                 self.begin_generation();

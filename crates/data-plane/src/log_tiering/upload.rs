@@ -21,7 +21,7 @@ use trimaran_types::replica::Isolation;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use super::leader::{LeaderTask, Next, StepError};
-use crate::partition::{Clock, Deposed, LocalReplicaStatus, RemoteSettings, to_ranges};
+use crate::partition::{Deposed, LocalReplicaStatus, RemoteSettings, to_ranges};
 use crate::replicas::leads_in;
 
 /// The most segments of a partition that are uploaded at once, and recorded with one write.
@@ -58,7 +58,7 @@ impl LeaderTask {
 
     /// Uploads a few segments, if any are due, and records them in the manifest.
     pub(super) async fn upload(&mut self, settings: RemoteSettings) -> Result<Next, StepError> {
-        let (started, now, current) = (Instant::now(), Clock::wall(), self.manifest()?);
+        let (started, now, current) = (Instant::now(), self.clock().now(), self.manifest()?);
         let reader = self.handle().reader().clone();
         let stable = stable_end(&self.handle().status());
         let cut = self.handle().checkpoint_cut();
@@ -177,8 +177,8 @@ impl LeaderTask {
         }
         let memory = Arc::clone(&self.tiering.uploads).acquire_owned().await.ok();
         let (reader, epoch) = (self.handle().reader().clone(), self.leadership.epoch);
-        let origin = origin.clone();
-        let build = move || build_segment(&reader, offsets, stable, epoch, origin);
+        let (origin, now) = (origin.clone(), self.clock().now());
+        let build = move || build_segment(&reader, offsets, stable, epoch, origin, now);
         let built = trimaran_runtime::spawn_blocking(build).await;
         let built = built.map_err(|error| StepError::Other(error.to_string()))?;
         // A role change is published before any truncation.
@@ -223,6 +223,7 @@ fn build_segment(
     stable: Offset,
     epoch: LeaderEpoch,
     origin: Origin,
+    now: Timestamp,
 ) -> Result<Option<SegmentUpload>, ReadError> {
     let mut bases = log.segment_sizes().into_iter().map(|(base, _)| base);
     let boundary = bases.find(|base| *base > offsets.start);
@@ -242,5 +243,5 @@ fn build_segment(
     let aborted = to_ranges(log.aborted_transactions(offsets.start, builder.end())?);
     // The list is incomplete if retention has deleted the records meanwhile. This read then fails.
     log.read(offsets.start, offsets.start, 0)?;
-    Ok((builder.bytes() > 0).then(|| builder.finish(aborted, epoch, Clock::wall())))
+    Ok((builder.bytes() > 0).then(|| builder.finish(aborted, epoch, now)))
 }

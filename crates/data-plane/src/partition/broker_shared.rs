@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
+use trimaran_clock::ClusterClock;
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
 use trimaran_types::{
-    BrokerId, LeaderEpoch, MonotonicTime, PartitionIndex, Timestamp, TopicId, TopicIdPartition,
+    BrokerId, LeaderEpoch, MonotonicTime, PartitionIndex, TopicId, TopicIdPartition,
 };
 
 use super::remote::RemoteShared;
@@ -43,8 +44,10 @@ pub struct BrokerShared {
     pub codecs: CodecWork,
     /// The queue of ISR proposals.
     pub isr_changes: IsrChanges,
-    /// The broker's clock.
+    /// The broker's monotonic clock.
     pub clock: Clock,
+    /// The cluster's time.
+    pub cluster_clock: ClusterClock,
     /// The alarms that replicas raise when they fail, stop or run out of disk space.
     pub alarms: Arc<Alarms>,
     /// Tracks which partitions clients have recently written to.
@@ -77,6 +80,7 @@ impl BrokerShared {
             codecs: CodecWork::default(),
             isr_changes: IsrChanges::new(),
             clock: Clock::start(),
+            cluster_clock: ClusterClock::default(),
             alarms: Arc::default(),
             written: Arc::default(),
             disks: Arc::default(),
@@ -91,7 +95,7 @@ impl BrokerShared {
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// Provides monotonic milliseconds since its creation, and wall-clock time.
+/// Provides monotonic milliseconds since its creation.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
     origin: Instant,
@@ -115,14 +119,6 @@ impl Clock {
     pub fn instant(&self, at: MonotonicTime) -> Instant {
         let offset = Duration::from_millis(at.0).min(self.origin.elapsed() + YEAR);
         self.origin.checked_add(offset).unwrap_or(self.origin)
-    }
-
-    /// Returns the wall-clock time, for record timestamps and segment ages.
-    pub fn wall() -> Timestamp {
-        let since = trimaran_runtime::wall_clock()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
     }
 }
 

@@ -4,8 +4,11 @@
 //! clamped with a warning, and an unparsable one is ignored. Neither affects other settings, such
 //! as retention.
 
+use std::collections::BTreeMap;
+
 use trimaran_commit_log::{InvalidLogConfig, LogConfig};
 use trimaran_metadata::record::MirrorPhase;
+use trimaran_metadata::settings::{SettingClass, topic_setting};
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_records::TimestampType;
 use trimaran_replication::Durability;
@@ -21,6 +24,29 @@ pub struct LogDefaults {
     pub broker_id: BrokerId,
     /// The configured and built-in defaults.
     pub log: LogConfig,
+    /// The topic defaults in the broker's file, by the name of the cluster setting.
+    pub file: BTreeMap<String, String>,
+}
+
+impl LogDefaults {
+    /// Returns the value of the topic setting `key` on this broker, unless the built-in default applies.
+    ///
+    /// A setting that deletes records falls back on the broker's own file, because the metadata can lack
+    /// that value: a controller of release 0.3.0 removes it together with a dynamic one.
+    pub fn resolve<'a>(
+        &'a self,
+        image: &'a MetadataImage,
+        topic: &TopicName,
+        key: &str,
+    ) -> Option<&'a str> {
+        let in_file = || {
+            let setting = topic_setting(key).filter(|it| it.class == SettingClass::Retention)?;
+            self.file.get(setting.cluster_name?).map(String::as_str)
+        };
+        image
+            .effective_config_on_broker(self.broker_id, topic, key)
+            .or_else(in_file)
+    }
 }
 
 /// The parts of a topic's configuration that a replica uses.
@@ -48,7 +74,7 @@ impl TopicSettings {
         defaults: &LogDefaults,
     ) -> Self {
         let local_id = defaults.broker_id;
-        let setting_value = |key: &str| image.effective_config_on_broker(local_id, topic, key);
+        let setting_value = |key: &str| defaults.resolve(image, topic, key);
         let mut log = log_config(&defaults.log, setting_value);
         let mut remote = RemoteSettings::split_from(&mut log, (image, topic), setting_value);
         let expiration = image.broker_config(local_id, "producer.id.expiration.ms");
@@ -275,6 +301,7 @@ mod tests {
         let defaults = LogDefaults {
             broker_id: BrokerId(1),
             log: LogConfig::default(),
+            file: BTreeMap::new(),
         };
         let settings = TopicSettings::from_image(&image, &name, state, &defaults);
         (image, name, settings)
@@ -354,6 +381,25 @@ mod tests {
         assert_eq!(honoured("segment.bytes", "14"), Some(1024));
         assert_eq!(honoured("segment.bytes", "1048576"), None);
         assert_eq!(honoured("retention.bytes", "-5"), None);
+    }
+
+    #[test]
+    fn retention_falls_back_on_the_brokers_own_file() {
+        let file = [("log.retention.ms", "-1"), ("log.roll.ms", "5")];
+        let defaults = LogDefaults {
+            broker_id: BrokerId(1),
+            log: LogConfig::default(),
+            file: file
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into(),
+        };
+        for (own, expected) in [(&[][..], None), (&[("retention.ms", "9")], Some(9))] {
+            let (image, name, _) = settings_with(own);
+            let state = image.partitions().next().unwrap().state;
+            let log = TopicSettings::from_image(&image, &name, state, &defaults).log;
+            assert_eq!(log.retention_ms, expected);
+            assert_eq!(log.segment_ms, LogConfig::default().segment_ms);
+        }
     }
 
     #[test]

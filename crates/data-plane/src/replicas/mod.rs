@@ -115,6 +115,7 @@ impl Replicas {
             shared: Arc::new(BrokerShared {
                 disks: Arc::clone(&context.disks),
                 failures: Arc::clone(&context.failures),
+                cluster_clock: context.clock.clone(),
                 ..BrokerShared::new(context.broker_id, &context.replication)
             }),
             appends: TaskTracker::new(),

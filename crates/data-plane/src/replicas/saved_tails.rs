@@ -12,7 +12,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::DirectoryId;
 
 use super::{DataDir, Replicas};
-use crate::partition::{Clock, PartitionRole, TopicSettings};
+use crate::partition::{PartitionRole, TopicSettings};
 
 /// The interval between checks while there are saved tails, which an operator may also have removed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -127,7 +127,14 @@ impl Replicas {
         let defaults = &self.context.log_defaults;
         let settings =
             TopicSettings::from_image(image, &partition.topic.name, partition.state, defaults);
-        let age_ms = u64::try_from(Clock::wall().0.saturating_sub(tail.newest.0)).ok()?;
+        let age_ms = u64::try_from(
+            self.shared
+                .cluster_clock
+                .expiry_time()
+                .0
+                .saturating_sub(tail.newest.0),
+        )
+        .ok()?;
         (age_ms > settings.remote.retention.age_ms?).then_some("its records have expired")
     }
 }

@@ -1,12 +1,16 @@
 //! [`ConfigsImage`]: the explicitly set settings of topics, brokers, groups and the cluster, as text.
 //!
-//! It contains no built-in defaults. The controller validated each key and value before it wrote
+//! Each layer is stored apart, and a value resolves from the first that has it: the topic, the broker,
+//! the cluster, the brokers' files. It contains no built-in defaults. The controller validated each key and value before it wrote
 //! the record.
+
+use std::collections::BTreeMap;
 
 use imbl::OrdMap;
 use serde::Serialize;
 use trimaran_types::{BrokerId, TopicName};
 
+use crate::record::FileDefaults;
 use crate::settings::topic_setting;
 
 /// The default of `min.insync.replicas`. With three replicas, the failure of one broker neither
@@ -21,6 +25,12 @@ pub struct ConfigsImage {
     topics: OrdMap<TopicName, Values>,
     brokers: OrdMap<BrokerId, Values>,
     cluster: Values,
+    /// The values of the brokers' files that apply to the whole cluster.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    file_defaults: BTreeMap<String, String>,
+    /// The values in each broker's file, from which the controller chooses `file_defaults`.
+    #[serde(skip_serializing_if = "OrdMap::is_empty")]
+    broker_files: OrdMap<BrokerId, BTreeMap<String, String>>,
     #[serde(skip_serializing_if = "OrdMap::is_empty")]
     groups: OrdMap<String, Values>,
     #[serde(skip_serializing_if = "OrdMap::is_empty")]
@@ -54,7 +64,26 @@ impl ConfigsImage {
         key_value_pairs(self.brokers.get(&id))
     }
 
-    /// Iterates over the cluster-wide settings in order of key.
+    /// Returns the values of the brokers' files that apply to the whole cluster. Below `metadata.version`
+    /// 12 there are none, because [`Self::cluster`] includes them.
+    pub const fn file_defaults(&self) -> &BTreeMap<String, String> {
+        &self.file_defaults
+    }
+
+    /// Returns the topic defaults in the file of each broker that has any, from `metadata.version` 12.
+    pub const fn broker_files(&self) -> &OrdMap<BrokerId, BTreeMap<String, String>> {
+        &self.broker_files
+    }
+
+    /// Returns the cluster's dynamic value of the broker setting `key`, or else that of the files.
+    pub fn cluster_value(&self, key: &str) -> Option<&str> {
+        let dynamic = self.cluster.get(key);
+        dynamic
+            .or_else(|| self.file_defaults.get(key))
+            .map(String::as_str)
+    }
+
+    /// Iterates over the dynamic cluster-wide settings in order of key.
     pub fn cluster(&self) -> impl Iterator<Item = (&str, &str)> {
         key_value_pairs(Some(&self.cluster))
     }
@@ -95,7 +124,7 @@ impl ConfigsImage {
     /// Returns the topic's own value, or else the cluster-wide value.
     pub(super) fn effective_topic_value(&self, topic: &TopicName, key: &str) -> Option<&str> {
         self.topic_value(topic, key)
-            .or_else(|| self.cluster.get(cluster_key(key)).map(String::as_str))
+            .or_else(|| self.cluster_value(cluster_key(key)))
     }
 
     /// Returns the topic's own value, or else the broker's, or else the cluster-wide value.
@@ -112,7 +141,7 @@ impl ConfigsImage {
     /// Returns the broker's own value, or else the cluster-wide value.
     pub(super) fn effective_broker_value(&self, broker: BrokerId, key: &str) -> Option<&str> {
         let own = self.brokers.get(&broker).and_then(|values| values.get(key));
-        own.or_else(|| self.cluster.get(key)).map(String::as_str)
+        own.map(String::as_str).or_else(|| self.cluster_value(key))
     }
 
     fn topic_value(&self, topic: &TopicName, key: &str) -> Option<&str> {
@@ -122,7 +151,7 @@ impl ConfigsImage {
 
     pub(super) fn cluster_default<'a>(&'a self, topic_key: &'a str) -> (&'a str, Option<&'a str>) {
         let key = cluster_key(topic_key);
-        (key, self.cluster.get(key).map(String::as_str))
+        (key, self.cluster_value(key))
     }
 
     pub(crate) const fn topics_map(&self) -> &OrdMap<TopicName, Values> {
@@ -161,12 +190,30 @@ impl ConfigsImage {
         }
     }
 
+    pub(crate) fn set_file_defaults(&mut self, record: &FileDefaults) {
+        let values = record.values.clone();
+        match record.broker_id {
+            None => self.file_defaults = values,
+            Some(id) if values.is_empty() => drop(self.broker_files.remove(&id)),
+            Some(id) => drop(self.broker_files.insert(id, values)),
+        }
+    }
+
+    /// Turns the files' values into dynamic ones, as earlier releases store them. No effective value changes.
+    pub(crate) fn merge_file_defaults(&mut self) {
+        for (key, value) in std::mem::take(&mut self.file_defaults) {
+            self.cluster.entry(key).or_insert(value);
+        }
+        self.broker_files.clear();
+    }
+
     pub(crate) fn remove_topic(&mut self, name: &TopicName) {
         self.topics.remove(name);
     }
 
     pub(crate) fn remove_broker(&mut self, id: BrokerId) {
         self.brokers.remove(&id);
+        self.broker_files.remove(&id);
     }
 }
 

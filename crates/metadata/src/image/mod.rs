@@ -212,7 +212,7 @@ impl MetadataImage {
             .effective_topic_value_on_broker(broker, topic, key)
     }
 
-    /// Returns the dynamic value of a broker setting: the broker's own value, or else the
+    /// Returns the value of a broker setting in the metadata: the broker's own, or else the
     /// cluster-wide value. `None` means that the broker's configuration file or the built-in
     /// default applies.
     pub fn broker_config(&self, broker: BrokerId, key: &str) -> Option<&str> {

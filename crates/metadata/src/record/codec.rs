@@ -14,8 +14,8 @@ use trimaran_types::schemas::SubjectName;
 use super::{
     AccessControlEntry, Annotation, BrokerRegistrationChange, ChangeReason, ClientQuota, Config,
     ConfigResourceType, DeferredMarker, DelegationToken, DeleteSubjectVersions, FailoverPoint,
-    FeatureLevel, LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorTopic, NoOp, Partition,
-    PartitionChange, ProducerIds, PurgeBackup, RegisterBroker, RemotePartition,
+    FeatureLevel, FileDefaults, LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorTopic,
+    NoOp, Partition, PartitionChange, ProducerIds, PurgeBackup, RegisterBroker, RemotePartition,
     RemoveAccessControlEntry, RemoveMirror, RemoveTopic, RemoveUserScramCredential,
     ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode,
     SchemaOptions, ScopedToken, SoftDeleteTopic, SubjectVersion, Topic, UnregisterBroker,
@@ -172,6 +172,8 @@ metadata_records! {
     ScopedToken = 0;
     /// A delegation token was created, renewed or removed.
     DelegationToken = 0;
+    /// The topic defaults of the brokers' files were replaced.
+    FileDefaults = 0;
 }
 
 impl MetadataRecord {
@@ -286,6 +288,7 @@ impl MetadataRecord {
                 _,
             ) => MetadataVersion::V4,
 
+            (RecordType::FileDefaults, _) => MetadataVersion::V12,
             (RecordType::Config, 1) => MetadataVersion::V6,
             (RecordType::Config, 2) => MetadataVersion::V11,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,

@@ -631,6 +631,14 @@ fn delegation_token() -> MetadataRecord {
     .into()
 }
 
+fn file_defaults() -> MetadataRecord {
+    let record = crate::record::FileDefaults {
+        broker_id: Some(BrokerId(1)),
+        values: [("log.roll.ms".to_owned(), "5".to_owned())].into(),
+    };
+    record.into()
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
     let groups = vec![
         ("config-group", group_config()),
@@ -653,6 +661,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
             ("purged-namesake", deletion_with_purged_namesake()),
             ("scoped-token", scoped_token()),
             ("delegation-token", delegation_token()),
+            ("file-defaults", file_defaults()),
             (
                 "purge-backup",
                 crate::record::PurgeBackup {
@@ -867,6 +876,11 @@ fn holders_of_committed_records_require_metadata_version_12() {
     for record in [partition_with_holders(), records_kept()] {
         assert_eq!(record.metadata_version(), MetadataVersion::V12);
     }
+}
+
+#[test]
+fn file_defaults_require_metadata_version_12() {
+    assert_eq!(file_defaults().metadata_version(), MetadataVersion::V12);
 }
 
 #[test]

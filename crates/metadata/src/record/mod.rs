@@ -14,6 +14,7 @@ mod config;
 mod delegation_token;
 mod failover_point;
 mod feature_level;
+mod file_defaults;
 mod leader_recovery;
 mod log_directories;
 mod mirror;
@@ -44,6 +45,7 @@ pub use config::{Config, ConfigResourceType};
 pub use delegation_token::DelegationToken;
 pub use failover_point::{FailoverPoint, GroupPoint, GroupPosition, PartitionPoint, UnfinishedRun};
 pub use feature_level::FeatureLevel;
+pub use file_defaults::FileDefaults;
 pub use leader_recovery::LeaderRecovery;
 pub use log_directories::LogDirectories;
 pub use mirror::{

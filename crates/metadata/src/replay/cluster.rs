@@ -61,6 +61,9 @@ pub(super) fn set_feature_level(
     image.features.replay(record, origin);
     super::replica_history::on_level_change(image, previous_level);
     image.schemas.set_metadata_version(image.metadata_version());
+    if image.metadata_version() < MetadataVersion::V12 {
+        image.configs.merge_file_defaults();
+    }
     if image.metadata_version() < MetadataVersion::V11 {
         super::topics::clear_deletion_marks(image);
     }

@@ -210,6 +210,10 @@ impl MetadataImage {
             MetadataRecord::Partition(record) => partitions::create(self, record, origin),
             MetadataRecord::PartitionChange(record) => partitions::change(self, record, origin),
             MetadataRecord::Config(record) => cluster::configure(self, record),
+            MetadataRecord::FileDefaults(record) => {
+                self.configs.set_file_defaults(record);
+                Ok(())
+            }
             MetadataRecord::ProducerIds(record) => cluster::allocate_producer_ids(self, record),
             MetadataRecord::FeatureLevel(record) => {
                 cluster::set_feature_level(self, record, origin);

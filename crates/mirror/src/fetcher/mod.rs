@@ -16,12 +16,11 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
-use trimaran_data_plane::partition::Clock;
 use trimaran_data_plane::replicas::Replicas;
 use trimaran_kafka_client::{ClientConfig, Endpoint};
 use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop};
 use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic};
-use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
+use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, Timestamp, TopicIdPartition};
 
 use crate::rules::tombstones::TOMBSTONE_MS_MIN;
 use crate::source::{Source, SourceCluster, SourceError};
@@ -61,6 +60,12 @@ struct Shared {
     throttle_bytes_per_second: Option<u64>,
     /// When the throttle allows the next fetch.
     next_fetch_at: Mutex<Instant>,
+}
+
+impl Shared {
+    fn now(&self) -> Timestamp {
+        self.replicas.context().clock.now()
+    }
 }
 
 /// The running lanes, each with its partitions.
@@ -151,7 +156,7 @@ impl MirrorFetcher {
     /// Returns the partitions to copy, and keeps the progress of only those that this broker leads.
     fn local_work(&mut self) -> Vec<Work> {
         let image = Arc::clone(&self.images.borrow_and_update());
-        let (mut work, now) = (Vec::new(), Clock::wall());
+        let (mut work, now) = (Vec::new(), self.replicas.context().clock.now());
         let mut progress = self.progress.partitions();
         let mut previous = std::mem::take(&mut *progress);
         for (mirrored, topic) in image.mirrored_topics(&self.mirror.name) {
@@ -266,8 +271,13 @@ impl MirrorFetcher {
                 Some(_) => "the partition has no leader in the source".to_owned(),
                 // A former source may have more partitions than the cluster that replaced it.
                 None if log_end == Some(Offset::ZERO) => {
-                    self.progress
-                        .update(work.id, |it| it.observe(Offset::ZERO, Offset::ZERO));
+                    self.progress.update(work.id, |it| {
+                        it.observe(
+                            Offset::ZERO,
+                            Offset::ZERO,
+                            self.replicas.context().clock.now(),
+                        )
+                    });
                     return;
                 }
                 None => "the source's topic has no such partition".to_owned(),

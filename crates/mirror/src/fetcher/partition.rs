@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::Instant;
-use trimaran_data_plane::partition::{AppendOrigin, Clock, PartitionHandle, PartitionRole};
+use trimaran_data_plane::partition::{AppendOrigin, PartitionHandle, PartitionRole};
 use trimaran_kafka_wire::records::fetch::ResponsePartition;
 use trimaran_metadata::record::MirrorPhase;
 use trimaran_records::{RecordBatch, split};
@@ -128,8 +128,12 @@ impl CopiedPartition {
             accepted_loss = Some(open.map(|it| (it.producer, it.epoch)).collect());
         }
         shared.progress.update(self.work.id, |progress| {
-            (progress.stop, progress.last_timestamp) =
-                (None, last_batch.as_ref().and_then(timestamp_of));
+            (progress.stop, progress.last_timestamp) = (
+                None,
+                last_batch
+                    .as_ref()
+                    .and_then(|it| timestamp_of(it, shared.now())),
+            );
             if end == Offset::ZERO
                 && progress
                     .source_end
@@ -139,7 +143,7 @@ impl CopiedPartition {
                 progress.clock = LagClock::default();
             }
             if status.local_start >= end || accepted_loss.is_some() {
-                progress.restarted_at = Some(Clock::wall());
+                progress.restarted_at = Some(shared.now());
             }
         });
         let start = CopyStart {
@@ -191,7 +195,7 @@ impl CopiedPartition {
             content: SourceBatches::parse(bytes),
             high_watermark: source_end,
         };
-        let step = copy.on_records(records, risk, Clock::wall());
+        let step = copy.on_records(records, risk, shared.now());
         self.execute(shared, step).await;
         let Some((_, handle)) = self.copy.as_ref().filter(|(copy, _)| copy.is_confirmed()) else {
             return;
@@ -199,7 +203,7 @@ impl CopiedPartition {
         self.backoff.reset();
         let status = handle.status();
         let limit = shared.progress.update(self.work.id, |progress| {
-            progress.observe(source_end, status.high_watermark);
+            progress.observe(source_end, status.high_watermark, shared.now());
             progress.start_limit
         });
         let source_start = Offset(response.log_start_offset);
@@ -227,7 +231,7 @@ impl CopiedPartition {
                     restarted_at: progress.restarted_at,
                     last_timestamp: progress.last_timestamp,
                 };
-                age.risk(tombstone_ms, Clock::wall())
+                age.risk(tombstone_ms, shared.now())
             })
         });
         risk.unwrap_or(TombstoneRisk::None)
@@ -253,7 +257,7 @@ impl CopiedPartition {
                         progress.dense_since = Instant::now()
                     });
                 }
-                let timestamp = batches.last().and_then(timestamp_of);
+                let timestamp = batches.last().and_then(|it| timestamp_of(it, shared.now()));
                 let origin = AppendOrigin::Mirror {
                     leader_epoch: self.work.leader_epoch,
                     phase: MirrorPhase::Mirroring,
@@ -282,6 +286,6 @@ impl CopiedPartition {
 }
 
 /// Returns a batch's largest timestamp, unless it has none or lies in the future.
-fn timestamp_of(batch: &RecordBatch) -> Option<Timestamp> {
-    Some(batch.header().max_timestamp).filter(|it| it.0 > 0 && *it <= Clock::wall())
+fn timestamp_of(batch: &RecordBatch, now: Timestamp) -> Option<Timestamp> {
+    Some(batch.header().max_timestamp).filter(|it| it.0 > 0 && *it <= now)
 }

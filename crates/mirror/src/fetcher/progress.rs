@@ -5,7 +5,6 @@ use std::sync::atomic::AtomicU64;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
-use trimaran_data_plane::partition::Clock;
 use trimaran_metadata::record::{MirrorPhase, MirrorStop};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp, TopicIdPartition};
 
@@ -63,8 +62,8 @@ impl Progress {
     }
 
     /// Records that a partition has made progress other than by a fetch.
-    pub fn advance(&self, id: TopicIdPartition) {
-        self.update(id, |it| (it.active_at, it.error) = (Clock::wall(), None));
+    pub fn advance(&self, id: TopicIdPartition, now: Timestamp) {
+        self.update(id, |it| (it.active_at, it.error) = (now, None));
     }
 
     /// Records why a partition makes no progress.
@@ -98,8 +97,7 @@ impl PartitionProgress {
     }
 
     /// Records a successful fetch, and the ends of the source and of the committed copy.
-    pub(super) fn observe(&mut self, source_end: Offset, copied_end: Offset) {
-        let now = Clock::wall();
+    pub(super) fn observe(&mut self, source_end: Offset, copied_end: Offset, now: Timestamp) {
         (self.active_at, self.source_end, self.error) = (now, Some((source_end, now)), None);
         self.clock.observe(source_end, copied_end, now);
     }

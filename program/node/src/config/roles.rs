@@ -167,10 +167,12 @@ impl Node<'_> {
         notes: &mut Vec<String>,
     ) -> Result<BrokerConfig, ConfigError> {
         let implied = self.listeners.configure_broker(&mut topology, nodes)?;
+        let is_combined = topology.roles.has_controller();
         let mut config = match self.is_toml {
             true => BrokerConfig::from_settings(topology.broker.into_settings())?,
             false => BrokerConfig::from_kafka_settings(topology.broker.into_settings())?,
         };
+        config.is_combined = is_combined;
         nodes.apply(&mut config.listeners.node_security);
         let has_http_logins =
             |it: &ClientListenerConfig| !it.security.authentication.http_schemes.is_empty();

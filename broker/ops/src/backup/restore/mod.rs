@@ -88,7 +88,9 @@ impl BackupOps {
             return Box::pin(self.reclaim(ownership, request)).await;
         }
         let mut job = Box::pin(self.plan_restore(bucket, &ownership, request)).await?;
-        ownership.check_owner_has_stopped(request).await?;
+        ownership
+            .check_owner_has_stopped(request, self.metadata.expiry_time())
+            .await?;
         let mut result = empty_result(&job.source);
         result.warnings.extend(job.outdated_warning());
         result
@@ -113,7 +115,7 @@ impl BackupOps {
             }
         }
         ownership
-            .begin(&job, request, &self.metadata.image())
+            .begin(&job, request, &self.metadata.image(), self.metadata.now())
             .await?;
         if job.is_new {
             job.save(self.bucket()?).await?;

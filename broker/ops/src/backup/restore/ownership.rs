@@ -2,11 +2,10 @@
 
 use futures_util::{StreamExt as _, stream};
 use trimaran_api::rest::backup::{Restoration, RestorePreview, RestoreRequest};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::MetadataImage;
 use trimaran_remote_log::store::Version;
 use trimaran_remote_log::{Bucket, ClusterIdentity, Owner, Restore, RestoreStage};
-use trimaran_types::TopicIdPartition;
+use trimaran_types::{Timestamp, TopicIdPartition};
 
 use super::empty_result;
 use super::plan::Job;
@@ -72,7 +71,11 @@ impl<'a> Ownership<'a> {
         }
     }
 
-    pub(super) async fn check_owner_has_stopped(&self, request: &RestoreRequest) -> OpResult<()> {
+    pub(super) async fn check_owner_has_stopped(
+        &self,
+        request: &RestoreRequest,
+        now: Timestamp,
+    ) -> OpResult<()> {
         if self.is_own() || request.force {
             return Ok(());
         }
@@ -80,7 +83,7 @@ impl<'a> Ownership<'a> {
         let (Some(backup), _) = read_backup(self.bucket, cluster).await? else {
             return Ok(());
         };
-        let age_ms = wall_clock::now()
+        let age_ms = now
             .0
             .saturating_sub(backup.taken_at.0)
             .max(0)
@@ -104,6 +107,7 @@ impl<'a> Ownership<'a> {
         job: &Job,
         request: &RestoreRequest,
         image: &MetadataImage,
+        now: Timestamp,
     ) -> OpResult<()> {
         let source = &job.source;
         if source.is_own() || (self.is_own() && !job.is_new) {
@@ -116,7 +120,7 @@ impl<'a> Ownership<'a> {
         let earlier = self.owner.restore.clone().filter(|_| self.is_own());
         let adopted_at = match location {
             Some(_) => earlier.as_ref().and_then(|restore| restore.adopted_at),
-            None => Some(wall_clock::now()),
+            None => Some(now),
         };
         let is_in_use = self.is_own() && !is_empty(image) && !request.topics.is_empty();
         let stage = if is_in_use {
@@ -192,7 +196,9 @@ impl BackupOps {
                 bucket.location()
             )));
         }
-        ownership.check_owner_has_stopped(request).await?;
+        ownership
+            .check_owner_has_stopped(request, self.metadata.expiry_time())
+            .await?;
         let source = Source::open(bucket.clone(), own.clone()).await?;
         let mut result = Restoration {
             is_reclaim: true,
@@ -206,7 +212,7 @@ impl BackupOps {
             });
             return Ok(result);
         }
-        let now = wall_clock::now();
+        let now = self.metadata.now();
         ownership
             .save(Restore {
                 from: own.clone(),

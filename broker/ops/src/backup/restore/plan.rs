@@ -6,7 +6,6 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use serde::{Deserialize, Serialize};
 use trimaran_api::rest::backup::{BackupStatus, BackupTopic, BackupTopicState, RestoreRequest};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::settings::{COORDINATOR_TOPICS, has_checkpoints};
 use trimaran_metadata::{MetadataImage, MetadataRecord, portable_records};
 use trimaran_remote_log::store::Version;
@@ -366,7 +365,14 @@ impl BackupOps {
                     )
                     .await?;
                 (
-                    new_plan(&source, owner.as_ref(), ownership, request, &image)?,
+                    new_plan(
+                        &source,
+                        owner.as_ref(),
+                        ownership,
+                        request,
+                        &image,
+                        self.metadata.now(),
+                    )?,
                     true,
                 )
             }
@@ -390,6 +396,7 @@ fn new_plan(
     ownership: &Ownership<'_>,
     request: &RestoreRequest,
     image: &MetadataImage,
+    now: Timestamp,
 ) -> OpResult<Plan> {
     let is_whole = request.topics.is_empty();
     // Brokers discard the log of a topic whose removal they replay, so an id never returns to a cluster.
@@ -419,7 +426,7 @@ fn new_plan(
         );
     }
     Ok(Plan {
-        id: DatedId::new(wall_clock::now()),
+        id: DatedId::new(now),
         cluster: source.cluster.clone(),
         checkpoint: source.checkpoint.as_ref().map(|(entry, _)| entry.clone()),
         at: request.at,

@@ -14,7 +14,6 @@ use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, RemoteChange};
 use trimaran_api::rest::backup::{
     BackupRecords, BackupTopic, BackupTransaction, Restoration, RestoreRequest,
 };
-use trimaran_broker_cluster::wall_clock;
 use trimaran_metadata::record::RemoteState;
 use trimaran_remote_log::{Bucket, Inventory, Manifest, ManifestKind, RemoteError, RemoteSegment};
 use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicIdPartition};
@@ -120,7 +119,7 @@ impl BackupOps {
             &mut settings,
             &image,
             manifests,
-            wall_clock::now(),
+            self.metadata.now(),
         ));
         let configs = settings.into_iter().map(|(name, value)| ConfigEntry {
             name,

@@ -10,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_commit_log::ProducerAccount;
 use trimaran_data_plane::partition::{AppendOrder, PartitionError};
 use trimaran_metadata::{MetadataImage, TopicImage};
@@ -462,7 +461,8 @@ impl Appends<'_> {
         rules: &TopicRules,
     ) -> Result<RecordBatch, RejectedBatch> {
         let (effort, rules) = (batch.validation_effort(), rules.records);
-        let validate = move || batch.validate(&rules, wall_clock::now());
+        let now = self.ops.metadata.now();
+        let validate = move || batch.validate(&rules, now);
         let validated = self.ops.codecs.run(effort, validate).await;
         let validated = validated.map_err(|error| local_error(PartitionError::from(error)))?;
         let budget = &self.record_errors_left;

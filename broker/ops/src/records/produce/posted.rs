@@ -10,7 +10,6 @@ use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use trimaran_api::ApiError;
 use trimaran_api::replica::RequiredAcks;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataVersion;
 use trimaran_metadata::settings::SchemaValidation;
@@ -18,7 +17,7 @@ use trimaran_rest_body::native::{PostOptions, PostedRecord, gunzip, parse_transa
 use trimaran_rest_body::{SchemaSelector, SchemaSource, SubjectSource};
 use trimaran_security::acl::Resource;
 use trimaran_security::quota::QuotaKind;
-use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition, TopicName};
+use trimaran_types::{KafkaError, PartitionIndex, Timestamp, TopicIdPartition, TopicName};
 
 use super::assign::DeliveryMode;
 use super::compression::compress;
@@ -66,6 +65,8 @@ impl From<ApiError> for Unprepared {
 
 /// A topic that the caller may write to.
 struct Target {
+    /// The timestamp of records that have none.
+    received_at: Timestamp,
     topic: ResolvedTopic,
     /// The partition for records with neither a partition nor a key.
     sticky: PartitionIndex,
@@ -364,7 +365,11 @@ impl RecordOps {
         self.require_write(context, topic)?;
         let topic = self.topics.resolve_writable_topic(topic).await?;
         let sticky = self.sticky_partition(topic.topic(), bytes);
-        Ok(Target { topic, sticky })
+        Ok(Target {
+            received_at: self.metadata.now(),
+            topic,
+            sticky,
+        })
     }
 
     /// Runs `prepare` on a body of `bytes`. It gets the registry only if it fails without, because that
@@ -449,7 +454,7 @@ impl Target {
             },
             DeliveryMode::Keyed,
         );
-        PreparedRecords::build(image, topic, &drafts, wall_clock::now(), mode)
+        PreparedRecords::build(image, topic, &drafts, self.received_at, mode)
             .map_err(|(index, error)| Unprepared::Record(index, error))
     }
 

@@ -13,7 +13,6 @@ use tokio::time::Instant;
 use trimaran_api::limits::Limit;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::WriteOutcome;
-use trimaran_broker_cluster::wall_clock;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::settings::SchemaValidation;
 use trimaran_metadata::{MetadataImage, TopicImage};
@@ -177,6 +176,7 @@ impl RecordOps {
         let sticky = self.sticky_partition(resolved.topic(), body.len());
         let needs_schemas = decoder.uses_schemas()
             || SchemaValidation::for_topic(resolved.image(), &topic).is_enabled();
+        let now = self.metadata.now();
         let prepare = move |schemas: Option<&mut RecordSchemas>| {
             let mut parsed = decoder.decode(&body).map_err(ProduceRecordsError::Body)?;
             let ids = match schemas {
@@ -184,7 +184,7 @@ impl RecordOps {
                 None => SchemaIds::default(),
             };
             let mode = (key.as_ref()).map_or(DeliveryMode::Once { sticky }, DeliveryMode::Keyed);
-            let (drafts, now) = (&parsed.drafts, wall_clock::now());
+            let drafts = &parsed.drafts;
             PreparedRecords::build(resolved.image(), resolved.topic(), drafts, now, mode)
                 .map(|prepared| (prepared, ids))
                 .map_err(|(index, error)| ProduceRecordsError::<D::Error>::Record { index, error })

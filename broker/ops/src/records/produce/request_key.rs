@@ -6,7 +6,6 @@
 //! body under the same key is rejected as out of sequence.
 
 use sha2::{Digest as _, Sha256};
-use trimaran_broker_cluster::wall_clock;
 use trimaran_commit_log::{LOOKUP_EPOCH, ProducerAccount};
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_records::{BatchBuilder, BatchProducer, RecordBatch, TimestampType};
@@ -108,7 +107,7 @@ impl RecordOps {
         let expiration_ms = expiration
             .and_then(|text| text.parse().ok())
             .unwrap_or(EXPIRATION_MS_DEFAULT);
-        wall_clock::now().0.saturating_sub(time.0) < expiration_ms
+        self.metadata.expiry_time().0.saturating_sub(time.0) < expiration_ms
     }
 
     /// Makes `key` specific to the caller, once every broker that may receive a retry does so too.

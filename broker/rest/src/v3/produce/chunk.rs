@@ -8,10 +8,10 @@ use bytes::Bytes;
 use trimaran_api::ApiError;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::ProducedRecord;
+use trimaran_broker_ops::RequestContext;
 use trimaran_broker_ops::records::produce::{
     PreparedRecords, ProduceTopic, RecordChunk, RecordError, RequestKey, are_all_duplicates,
 };
-use trimaran_broker_ops::{RequestContext, wall_clock};
 use trimaran_rest_body::v3::{BadRecord, ParsedRecord, parse_record};
 use trimaran_types::TopicName;
 
@@ -111,7 +111,7 @@ impl Chunk {
         {
             return Err(error);
         }
-        let received_at = wall_clock::now();
+        let received_at = caller.ops.metadata.now();
         let mut drafts = Vec::with_capacity(records.len());
         let mut items = Vec::with_capacity(records.len());
         for record in records {

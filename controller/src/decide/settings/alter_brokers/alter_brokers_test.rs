@@ -7,6 +7,7 @@ use crate::decide::test_cluster::{TestCluster, expect_error, ids};
 
 fn request(broker: Option<u32>, entries: &[(&str, Option<&str>)]) -> AlterBrokerConfigsRequest {
     AlterBrokerConfigsRequest {
+        file: None,
         broker_id: broker.map(BrokerId),
         configs: entries
             .iter()
@@ -20,7 +21,7 @@ fn request(broker: Option<u32>, entries: &[(&str, Option<&str>)]) -> AlterBroker
 }
 
 fn change(cluster: &mut TestCluster, request: &AlterBrokerConfigsRequest) -> AlteredBrokerConfigs {
-    let decision = alter_broker_configs(&cluster.image, request).unwrap();
+    let decision = alter_broker_configs(&cluster.image, request, &BrokerFiles::new()).unwrap();
     cluster.commit(decision)
 }
 
@@ -57,7 +58,7 @@ fn topic_overrides_broker_which_overrides_cluster() {
     );
     assert_eq!(on(&cluster, 2, "own"), text("1"));
     // An unchanged value produces no record, and an unset value falls back to the default.
-    let again = alter_broker_configs(&cluster.image, &for_all).unwrap();
+    let again = alter_broker_configs(&cluster.image, &for_all, &BrokerFiles::new()).unwrap();
     assert_eq!(again.records, vec![]);
     let altered = change(
         &mut cluster,
@@ -83,12 +84,16 @@ fn mistakes_change_nothing() {
     ];
     for (broker, (name, value), error) in table {
         let request = request(broker, &[(name, Some(value))]);
-        let rejection = expect_error(alter_broker_configs(&cluster.image, &request));
+        let rejection = expect_error(alter_broker_configs(
+            &cluster.image,
+            &request,
+            &BrokerFiles::new(),
+        ));
         assert_eq!(rejection.error, error, "{name}");
     }
     let mut checked = request(None, &[("log.retention.ms", Some("3"))]);
     checked.validate_only = true;
-    let decision = alter_broker_configs(&cluster.image, &checked).unwrap();
+    let decision = alter_broker_configs(&cluster.image, &checked, &BrokerFiles::new()).unwrap();
     assert_eq!(decision.records, vec![]);
     assert_eq!(decision.response.configs.configs.len(), 1);
 }
@@ -98,7 +103,11 @@ fn default_that_conflicts_with_a_topic_is_rejected() {
     let mut cluster = TestCluster::with_brokers(1);
     cluster.create_topic("t", &[&[1]], &[("min.compaction.lag.ms", "50")]);
     let max = |ms| request(None, &[("log.cleaner.max.compaction.lag.ms", Some(ms))]);
-    let rejection = expect_error(alter_broker_configs(&cluster.image, &max("49")));
+    let rejection = expect_error(alter_broker_configs(
+        &cluster.image,
+        &max("49"),
+        &BrokerFiles::new(),
+    ));
     assert!(rejection.message.contains("topic 't'"), "{rejection}");
     change(&mut cluster, &max("50"));
 }

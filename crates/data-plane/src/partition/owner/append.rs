@@ -14,7 +14,6 @@ use trimaran_types::{KafkaError, LeaderEpoch, Timestamp};
 
 use super::Owner;
 use crate::partition::append_request::{AppendOrigin, VerificationGuard};
-use crate::partition::broker_shared::Clock;
 use crate::partition::error::{PartitionError, append_rejected};
 use crate::partition::mailbox::AppendRequest;
 use crate::partition::role::Role;
@@ -156,7 +155,7 @@ impl Owner {
                 let marker = EndMarker {
                     end,
                     coordinator_epoch: deferred.coordinator_epoch,
-                    timestamp: Clock::wall(),
+                    timestamp: self.context.wall_time(),
                 };
                 let (budget, now) = (&self.context.broker.append_budget, Instant::now());
                 let request = AppendRequest {
@@ -260,7 +259,7 @@ impl Owner {
             );
             return;
         }
-        let wall = Clock::wall();
+        let wall = self.context.wall_time();
         let mut requests = match origin.is_client() {
             true => self.reject_invalid_producers(requests, wall),
             false => requests,

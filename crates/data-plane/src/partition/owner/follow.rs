@@ -12,7 +12,6 @@ use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::Owner;
 use crate::failures::FailureKind;
-use crate::partition::broker_shared::Clock;
 use crate::partition::following::StartWritten;
 use crate::partition::mailbox::{Fetched, NextFetch};
 use crate::partition::role::Role;
@@ -131,7 +130,9 @@ impl Owner {
             // that batch.
             self.following.durable_start_mut().reset();
         }
-        let appended = self.log.append_as_follower(records.clone(), Clock::wall());
+        let appended = self
+            .log
+            .append_as_follower(records.clone(), self.context.wall_time());
         if let Err(error @ AppendError::NoSpace { .. }) = &appended {
             self.on_no_space(error);
         }
@@ -206,9 +207,12 @@ impl Owner {
     }
 
     fn save_tail(&self, from: Offset, is_committed: bool) -> Result<(), Halt> {
-        let saved = self
-            .log
-            .save_tail(self.context.id.topic_id, from, is_committed, Clock::wall());
+        let saved = self.log.save_tail(
+            self.context.id.topic_id,
+            from,
+            is_committed,
+            self.context.wall_time(),
+        );
         let saved = saved.map_err(|error| match &error {
             TruncateError::Io { source, .. } => Halt::Pause(format!(
                 "cannot save the records from offset {from}, which the leader lacks: {source}"

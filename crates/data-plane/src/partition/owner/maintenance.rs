@@ -15,7 +15,6 @@ use trimaran_commit_log::{
 use trimaran_types::{KafkaError, Offset};
 
 use super::Owner;
-use crate::partition::broker_shared::Clock;
 use crate::partition::error::{PartitionError, not_serving};
 use crate::partition::mailbox::DeleteRecordsRequest;
 use crate::partition::role::Role;
@@ -115,11 +114,11 @@ impl Owner {
             return;
         }
         // Appends expire producers too, but an idle partition has none.
-        self.log.expire_producers(Clock::wall());
+        self.log.expire_producers(self.context.wall_time());
         let retained = match self.replication.role() {
             Role::Leader(_) => self
                 .log
-                .apply_retention(self.deletable_end(), Clock::wall()),
+                .apply_retention(self.deletable_end(), self.context.expiry_time()),
             _ => self.log.apply_log_start(),
         };
         let retained = self.handle_delete_result(retained);

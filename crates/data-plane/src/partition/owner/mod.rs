@@ -19,7 +19,9 @@ use trimaran_commit_log::{EvictableProducer, FlushToken, Log};
 use trimaran_metadata::record::DeferredMarker;
 use trimaran_replication::leader::Outcome;
 use trimaran_replication::{Durability, LogPositions};
-use trimaran_types::{KafkaError, MonotonicTime, Offset, TopicIdPartition, TopicPartition};
+use trimaran_types::{
+    KafkaError, MonotonicTime, Offset, Timestamp, TopicIdPartition, TopicPartition,
+};
 
 use super::broker_shared::{AlarmOnDrop, BrokerShared};
 use super::delayed_appends::DelayedAppends;
@@ -34,7 +36,6 @@ use super::remote::RemoteLink;
 use super::role::{Replication, Role};
 use super::status::{LocalReplicaStatus, PartitionRole, StatusPublisher};
 use super::topic_settings::TopicSettings;
-use crate::partition::Clock;
 use crate::producer_budget::{EvictionQuotas, ProducerShare};
 use remote::RemoteView;
 
@@ -86,6 +87,16 @@ struct OwnerContext {
 impl OwnerContext {
     fn now(&self) -> MonotonicTime {
         self.broker.clock.now()
+    }
+
+    /// Returns the time for what the replica stores, including the activity of producers.
+    fn wall_time(&self) -> Timestamp {
+        self.broker.cluster_clock.now()
+    }
+
+    /// Returns the time by which records expire.
+    fn expiry_time(&self) -> Timestamp {
+        self.broker.cluster_clock.expiry_time()
     }
 }
 
@@ -283,7 +294,7 @@ impl Owner {
                 }
                 Event::PurgeLimit(reply) => self.send_purge_limit(reply),
                 Event::AllProducers(reply) => {
-                    self.log.expire_producers(Clock::wall());
+                    self.log.expire_producers(self.context.wall_time());
                     let _ = reply.send(self.log.all_producers());
                 }
                 Event::ChargeProducer(producer, account) => {
@@ -376,7 +387,7 @@ impl Owner {
     }
 
     fn send_evictable_producers(&mut self, reply: oneshot::Sender<Vec<EvictableProducer>>) {
-        self.log.expire_producers(Clock::wall());
+        self.log.expire_producers(self.context.wall_time());
         self.count_producers();
         let _ = reply.send(self.log.evictable_producers());
     }
@@ -392,7 +403,7 @@ impl Owner {
         self.producers.resize(self.log.producer_count());
         if let Some(evictions) = self.log.take_producer_evictions() {
             let budget = &self.context.broker.producer_budget;
-            budget.record_evictions(&self.context.topic, evictions);
+            budget.record_evictions(&self.context.topic, evictions, self.context.wall_time());
         }
     }
 

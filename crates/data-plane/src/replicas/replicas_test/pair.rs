@@ -212,6 +212,7 @@ impl Pair {
             network: Arc::clone(&self.links) as _,
             image: self.quorum.image.subscribe(),
             lease: self.lease.subscribe(),
+            clock: Default::default(),
             replication: ReplicationConfig {
                 detects_stragglers: false,
                 fetch_shards: 1,
@@ -223,6 +224,7 @@ impl Pair {
             },
             log_defaults: Arc::new(LogDefaults {
                 broker_id: id,
+                file: Default::default(),
                 log: LogConfig::default(),
             }),
             disks: Arc::default(),
