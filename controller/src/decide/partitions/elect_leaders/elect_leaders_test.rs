@@ -254,8 +254,8 @@ fn only_an_operator_elects_a_replica_that_a_move_is_adding() {
 
 #[test]
 fn uncommitted_tail_of_an_earlier_leader_counts_as_possibly_lost() {
-    let mut end = *ends(&leaderless_cluster(), &[(2, 3, 110)])
-        .values()
+    let mut end = ends(&leaderless_cluster(), &[(2, 3, 110)])
+        .into_values()
         .next()
         .unwrap();
     end.high_watermark = Some(Offset(10));
