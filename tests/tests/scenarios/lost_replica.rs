@@ -186,6 +186,39 @@ fn accepted_loss_costs_only_the_damaged_batch() {
     }
 }
 
+#[test]
+fn dump_continues_past_damage_on_a_read_only_file_system() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        let dir = write_four_batches(cluster, &[]).await?;
+        cluster
+            .node_mut(NodeName::Broker(1))?
+            .terminate(TIMEOUT)
+            .await?;
+        damage_first_segment(&dir, |length| length / 4 + 30)?;
+        let command = cluster.command(&[])?;
+        let run_read_only = |script: &str| {
+            let mount = r#"mount --bind "$1/.." "$1/.." && mount -o remount,bind,ro "$1/..""#;
+            std::process::Command::new("unshare")
+                .args(["-rm", "sh", "-c", &format!("{mount} && {script}")])
+                .args([command.as_std().get_program(), dir.as_os_str()])
+                .output()
+        };
+        let probe = run_read_only(r#"! touch "$1/file""#);
+        if !probe.as_ref().is_ok_and(|output| output.status.success()) {
+            trimaran_test_support::skip(format!("cannot mount a read-only directory: {probe:?}"));
+            return Ok(());
+        }
+        let output = run_read_only(r#""$0" log dump "$1" --records --json"#)?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        ensure!(
+            text.matches(r#""kind":"record""#).count() == 3,
+            "{output:?}"
+        );
+        ensure!(text.contains("the next batch starts at offset 2"), "{text}");
+        Ok(())
+    });
+}
+
 async fn read_offsets(cluster: &Cluster) -> Result<Vec<i64>> {
     let (rest, _) = cluster.clients()?;
     let response = rest.get(&format!("/v1/topics/{TOPIC}/records")).await?;
