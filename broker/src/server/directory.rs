@@ -201,7 +201,9 @@ mod tests {
                 stored_cluster_id(mounted.as_ref(), &log_dirs).unwrap(),
                 None
             );
-            let _locked = lock_all(&mounted, &log_dirs, cluster_id, BrokerId(1), None).unwrap();
+            let clock = ClusterClock::default();
+            let _locked =
+                lock_all(&mounted, &log_dirs, cluster_id, BrokerId(1), None, clock).unwrap();
             disk.cut_power();
             let stored = stored_cluster_id(disk.mount().as_ref(), &log_dirs).unwrap();
             assert_eq!(stored, Some(cluster_id), "seed {seed}");
