@@ -39,7 +39,7 @@ async fn produce(cluster: &Cluster, topic: &str) -> Result<()> {
     let url = format!("http://{}/topics/{topic}", cluster.node(LEADER)?.address());
     until("a record to be written", TIMEOUT, async || {
         let request = cluster.http().post(&url);
-        let request = request.json(&json!({ "records": [{ "value": 1 }] }));
+        let request = request.json(&json!({ "records": [{ "value": "AAAA" }] }));
         request.send().await?.error_for_status()?;
         Ok(Some(()))
     })
