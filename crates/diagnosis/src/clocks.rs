@@ -46,7 +46,7 @@ pub(crate) fn clock_problems(facts: &ClusterFacts) -> Vec<(String, Problem)> {
             severity,
             summary: format!("its clock is at least {seconds} s {direction} that of {median_node}"),
             cause:
-                "the clocks are not synchronised; the cluster follows most of its clocks, but a wrong one \
+                "the clocks are not synchronised; the cluster follows the majority, but a wrong clock \
                     delays retention on its node, and shifts the expiry of credentials there"
                     .to_owned(),
             remedy: "synchronise the clocks of the nodes' hosts with NTP".to_owned(),
