@@ -256,7 +256,7 @@ mod tests {
             let decision = alter_topic_configs(&cluster.image, &name, request).unwrap();
             assert_eq!(cluster.commit(decision).follow_up, expected, "{request:?}");
         }
-        cluster.commit(crate::decide::partitions::elect_leaderless(&cluster.image));
+        cluster.elect_after_waiting();
         assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(2)));
         let decision = alter_topic_configs(&cluster.image, &name, &unclean).unwrap();
         assert_eq!(decision.response.follow_up, FollowUp::Nothing);

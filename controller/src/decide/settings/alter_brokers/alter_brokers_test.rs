@@ -141,6 +141,6 @@ fn enabling_unclean_elections_requests_an_election() {
     let unclean = request(None, &[("unclean.leader.election.enable", Some("True"))]);
     let altered = change(&mut cluster, &unclean);
     assert_eq!(altered.follow_up, FollowUp::ElectLeaderless);
-    cluster.elect_leaderless();
+    cluster.elect_after_waiting();
     assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(2)));
 }

@@ -289,7 +289,8 @@ async fn returning_broker_keeps_a_parked_log_that_was_moved_after_its_restoratio
     restore_on_broker_two(&pair, id);
     move_to_broker_two(&pair, id);
     pair.restart(ONE).await;
-    assert_eq!(pair.broker(ONE).replicas.dirs().committed_strays_kept(), 1);
+    let dirs = pair.broker(ONE).replicas.dirs();
+    until(|| dirs.committed_strays_kept() == 1).await;
 }
 
 #[tokio::test]
