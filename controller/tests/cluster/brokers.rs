@@ -278,6 +278,11 @@ async fn concurrent_changes_all_succeed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn unclean_election_runs_even_if_the_config_request_times_out() {
     let cluster = Cluster::start(1, "broker.session.timeout.ms = 60000").await;
+    // From version 12, the election follows a comparison of logs, which no request starts.
+    let downgrade = json!({ "metadata_version": 11, "allow_downgrade": true });
+    let leader = cluster.leader().await;
+    let (status, changed) = cluster.post(leader, "/v1/features", &downgrade).await;
+    assert_eq!(status, 200, "{changed}");
     let broker_addresses = broker_addresses(2).await;
     let epoch = cluster.join(0, 1, broker_addresses[0]).await;
     cluster.join(0, 2, broker_addresses[1]).await;

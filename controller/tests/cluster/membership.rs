@@ -276,7 +276,7 @@ async fn downgrade_removes_records_that_the_first_release_cannot_read() {
     let (status, changed) = cluster.post(leader, "/v1/features", &downgrade).await;
     assert_eq!(
         (status, &changed["from"], &changed["to"]),
-        (200, &json!(11), &json!(1))
+        (200, &json!(12), &json!(1))
     );
     for index in 0..3 {
         let clean = || async {

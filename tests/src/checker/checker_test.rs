@@ -487,10 +487,12 @@ fn every_promise_that_a_history_can_show_has_a_check() {
     assert!(Check::ALL.iter().all(|it| promises.contains(&it.promise())));
     let is_checked = |promise: &str| Check::ALL.iter().any(|it| it.promise() == promise);
     let unchecked: Vec<&str> = promises.into_iter().filter(|it| !is_checked(it)).collect();
-    // The simulator checks the totals, mirrors and the bucket, and other tests the evidence, the memory and the stored data.
+    // The simulator checks the totals, disasters, mirrors and the bucket, and other tests the evidence, the memory and the stored data.
     let elsewhere = [
         "P-ACCOUNTED",
         "P-EVIDENCE",
+        "P-KEEP",
+        "P-LOUD",
         "P-MIRROR",
         "P-TIER",
         "P-SHARE",

@@ -309,7 +309,7 @@ async fn end_hanging_transactions(cluster: &Cluster) -> Result<()> {
     ];
     let health = cluster.wait_for_health(3, "CRITICAL", &advice).await?;
     ensure!(!health.contains("--offset 2"), "{health}");
-    ensure!(!health.contains("copied-0"), "{health}");
+    ensure!(!health.contains("copied-0 --offset"), "{health}");
     // Broker 3 has no replica, so it forwards the requests.
     let server = [cluster.node(NodeName::Broker(3))?.address().to_owned()];
     for (outcome, offset, expected) in [

@@ -200,77 +200,59 @@ impl MetadataImage {
         origin: ChangeOrigin,
     ) -> Result<(), InvalidRecord> {
         match record {
-            MetadataRecord::RegisterBroker(record) => brokers::register(self, record, origin),
-            MetadataRecord::UnregisterBroker(record) => brokers::unregister(self, record),
+            MetadataRecord::RegisterBroker(record) => brokers::register(self, record, origin)?,
+            MetadataRecord::UnregisterBroker(record) => brokers::unregister(self, record)?,
             MetadataRecord::BrokerRegistrationChange(record) => {
-                brokers::change(self, record, origin)
+                brokers::change(self, record, origin)?;
             }
-            MetadataRecord::Topic(record) => topics::create(self, record),
-            MetadataRecord::RemoveTopic(record) => topics::remove(self, record),
-            MetadataRecord::Partition(record) => partitions::create(self, record, origin),
-            MetadataRecord::PartitionChange(record) => partitions::change(self, record, origin),
-            MetadataRecord::Config(record) => cluster::configure(self, record),
-            MetadataRecord::FileDefaults(record) => {
-                self.configs.set_file_defaults(record);
-                Ok(())
-            }
-            MetadataRecord::ProducerIds(record) => cluster::allocate_producer_ids(self, record),
+            MetadataRecord::Topic(record) => topics::create(self, record)?,
+            MetadataRecord::RemoveTopic(record) => topics::remove(self, record)?,
+            MetadataRecord::Partition(record) => partitions::create(self, record, origin)?,
+            MetadataRecord::PartitionChange(record) => partitions::change(self, record, origin)?,
+            MetadataRecord::Config(record) => cluster::configure(self, record)?,
+            MetadataRecord::FileDefaults(record) => self.configs.set_file_defaults(record),
+            MetadataRecord::ProducerIds(record) => cluster::allocate_producer_ids(self, record)?,
             MetadataRecord::FeatureLevel(record) => {
                 cluster::set_feature_level(self, record, origin);
-                Ok(())
             }
-            MetadataRecord::NoOp(_) | MetadataRecord::Annotation(_) => Ok(()),
-            MetadataRecord::SoftDeleteTopic(record) => topics::soft_delete(self, record),
-            MetadataRecord::RestoreTopic(record) => topics::restore(self, record),
-            MetadataRecord::DeferredMarker(record) => topics::defer_marker(self, record),
-            MetadataRecord::LogDirectories(record) => brokers::describe_directories(self, record),
-            MetadataRecord::AccessControlEntry(record) => security::create_acl(self, record),
-            MetadataRecord::RemoveAccessControlEntry(record) => security::remove_acl(self, record),
-            MetadataRecord::UserScramCredential(record) => {
-                security::set_credential(self, record);
-                Ok(())
-            }
+            MetadataRecord::NoOp(_) | MetadataRecord::Annotation(_) => {}
+            MetadataRecord::SoftDeleteTopic(record) => topics::soft_delete(self, record)?,
+            MetadataRecord::RestoreTopic(record) => topics::restore(self, record)?,
+            MetadataRecord::DeferredMarker(record) => topics::defer_marker(self, record)?,
+            MetadataRecord::LogDirectories(record) => brokers::describe_directories(self, record)?,
+            MetadataRecord::AccessControlEntry(record) => security::create_acl(self, record)?,
+            MetadataRecord::RemoveAccessControlEntry(record) => security::remove_acl(self, record)?,
+            MetadataRecord::UserScramCredential(record) => security::set_credential(self, record),
             MetadataRecord::RemoveUserScramCredential(record) => {
-                security::remove_credential(self, record)
+                security::remove_credential(self, record)?;
             }
-            MetadataRecord::ScopedToken(record) => security::set_scoped_token(self, record),
-            MetadataRecord::DelegationToken(record) => security::set_delegation_token(self, record),
+            MetadataRecord::ScopedToken(record) => security::set_scoped_token(self, record)?,
+            MetadataRecord::DelegationToken(record) => {
+                security::set_delegation_token(self, record)?;
+            }
             MetadataRecord::ClientQuota(record) => {
                 self.quotas.set(&record.entity, record.kind, record.value);
-                Ok(())
             }
-            MetadataRecord::Schema(record) => self.schemas.add_schema(record),
-            MetadataRecord::SubjectVersion(record) => self.schemas.add_version(record),
-            MetadataRecord::DeleteSubjectVersions(record) => self.schemas.delete_versions(record),
-            MetadataRecord::RetiredSchemaId(record) => self.schemas.add_retired_id(record),
-            MetadataRecord::SchemaCompatibility(record) => {
-                self.schemas.set_level(record);
-                Ok(())
+            MetadataRecord::Schema(record) => self.schemas.add_schema(record)?,
+            MetadataRecord::SubjectVersion(record) => self.schemas.add_version(record)?,
+            MetadataRecord::DeleteSubjectVersions(record) => {
+                self.schemas.delete_versions(record)?;
             }
-            MetadataRecord::SchemaOptions(record) => {
-                self.schemas.set_options(record);
-                Ok(())
-            }
-            MetadataRecord::ReservedSchemaIds(record) => {
-                self.schemas.reserve_ids(record);
-                Ok(())
-            }
-            MetadataRecord::PurgeBackup(record) => {
-                topics::purge_backup(self, record.topic_id);
-                Ok(())
-            }
-            MetadataRecord::RemotePartition(record) => topics::set_remote_state(self, record),
-            MetadataRecord::Mirror(record) => self.mirrors.set_mirror(record),
-            MetadataRecord::RemoveMirror(record) => self.mirrors.remove_mirror(record),
-            MetadataRecord::MirrorTopic(record) => self.mirrors.set_topic(record),
-            MetadataRecord::MirrorPartition(record) => self.mirrors.set_partition(record),
-            MetadataRecord::MirrorAcl(record) => self.mirrors.set_acl(record),
-            MetadataRecord::FailoverPoint(record) => self.mirrors.set_point(record),
-            MetadataRecord::SchemaMode(record) => {
-                self.schemas.set_mode(record);
-                Ok(())
-            }
+            MetadataRecord::RetiredSchemaId(record) => self.schemas.add_retired_id(record)?,
+            MetadataRecord::SchemaCompatibility(record) => self.schemas.set_level(record),
+            MetadataRecord::SchemaOptions(record) => self.schemas.set_options(record),
+            MetadataRecord::ReservedSchemaIds(record) => self.schemas.reserve_ids(record),
+            MetadataRecord::PurgeBackup(record) => topics::purge_backup(self, record.topic_id),
+            MetadataRecord::RemotePartition(record) => topics::set_remote_state(self, record)?,
+            MetadataRecord::Mirror(record) => self.mirrors.set_mirror(record)?,
+            MetadataRecord::RemoveMirror(record) => self.mirrors.remove_mirror(record)?,
+            MetadataRecord::MirrorTopic(record) => self.mirrors.set_topic(record)?,
+            MetadataRecord::MirrorPartition(record) => self.mirrors.set_partition(record)?,
+            MetadataRecord::MirrorAcl(record) => self.mirrors.set_acl(record)?,
+            MetadataRecord::FailoverPoint(record) => self.mirrors.set_point(record)?,
+            MetadataRecord::SchemaMode(record) => self.schemas.set_mode(record),
         }
+        Ok(())
     }
 }
 

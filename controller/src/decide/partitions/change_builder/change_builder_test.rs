@@ -185,6 +185,7 @@ fn unclean_leader_is_sole_isr_member_and_must_recover() {
     cluster.create_topic("t", &[&[1, 2]], &settings);
     cluster.set_isr("t", 0, &[1]);
     cluster.fence(1);
+    cluster.elect_after_waiting();
     let state = cluster.state("t", 0);
     assert_eq!(leader_and_isr(state), (Some(2), vec![2]));
     assert_eq!(state.leader_recovery, LeaderRecovery::Recovering);

@@ -279,6 +279,7 @@ fn automatic_unclean_election_passes_over_a_replica_that_was_never_in_sync() {
             cluster.set_isr("t", 0, &[1]);
         }
         cluster.fence(1);
+        cluster.elect_after_waiting();
         assert_eq!(cluster.state("t", 0).leader, expected);
     }
 }

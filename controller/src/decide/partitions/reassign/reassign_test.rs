@@ -443,7 +443,9 @@ fn move_ends_with_a_leader_although_the_new_replica_has_changed_its_directory() 
     request.directories = vec![id(77)];
     cluster.register(&request);
     cluster.unfence(2);
-    cluster.set_isr("t", 0, &[1, 2]);
+    let alteration = cluster.alteration("t", 0, &[1, 2]);
+    let error = cluster.alter(1, alteration).error;
+    assert_eq!(error, Some(KafkaError::NewLeaderElected));
     let state = cluster.state("t", 0);
     assert_eq!(
         (state.leader, &state.replicas),
