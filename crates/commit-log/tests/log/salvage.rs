@@ -501,6 +501,16 @@ fn lost_marker_reveals_no_aborted_record_and_leaves_no_transaction_open() {
 }
 
 #[test]
+fn transactions_with_intact_markers_survive_several_holes() {
+    let original = transactional_log("1 2 3 3 3 1c 2c 3c");
+    let disk = original.copy();
+    original.erase(&disk, 2..3);
+    original.erase(&disk, 4..5);
+    let (log, loss) = salvage(&disk);
+    assert_eq!(committed(&log), BTreeSet::from([0, 1, 3]), "{loss}");
+}
+
+#[test]
 fn transaction_continues_if_sequence_numbers_account_for_the_hole() {
     let original = transactional_log("1 1 1 1 1c");
     let disk = original.copy();

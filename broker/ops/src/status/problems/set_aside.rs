@@ -82,8 +82,9 @@ fn of_loss(dir: &SetAsideDir) -> Option<Problem> {
         cause: "its log was damaged, and an operator has created the file accept-data-loss"
             .to_owned(),
         remedy: format!(
-            "tell the topic's owners; then, on this broker, delete the report and the damaged \
-             bytes: trimaran log compare {} --discard --yes",
+            "another replica may still have these records, which `trimaran log compare --restore` \
+             returns from its directory; tell the topic's owners; then, on this broker, delete the \
+             report and the damaged bytes: trimaran log compare {} --discard --yes",
             dir.path.display()
         ),
         partitions: 1,

@@ -70,7 +70,7 @@ pub(super) struct Interrupted {
     pub transaction: Transaction,
     /// The offsets of the hole.
     pub hole: Range<Offset>,
-    /// The producer's next marker, unless another such hole precedes it.
+    /// The producer's next marker, unless a hole interrupts another of its transactions before it.
     pub next_marker: Option<TransactionEnd>,
 }
 
@@ -89,8 +89,10 @@ pub(super) type Outlasts<'a> = dyn Fn(&Transaction, &Range<Offset>) -> io::Resul
 /// Reports each transaction of a log once.
 pub(super) struct TransactionScan<'a> {
     open: BTreeMap<ProducerId, Transaction>,
-    /// The transactions that the latest hole has interrupted, until their producers' next markers.
+    /// The transactions that holes have interrupted, until their producers' next markers.
     interrupted: BTreeMap<ProducerId, Interrupted>,
+    /// The offsets of the latest hole that may have held a marker.
+    last_hole: Option<Range<Offset>>,
     outlasts: &'a Outlasts<'a>,
     on_ending: &'a mut dyn FnMut(Ending),
 }
@@ -105,6 +107,7 @@ impl<'a> TransactionScan<'a> {
         Self {
             open: open.into_iter().map(|it| (it.producer, it)).collect(),
             interrupted: BTreeMap::new(),
+            last_hole: None,
             outlasts,
             on_ending,
         }
@@ -129,7 +132,9 @@ impl<'a> TransactionScan<'a> {
                 }
             }
         }
-        self.report_interrupted();
+        for interrupted in self.interrupted.into_values() {
+            (self.on_ending)(Ending::Hole(interrupted));
+        }
         for transaction in self.open.into_values() {
             (self.on_ending)(Ending::Open(transaction));
         }
@@ -159,7 +164,9 @@ impl<'a> TransactionScan<'a> {
             return;
         };
         let mut earlier = self.open.remove(&producer.id);
-        let continues = |it: &Interrupted| it.transaction.fills(&it.hole, &header);
+        let continues = |it: &Interrupted| {
+            self.last_hole.as_ref() == Some(&it.hole) && it.transaction.fills(&it.hole, &header)
+        };
         if earlier.is_none() && self.interrupted.get(&producer.id).is_some_and(continues) {
             earlier = self
                 .interrupted
@@ -202,7 +209,7 @@ impl<'a> TransactionScan<'a> {
             LostMarkers::One(producer) if self.open.contains_key(&producer) => vec![producer],
             LostMarkers::One(_) | LostMarkers::Unknown => self.open.keys().copied().collect(),
         };
-        self.report_interrupted();
+        self.last_hole = Some(hole.offsets.clone());
         for producer in affected {
             if !(self.outlasts)(&self.open[&producer], &hole.offsets)?
                 && let Some(transaction) = self.open.remove(&producer)
@@ -212,15 +219,11 @@ impl<'a> TransactionScan<'a> {
                     hole: hole.offsets.clone(),
                     next_marker: None,
                 };
-                self.interrupted.insert(producer, interrupted);
+                if let Some(earlier) = self.interrupted.insert(producer, interrupted) {
+                    (self.on_ending)(Ending::Hole(earlier));
+                }
             }
         }
         Ok(())
-    }
-
-    fn report_interrupted(&mut self) {
-        for interrupted in std::mem::take(&mut self.interrupted).into_values() {
-            (self.on_ending)(Ending::Hole(interrupted));
-        }
     }
 }
