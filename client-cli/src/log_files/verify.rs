@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::{Value, json};
-use trimaran_commit_log::{Finding, InspectEvent, PartitionSummary, Severity};
+use trimaran_commit_log::{Finding, InspectEvent, PartitionSummary, Problem, Severity};
 
 use super::{Inspection, READ_ATTEMPTS_MAX, event_json, event_text, journal, read_error};
 use crate::failure::{Failure, Result};
@@ -71,7 +71,12 @@ fn verify_partition(inspection: &Inspection, dir: &Path) -> Result<VerifyReport>
             .as_ref()
             .unwrap_or(inspection)
             .inspect(dir, &mut on_event);
+        // A running broker may have advanced the log's start since the checkpoints were read.
+        let is_lost_start =
+            |finding: &Finding| matches!(finding.problem, Problem::LostStart { .. });
         match inspected {
+            Ok(Some(_))
+                if attempts < READ_ATTEMPTS_MAX && report.findings.iter().any(is_lost_start) => {}
             Ok(Some(summary)) => {
                 report.summaries.push(summary);
                 return Ok(report);

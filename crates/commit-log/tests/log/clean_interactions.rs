@@ -161,6 +161,7 @@ fn records_lost_between_segments_are_not_treated_as_a_gap() {
         let mut log = rig.fresh();
         append(&mut log, &["a", "b", "c"].repeat(20));
         let end = log.close().unwrap();
+        let (mut log, _) = rig.open(end.0, true).unwrap();
         match loses_all {
             true => {
                 let path = rig.segments().into_values().nth(1).unwrap();
@@ -168,21 +169,22 @@ fn records_lost_between_segments_are_not_treated_as_a_gap() {
             }
             false => lose_tail(&rig, 1),
         }
-        // Recovery detects the loss above the recovery point.
-        let error = rig.open(0, false).unwrap_err();
-        assert!(
-            matches!(
-                &error,
-                OpenError::Corrupt {
-                    cause: Damage::SegmentNotContiguous { .. },
-                    ..
-                }
-            ),
-            "{error:?}"
-        );
-        // Below the recovery point, readers detect it, and so does the cleaner, which would
-        // otherwise turn it into a valid gap.
-        let (mut log, _) = rig.open(end.0, true).unwrap();
+        // Recovery detects the loss on either side of the recovery point.
+        for (recovery_point, clean_shutdown) in [(0, false), (end.0, true)] {
+            let error = rig.open(recovery_point, clean_shutdown).unwrap_err();
+            assert!(
+                matches!(
+                    &error,
+                    OpenError::Corrupt {
+                        cause: Damage::SegmentNotContiguous { .. },
+                        ..
+                    }
+                ),
+                "{error:?}"
+            );
+        }
+        // In an open log, readers detect it, and so does the cleaner, which would otherwise turn it
+        // into a valid gap.
         let reader = log.reader();
         let (mut from, mut read_error) = (Offset(0), None);
         while read_error.is_none() && from < end {

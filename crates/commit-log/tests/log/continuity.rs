@@ -65,7 +65,7 @@ fn discontinuity_after_clean_shutdown_fails_open_or_read() {
         }
         restore(&rig.dir(), &original_files);
     }
-    assert!(rejected > 10 && read > 100, "{rejected} {read}");
+    assert!(rejected > 100 && read > 10, "{rejected} {read}");
 }
 
 /// Without a recorded flushed end offset, any discontinuity is corruption. Recovery does not scan

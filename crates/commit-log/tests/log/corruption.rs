@@ -144,6 +144,26 @@ fn torn_tail_after_a_clean_shutdown_is_corruption() {
 }
 
 #[test]
+fn lost_segment_below_the_recovery_point_fails_the_open() {
+    for clean_shutdown in [false, true] {
+        let (rig, log) = Rig::filled(90, 200);
+        let end = log.close().unwrap();
+        let segments: Vec<_> = rig.segments().into_iter().collect();
+        assert!(segments.len() >= 4);
+        fs::remove_file(&segments[1].1).unwrap();
+        let gap = Damage::SegmentNotContiguous {
+            expected: Offset(segments[1].0),
+            found: Offset(segments[2].0),
+        };
+        let error = rig.open(end.0, clean_shutdown).unwrap_err();
+        assert!(
+            matches!(&error, OpenError::Corrupt { cause, .. } if *cause == gap),
+            "{error:?}"
+        );
+    }
+}
+
+#[test]
 fn torn_segment_followed_by_valid_batches_is_corruption() {
     let (rig, log) = Rig::filled(30, 60);
     drop(log);

@@ -216,6 +216,29 @@ fn missing_segment_is_corruption_even_if_gaps_are_allowed() {
 }
 
 #[test]
+fn missing_first_segment_is_damage_unless_the_log_starts_after_it() {
+    let rig = several_segments();
+    let mut segments = rig.segments().into_iter();
+    fs::remove_file(segments.next().unwrap().1).unwrap();
+    let before = Offset(segments.next().unwrap().0);
+    let problems_with = |log_start| {
+        let checkpointed = Checkpointed {
+            recovery_point: Some(before),
+            log_start,
+            ..Checkpointed::default()
+        };
+        let (_, findings) = inspect_with_checkpoints(&rig.dir(), &checkpointed);
+        let damage = findings
+            .into_iter()
+            .filter(|it| it.severity == Severity::Damage);
+        damage.map(|it| it.problem).collect::<Vec<_>>()
+    };
+    let from = Offset::ZERO;
+    assert_eq!(problems_with(None), [Problem::LostStart { from, before }]);
+    assert_eq!(problems_with(Some(before)), []);
+}
+
+#[test]
 fn gap_before_an_empty_segment_is_reported() {
     let rig = several_segments();
     let (mut log, _) = rig.open(0, true).unwrap();

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -50,6 +51,8 @@ pub(super) struct RecoveredLog {
     segments: BTreeMap<Offset, u64>,
     /// File and position of a torn tail that was truncated.
     torn_at: Option<(PathBuf, u64)>,
+    /// The offsets of the oldest segments, if they are lost.
+    pub(super) lost_start: Option<Range<Offset>>,
     pub(super) log_end: Offset,
     pub(super) epochs: Vec<EpochStart>,
 }
@@ -165,6 +168,7 @@ fn open_log(
         Ok((log, report)) => Ok(RecoveryOutcome::Opened(RecoveredLog {
             segments: segments(overlay.list(dir)?),
             torn_at: report.torn_tail.map(|torn| (torn.file, torn.position)),
+            lost_start: log.lost_from().map(|from| from..log.log_start()),
             log_end: log.log_end(),
             epochs: log.epochs().entries().to_vec(),
         })),

@@ -66,6 +66,14 @@ pub enum Problem {
         /// The base offset of this segment.
         before: Offset,
     },
+    /// The first segment begins after the log's stored start.
+    #[error("the oldest segments, with offsets {from} to {before} (exclusive), are missing")]
+    LostStart {
+        /// The stored log start offset.
+        from: Offset,
+        /// The base offset of the first segment.
+        before: Offset,
+    },
     /// Offsets are missing before a batch. This is expected after compaction (which creates the
     /// `gaps-allowed` marker) and below the log start offset; otherwise it is data loss.
     #[error(

@@ -233,6 +233,7 @@ impl PartitionInspector<'_> {
             reporter.report(no_segments(dir, synced_end))?;
             return self.report_recovery_failure(reporter);
         }
+        self.report_lost_start(reporter)?;
         for (&base, &bytes) in self.segments {
             self.inspect_segment(base, bytes, progress, reporter)?;
         }
@@ -266,6 +267,27 @@ impl PartitionInspector<'_> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Reports lost oldest segments. Without the directory's checkpoints, the log's start is unknown.
+    fn report_lost_start(&self, reporter: &mut Reporter<'_, '_>) -> Result<(), InspectStop> {
+        if let RecoveryOutcome::Opened(log) = self.recovery
+            && let Some(lost) = &log.lost_start
+            && (self.checkpointed.log_start)
+                .or(self.checkpointed.recovery_point)
+                .is_some()
+        {
+            let (from, before) = (lost.start, lost.end);
+            reporter.report(Finding {
+                offset: Some(from),
+                ..Finding::new(
+                    self.dir,
+                    Severity::Damage,
+                    Problem::LostStart { from, before },
+                )
+            })?;
+        }
+        Ok(())
     }
 
     fn inspect_segment(

@@ -11,13 +11,14 @@ use crate::log::OpenError;
 use crate::log::open::write_error_at;
 use crate::log::truncate::index_prefix::IndexPrefix;
 use crate::segment::damage::Damage;
+use crate::segment::header_iter::{HeaderIter, HeaderIterError};
 use crate::segment::index::{self, IndexEntry, IndexTail, OffsetEntry, TimeEntry};
 use crate::segment::names::SegmentFile;
 use crate::segment::scan::{ScanResult, scan};
 
 impl Recovery<'_> {
-    /// Rebuilds the indexes of a segment that is not scanned, if they are missing or have an
-    /// invalid size.
+    /// Checks a segment below the scan's start. It is scanned after all, and its indexes are rebuilt, if
+    /// they are missing or have an invalid size, or if records seem to be missing after it.
     pub(super) fn restore_indexes(&mut self, at: usize) -> Result<(), OpenError> {
         let (base, bytes) = self.segments[at];
         let is_aligned = |sizes: &BTreeMap<Offset, u64>, entry: usize| {
@@ -27,6 +28,7 @@ impl Recovery<'_> {
         };
         if is_aligned(&self.listing.offset_indexes, OffsetEntry::BYTES)
             && is_aligned(&self.listing.time_indexes, TimeEntry::BYTES)
+            && !self.ends_before_successor(at)?
         {
             return Ok(());
         }
@@ -53,6 +55,24 @@ impl Recovery<'_> {
         }
         self.write_indexes(base, &prefix, &mut scanned, false)
             .map(drop)
+    }
+
+    /// Returns whether a segment's last batch ends before the next segment starts, as it does after the
+    /// loss of a file. Reads only the headers from the last index entry, and leaves other damage to readers.
+    fn ends_before_successor(&self, at: usize) -> Result<bool, OpenError> {
+        let ((base, bytes), (next, _)) = (self.segments[at], self.segments[at + 1]);
+        let path = SegmentFile::Log.path(self.dir, base);
+        let file = self.open(&path)?;
+        let start = self.last_indexed(base).unwrap_or(0).min(bytes);
+        let mut end = base;
+        for positioned in HeaderIter::new(file.as_ref(), start, bytes) {
+            match positioned {
+                Ok(positioned) => end = positioned.header.next_offset(),
+                Err(HeaderIterError::Io(error)) => return Err(at_path(&path)(error)),
+                Err(HeaderIterError::Batch { .. }) => return Ok(false),
+            }
+        }
+        Ok(end < next)
     }
 
     /// Returns the index entries of a segment up to the last indexed batch below `target`.

@@ -14,7 +14,7 @@
 //! On corruption nothing is truncated: the log is not opened, and the replica is fetched again from
 //! the leader.
 //!
-//! Segments must be contiguous, even in a compacted log. Missing offsets within a segment of an
+//! All segments must be contiguous, even in a compacted log. Missing offsets within a segment of an
 //! uncompacted log are always corruption, because a power failure never moves bytes. The preceding
 //! batch is then suspect too, because it may hold a later batch's records (see `Successor`).
 //!

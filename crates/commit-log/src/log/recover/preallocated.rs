@@ -82,7 +82,7 @@ impl Recovery<'_> {
     }
 
     /// Returns the position of the last indexed batch, or `None` if there is none.
-    fn last_indexed(&self, base: Offset) -> Option<u64> {
+    pub(super) fn last_indexed(&self, base: Offset) -> Option<u64> {
         let path = SegmentFile::OffsetIndex.path(self.dir, base);
         let file = self.context.disk.open(&path, OpenMode::Existing).ok()?;
         let last = last_in_file::<OffsetEntry>(file.as_ref()).ok()??;
