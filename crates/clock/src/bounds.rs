@@ -35,8 +35,9 @@ impl TimeBounds {
         time.min(self.latest).max(self.earliest)
     }
 
-    /// Returns the time to use instead of `time`, if that is further than the tolerance from the bounds.
+    /// Returns the time to store instead of `time`, if that is further than the tolerance from the upper bound.
+    /// Where the clocks disagree, a later time only delays an expiry, while an earlier one could lose data.
     pub(crate) fn correction(self, time: Timestamp) -> Option<Timestamp> {
-        Some(self.nearest(time)).filter(|it| it.0.abs_diff(time.0) > TOLERANCE_MS.unsigned_abs())
+        Some(self.latest).filter(|it| it.0.abs_diff(time.0) > TOLERANCE_MS.unsigned_abs())
     }
 }

@@ -80,7 +80,7 @@ impl ClusterClock {
         state.bounds_at(Instant::now())
     }
 
-    /// Returns the time to store: that of the node's own clock, unless the majority contradicts it.
+    /// Returns the time to store: that of the node's own clock, unless it differs from the upper bound.
     pub fn now(&self) -> Timestamp {
         let own = local_time();
         self.bounds()
@@ -88,7 +88,7 @@ impl ClusterClock {
             .unwrap_or(own)
     }
 
-    /// Returns the cluster's time if the majority contradicts the node's own clock.
+    /// Returns the time to store, if it is not that of the node's own clock.
     pub fn correction(&self) -> Option<Timestamp> {
         self.bounds()?.correction(local_time())
     }
@@ -132,7 +132,7 @@ mod tests {
             ((-8, -8), [-8, -8]),
             ((8, 8), [8, 0]),
             ((-8, 0), [0, -8]),
-            ((0, 8), [0, 0]),
+            ((0, 8), [8, 0]),
         ] {
             let clock = ClusterClock::unknown();
             clock.update(median(bounds.0, bounds.1), Duration::ZERO);
@@ -147,6 +147,8 @@ mod tests {
         clock.update(median(0, 8), Duration::ZERO);
         assert_eq!(days(&clock), [8, 0]);
         clock.update(median(0, 0), Duration::ZERO);
+        clock.update(median(0, 8), Duration::ZERO);
+        assert_eq!(days(&clock), [0, 0]);
         clock.update(median(-8, 0), Duration::ZERO);
         assert_eq!(days(&clock), [0, 0]);
     }
