@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use serde::Serialize;
 use trimaran_commit_log::BatchOutcome;
-use trimaran_types::{LeaderEpoch, Offset};
+use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use super::source_log::{LocalRecord, original_of};
 use crate::partition_reader::ReadRecord;
@@ -48,12 +48,15 @@ pub(super) struct PartitionRules {
     /// Whether the log has the id of the partition's topic, so that their offsets correspond.
     pub(super) is_own_topic: bool,
     pub(super) is_compacted: bool,
+    /// A tombstone that was written before this time may have been purged.
+    pub(super) purged_before: Timestamp,
 }
 
 /// A committed record that the partition lacks at its offset. The rest of the partition decides its state.
 struct Absent {
     offset: Offset,
     epoch: LeaderEpoch,
+    timestamp: Timestamp,
     /// The hash of its key, in a compacted topic.
     key: Option<u64>,
 }
@@ -71,25 +74,35 @@ pub(super) struct Comparison {
     entries: Vec<Entry>,
     /// The originals of the partition's restored records.
     restored: BTreeSet<(Offset, LeaderEpoch)>,
-    /// The last offset at which both sides have the same record.
-    last_common: Option<Offset>,
+    /// The offset from which the partition's records may be newer than the log's: the one after the last common
+    /// record, or else the log's first.
+    newer_from: Option<Offset>,
+    /// The offset after the partition's last record so far.
+    remote_end: Offset,
+    /// The end of the partition's last range of offsets without a record.
+    gap_end: Option<Offset>,
     /// The first offset at which the partition has another record, or has never had one.
     diverges_at: Option<Offset>,
     /// The last offset of each key in a compacted partition, except in restored records.
     key_offsets: HashMap<u64, Offset>,
+    /// The latest original of each key among the restored records of a compacted partition.
+    restored_keys: HashMap<u64, (LeaderEpoch, Offset)>,
     hasher: RandomState,
 }
 
 impl Comparison {
     pub(super) fn new(rules: PartitionRules, origin_prefix: String) -> Self {
         Self {
+            remote_end: rules.offsets.start,
             rules,
             origin_prefix,
             entries: Vec::new(),
             restored: BTreeSet::new(),
-            last_common: None,
+            newer_from: None,
+            gap_end: None,
             diverges_at: None,
             key_offsets: HashMap::new(),
+            restored_keys: HashMap::new(),
             hasher: RandomState::new(),
         }
     }
@@ -98,8 +111,11 @@ impl Comparison {
     pub(super) fn add_local(&mut self, local: &LocalRecord, counterpart: Option<&ReadRecord>) {
         let offset = local.offset;
         let is_present = counterpart.is_some_and(|other| local.has_content_of(other));
+        if self.rules.is_own_topic {
+            self.newer_from.get_or_insert(offset);
+        }
         if is_present {
-            self.last_common = Some(offset);
+            self.newer_from = Some(offset.next());
         } else if counterpart.is_some() || offset >= self.rules.offsets.end {
             self.diverges_at.get_or_insert(offset);
         }
@@ -112,6 +128,7 @@ impl Comparison {
                 return self.entries.push(Entry::Absent(Absent {
                     offset,
                     epoch: local.epoch,
+                    timestamp: local.record.timestamp,
                     key: key.map(|key| self.hasher.hash_one(&key[..])),
                 }));
             }
@@ -125,16 +142,28 @@ impl Comparison {
 
     /// Adds the partition's next record.
     pub(super) fn add_remote(&mut self, record: &ReadRecord) {
-        if let Some(original) = original_of(record, &self.origin_prefix) {
-            self.restored.insert(original);
-        } else if let Some(key) = record.key.as_ref().filter(|_| self.rules.is_compacted) {
-            let key = self.hasher.hash_one(&key[..]);
+        if record.offset > self.remote_end {
+            self.gap_end = Some(record.offset);
+        }
+        self.remote_end = record.offset.next();
+        let key = record.key.as_ref().filter(|_| self.rules.is_compacted);
+        let key = key.map(|key| self.hasher.hash_one(&key[..]));
+        if let Some((offset, epoch)) = original_of(record, &self.origin_prefix) {
+            self.restored.insert((offset, epoch));
+            if let Some(key) = key {
+                let latest = self.restored_keys.entry(key).or_insert((epoch, offset));
+                *latest = (epoch, offset).max(*latest);
+            }
+        } else if let Some(key) = key {
             self.key_offsets.insert(key, record.offset);
         }
     }
 
     /// Returns the states of all records of the log.
-    pub(super) fn finish(self) -> Vec<OffsetRun> {
+    pub(super) fn finish(mut self) -> Vec<OffsetRun> {
+        if self.remote_end < self.rules.offsets.end {
+            self.gap_end = Some(self.rules.offsets.end);
+        }
         let last_restored = self.entries.iter().rev().find_map(|entry| match entry {
             Entry::Absent(it) if self.restored.contains(&(it.offset, it.epoch)) => Some(it.offset),
             _ => None,
@@ -161,16 +190,30 @@ impl Comparison {
         if rules.is_own_topic && offset < rules.offsets.start {
             return State::Deleted;
         }
-        // Where the two sides do not diverge, a record may be absent because of a purged tombstone.
-        let may_be_compacted = rules.is_own_topic && self.diverges_at.is_none_or(|at| offset < at);
-        let newer = absent.key.and_then(|key| self.key_offsets.get(&key));
-        let has_newer = newer.is_some_and(|at| *at > offset || Some(*at) > self.last_common);
         // Records are restored in order, so compaction has removed the copy of an earlier one.
         let was_restored = Some(offset) < last_restored;
-        match rules.is_compacted && (may_be_compacted || has_newer || was_restored) {
+        match rules.is_compacted && (was_restored || self.may_be_superseded(absent)) {
             true => State::Superseded,
             false => State::Missing,
         }
+    }
+
+    /// Returns whether a compacted partition may have, or have had, a newer record with the same key.
+    fn may_be_superseded(&self, absent: &Absent) -> bool {
+        let (rules, offset) = (&self.rules, absent.offset);
+        let restored = absent.key.and_then(|key| self.restored_keys.get(&key));
+        if restored.is_some_and(|original| *original > (absent.epoch, offset)) {
+            return true;
+        }
+        // An older value would not have survived the purge of a tombstone.
+        if let Some(at) = absent.key.and_then(|key| self.key_offsets.get(&key)) {
+            return *at > offset || Some(*at) >= self.newer_from;
+        }
+        let may_be_compacted = self.diverges_at.is_none_or(|at| offset < at);
+        let may_be_deleted = restored.is_none()
+            && self.gap_end > self.newer_from
+            && absent.timestamp < rules.purged_before;
+        rules.is_own_topic && (may_be_compacted || may_be_deleted)
     }
 }
 
@@ -193,7 +236,7 @@ impl OffsetRun {
 #[cfg(test)]
 mod tests {
     use trimaran_records::Record;
-    use trimaran_types::{PartitionIndex, Timestamp};
+    use trimaran_types::PartitionIndex;
 
     use super::super::source_log::ORIGIN_HEADER;
     use super::State::{Deleted, Missing, Present, Restored, Superseded};
@@ -202,6 +245,16 @@ mod tests {
     /// Compares records written as `KEY=VALUE`, whose index is their offset. `-` is an absent record, and
     /// `@N` marks the restored copy of offset N.
     fn states(log: &str, partition: &str, start: i64, is_compacted: bool) -> Vec<State> {
+        states_at(log, partition, (start, is_compacted), Timestamp(0))
+    }
+
+    /// Compares like [`states`]. All records have the timestamp 1.
+    fn states_at(
+        log: &str,
+        partition: &str,
+        (start, is_compacted): (i64, bool),
+        purged_before: Timestamp,
+    ) -> Vec<State> {
         let remote = |(offset, text): (i64, &str)| {
             let (text, origin) = text
                 .split_once('@')
@@ -227,6 +280,7 @@ mod tests {
             offsets: Offset(start)..Offset(records.len() as i64),
             is_own_topic: true,
             is_compacted,
+            purged_before,
         };
         let mut comparison = Comparison::new(rules, "t:0:".to_owned());
         for record in (0..).zip(log.split(' ')).filter_map(remote) {
@@ -264,8 +318,19 @@ mod tests {
     }
 
     #[test]
+    fn restore_never_returns_a_key_whose_tombstone_may_have_been_purged() {
+        let state = |partition, purged_before| {
+            states_at("- k=1", partition, (0, true), Timestamp(purged_before))
+        };
+        assert_eq!(state("- x=1 - y=1", 2), [Superseded]);
+        assert_eq!(state("- x=1 - y=1", 1), [Missing], "the record is recent");
+        assert_eq!(state("- x=1 y=1", 2), [Missing], "no newer record is gone");
+        assert_eq!(state("k=0 x=1 - y=1", 2), [Missing], "the key exists");
+    }
+
+    #[test]
     fn restore_never_replaces_a_newer_value_in_a_compacted_topic() {
-        let table: [(&str, &str, &[State]); 4] = [
+        let table: [(&str, &str, &[State]); 7] = [
             // The tombstone of `a` was purged.
             ("a=1 b=1", "- b=1 -", &[Superseded, Present]),
             // The new leader has written `c` at a lower offset than the old one.
@@ -281,6 +346,11 @@ mod tests {
                 &[Present, Superseded, Restored, Missing],
             ),
             ("a=1 a=2 a=3", "a=1 a=2@1", &[Present, Restored, Missing]),
+            // A tail is newer than the records before it, even if those at its offsets were compacted.
+            ("- k=1", "k=0 x=1", &[Missing]),
+            ("- k=1", "k=0 - x=1", &[Missing]),
+            // A later tail was restored first.
+            ("- k=1", "k=0 x=1 y=1 k=2@2", &[Superseded]),
         ];
         for (log, partition, expected) in table {
             assert_eq!(

@@ -8,7 +8,7 @@ mod source_log;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use trimaran_api::replica::Isolation;
@@ -60,6 +60,8 @@ struct Target {
     /// `None` if the partition does not exist.
     topic_id: Option<TopicId>,
     is_compacted: bool,
+    /// The topic's `delete.retention.ms`.
+    tombstone_retention_ms: i64,
 }
 
 impl CompareArguments {
@@ -125,23 +127,34 @@ impl CompareArguments {
             let mut partitions = summary.partitions.iter();
             partitions.any(|it| it.partition == partition.partition)
         });
-        let mut is_compacted = false;
+        let mut settings = Vec::new();
         if summary.is_some() {
             let topic = ConfigResource::Topic(partition.topic.clone());
-            is_compacted = topic.settings(connection).await?.iter().any(|setting| {
-                let value = setting.value.as_deref().unwrap_or_default();
-                setting.name == "cleanup.policy" && value.contains("compact")
-            });
+            settings = topic.settings(connection).await?;
         }
+        let value = |name: &str| {
+            let setting = settings.iter().find(|setting| setting.name == name);
+            setting
+                .and_then(|it| it.value.as_deref())
+                .unwrap_or_default()
+        };
         Ok(Target {
             partition,
             topic_id: summary.map(|summary| summary.topic_id),
-            is_compacted,
+            is_compacted: value("cleanup.policy").contains("compact"),
+            tombstone_retention_ms: value("delete.retention.ms").parse().unwrap_or(0),
         })
     }
 
     fn check_restorable(&self, source: &SourceLog, target: &Target) -> Result {
         let TopicPartition { topic, partition } = &target.partition;
+        if topic.is_internal() {
+            let message = format!("cannot restore the records: only coordinators write to {topic}");
+            return Err(Failure::failed(message).try_next(format!(
+                "read them with `trimaran log dump {} --records`, and then use --discard",
+                source.path.display()
+            )));
+        }
         if target.topic_id.is_none() {
             let message = format!("cannot restore the records: {topic}-{partition} does not exist");
             return Err(Failure::failed(message).try_next(format!(
@@ -190,10 +203,15 @@ async fn compare(
     source: &mut SourceLog,
     target: &Target,
 ) -> Result<Vec<OffsetRun>> {
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    let now_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
     let mut rules = PartitionRules {
         offsets: Offset::ZERO..Offset::ZERO,
         is_own_topic: target.topic_id.is_some() && target.topic_id == source.topic_id,
         is_compacted: target.is_compacted,
+        purged_before: Timestamp(now_ms.saturating_sub(target.tombstone_retention_ms)),
     };
     let TopicPartition { topic, partition } = &target.partition;
     let (mut from, mut stable_end) = (Offset::ZERO, Offset::ZERO);
@@ -209,7 +227,11 @@ async fn compare(
         from = by_time.offset.map_or(first, |offset| offset.min(first));
     }
     let end = rules.offsets.end;
-    let from = from.max(rules.offsets.start);
+    let from = match target.is_compacted {
+        // An older value of a key shows that the key was not deleted.
+        true => rules.offsets.start,
+        false => from.max(rules.offsets.start),
+    };
     let mut reader = PartitionReader::new(connection, topic, *partition, from);
     let mut comparison = Comparison::new(rules, source.origin_prefix());
     source.rewind();

@@ -156,7 +156,11 @@ impl Outcome {
         }
         if self.missing_records > 0 && !arguments.restore {
             let records = counted(self.missing_records, "record");
-            report.paragraph(format!("{name} lacks {records}; --restore appends them"));
+            let advice = match self.topic.is_internal() {
+                true => "only coordinators write to it, so they cannot be restored",
+                false => "--restore appends them",
+            };
+            report.paragraph(format!("{name} lacks {records}; {advice}"));
         } else if self.missing_records == 0 && self.is_set_aside && !arguments.discard {
             report.paragraph(match self.effect_of_discarding() {
                 Some(effect) => format!(
