@@ -84,6 +84,8 @@ pub enum LeaderRecord {
     Missing,
     /// The log starts after the offset.
     Deleted,
+    /// The log has lost its oldest segments, so no record shows that it has the earlier ones.
+    LostStart,
     /// Compaction has removed the record.
     Compacted,
     /// The log has a committed record of this leader epoch.

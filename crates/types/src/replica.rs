@@ -184,6 +184,9 @@ pub struct PartitionOffsets {
     /// search.
     #[serde(default)]
     pub found: Option<OffsetAndTimestamp>,
+    /// Whether the log has lost records before `log_start`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_start: bool,
 }
 
 impl PartitionOffsets {

@@ -106,6 +106,14 @@ fn late_replica_saves_its_tail_until_the_partition_starts_after_it() {
         let expected: Vec<u8> = lost.flat_map(|batch| batch.bytes().to_vec()).collect();
         ensure!(std::fs::read(tail.join(format!("{:020}.log", copied.0)))? == expected);
 
+        // A broker lists its tails only after it has deleted the expired ones.
+        let retention = ["config", "set", "--broker=2", "log.retention.ms=1"];
+        cluster.trimaran(&retention).await?;
+        stop(cluster, &admin, 2).await?;
+        cluster.restart(TWO).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        cluster.wait_for_health(1, "HEALTHY", &[&offsets]).await?;
+
         write_until(&admin, TOPIC, end).await?;
         let before = format!("--before={end}");
         cluster
@@ -203,6 +211,46 @@ fn only_replica_reports_its_lost_oldest_segment_until_an_operator_accepts_the_lo
             cluster.node_mut(ONE)?.terminate(TIMEOUT).await?;
         }
         cluster.restart(ONE).await
+    });
+}
+
+#[test]
+fn only_replica_without_its_oldest_segment_makes_no_other_broker_forget_it() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        write_segments(&admin, &[1, 2]).await?;
+        stop(cluster, &admin, 2).await?;
+        move_to(&admin, TOPIC, 0, &[1]).await?;
+        cluster.node_mut(ONE)?.terminate(TIMEOUT).await?;
+        let dir = cluster.replica_dir(ONE, TOPIC, 0)?;
+        std::fs::remove_file(dir.join(FIRST_SEGMENT))?;
+        cluster.restart(ONE).await?;
+        write_until(&admin, TOPIC, Offset(3)).await?;
+
+        // The former replica keeps its log.
+        cluster.restart(TWO).await?;
+        let stray = cluster.renamed_replica_dirs(TWO, TOPIC, 0)?.pop();
+        let stray = cluster
+            .replica_dir(TWO, TOPIC, 0)?
+            .with_file_name(stray.context("no stray log")?);
+        ensure!(stray.join(FIRST_SEGMENT).exists());
+
+        // A move waits until the segment is back.
+        admin.reassign(TOPIC, 0, &[2]).await?;
+        admin.create_topic("control", 1, 1, &[]).await?;
+        move_to(&admin, "control", 0, &[1]).await?;
+        write_until(&admin, "control", Offset::ZERO).await?;
+        move_to(&admin, "control", 0, &[2]).await?;
+        ensure!(admin.partition(TOPIC, 0).await?.leader == Some(BrokerId(1)));
+        let report = ["has lost its oldest segments"];
+        cluster.wait_for_health(1, "CRITICAL", &report).await?;
+        cluster.node_mut(ONE)?.terminate(TIMEOUT).await?;
+        std::fs::copy(stray.join(FIRST_SEGMENT), dir.join(FIRST_SEGMENT))?;
+        cluster.restart(ONE).await?;
+        admin.wait_for_replicas(TOPIC, 0, &[2], TIMEOUT).await?;
+        let batches = cluster.stored_batches(TOPIC, 0, TWO)?;
+        ensure!(batches[0].header().base_offset == Offset::ZERO);
+        Ok(())
     });
 }
 

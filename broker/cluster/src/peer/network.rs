@@ -116,6 +116,9 @@ impl Network for NodeNetwork {
             if offsets.leader_epoch != leader_epoch {
                 return None;
             }
+            if offsets.lacks_start {
+                return Some(LeaderRecord::LostStart);
+            }
             if offset >= offsets.log_end {
                 return Some(LeaderRecord::Missing);
             }

@@ -364,6 +364,7 @@ impl PartitionHandle {
             log_end: status.log_end,
             leader_epoch,
             found: None,
+            lacks_start: status.lacks_start(),
         })
     }
 

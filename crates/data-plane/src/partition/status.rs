@@ -77,6 +77,11 @@ pub struct LocalReplicaStatus {
 }
 
 impl LocalReplicaStatus {
+    /// Returns whether the log has lost oldest segments whose records are not in the bucket either.
+    pub fn lacks_start(&self) -> bool {
+        self.lost_from.is_some_and(|from| from < self.log_start)
+    }
+
     /// Returns the first offset that a consumer with this isolation level may not read.
     ///
     /// If the first records of an unstable transaction are deleted, the last stable offset is the log

@@ -545,6 +545,7 @@ fn state_of(handle: &PartitionHandle) -> Result<ReplicaState, PartitionError> {
                     log_end: status.log_end,
                     leader_epoch,
                     found: None,
+                    lacks_start: status.lacks_start(),
                 },
             });
         }

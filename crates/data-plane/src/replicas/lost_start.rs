@@ -15,7 +15,7 @@ use crate::partition::describe_end;
 pub(super) enum LostStartRule {
     /// The replica is damaged.
     Reject,
-    /// The replica serves its remaining records, and `health` reports the loss.
+    /// The replica serves its remaining records to clients but not to followers, and `health` reports the loss.
     Serve,
 }
 

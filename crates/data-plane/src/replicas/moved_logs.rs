@@ -243,7 +243,9 @@ impl Replicas {
         Some(match self.query_leader(image, partition, offset).await? {
             LeaderRecord::InEpoch(found) if found == epoch => RetireReason::Damaged,
             LeaderRecord::Deleted | LeaderRecord::Compacted => RetireReason::Damaged,
-            LeaderRecord::InEpoch(_) | LeaderRecord::Missing => RetireReason::UnmatchedDamaged,
+            LeaderRecord::InEpoch(_) | LeaderRecord::Missing | LeaderRecord::LostStart => {
+                RetireReason::UnmatchedDamaged
+            }
         })
     }
 
@@ -262,7 +264,7 @@ impl Replicas {
         ) && self
             .query_leader(image, partition, Offset(i64::MAX))
             .await
-            .is_some()
+            .is_some_and(|found| found != LeaderRecord::LostStart)
     }
 
     /// Queries the leader that `image` names for a record. Returns `None` without a response.

@@ -203,10 +203,8 @@ impl Replicas {
     /// Returns the only replicas of their partitions that serve although they have lost their oldest segments. A
     /// tiered one is left out if the bucket has those records.
     pub fn serving_without_start(&self) -> Vec<PartitionHandle> {
-        self.table.open_where(|handle| {
-            let status = handle.status();
-            status.lost_from.is_some_and(|from| from < status.log_start)
-        })
+        self.table
+            .open_where(|handle| handle.status().lacks_start())
     }
 
     /// Returns the end positions of the local replicas of these partitions. A replica that has no log

@@ -12,7 +12,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::DirectoryId;
 
 use super::{DataDir, Replicas};
-use crate::partition::{PartitionRole, TopicSettings};
+use crate::partition::{LogDefaults, PartitionRole, TopicSettings};
 
 /// The interval between checks while there are saved tails, which an operator may also have removed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -124,7 +124,11 @@ impl Replicas {
         if status.is_some_and(|status| status.log_start >= tail.offsets.end) {
             return Some("the partition starts after its offsets");
         }
-        let defaults = &self.context.log_defaults;
+        // The partition's retention is that of its leader.
+        let defaults = &LogDefaults {
+            broker_id: partition.state.leader?,
+            ..LogDefaults::clone(&self.context.log_defaults)
+        };
         let settings =
             TopicSettings::from_image(image, &partition.topic.name, partition.state, defaults);
         let age_ms = u64::try_from(

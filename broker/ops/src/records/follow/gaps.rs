@@ -146,6 +146,7 @@ mod tests {
                 log_end: Offset(100),
                 leader_epoch: LeaderEpoch(5),
                 found: None,
+                lacks_start: false,
             },
             epochs: [(1, 0), (2, 30), (4, 60)]
                 .map(|(epoch, start)| (LeaderEpoch(epoch), Offset(start)))

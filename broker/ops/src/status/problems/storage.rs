@@ -237,7 +237,7 @@ fn of_lost_starts(replicas: &Replicas) -> Option<Problem> {
             list(&names)
         ),
         cause: format!(
-            "neither retention nor a client has deleted them; in {first}, they had the offsets {} to {}",
+            "neither retention nor a client has deleted them, so no new replica may copy the log; in {first}, they had the offsets {} to {}",
             status.lost_from?,
             status.local_start.plus(-1)
         ),

@@ -33,8 +33,14 @@ impl Owner {
         let own_epoch = self.replication.role().leader_epoch();
         let mut is_in_isr = false;
         let remote_end = self.remote_epoch_end(&fetch);
+        let lost_from = self.log.lost_from();
+        let lacks_start = lost_from.is_some_and(|from| Some(from) < self.visible_start());
         let decision = match (self.replication.role_mut(), remote_end) {
             (_, Err(error)) => FetchDecision::Rejected(error),
+            // The follower would adopt the start, and nothing would show the loss any more (ADR 0069).
+            (Role::Leader(_), _) if lacks_start => {
+                FetchDecision::Rejected(KafkaError::KafkaStorageError)
+            }
             (Role::Leader(leader), Ok(remote_end)) => {
                 let (epochs, log_end) = (self.log.epochs(), self.log.log_end());
                 let epoch = leader.leader_epoch();
