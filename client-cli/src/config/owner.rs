@@ -3,9 +3,11 @@
 use clap::Args;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
-use trimaran_api::controller::ConfigEntry;
+use trimaran_api::controller::{BrokerState, BrokersResponse, ConfigEntry};
+use trimaran_api::paths;
 use trimaran_api::rest::{
-    AlterConfigEntry, AlterConfigsBody, ConfigOperation, ConfigSource, ResourceList, SettingData,
+    AlterConfigEntry, AlterConfigsBody, ConfigOperation, ConfigSource, ConfigSynonym, ResourceList,
+    SettingData,
 };
 use trimaran_config::without_unit;
 use trimaran_metadata::settings::{MAINTENANCE_SETTINGS, broker_setting, broker_settings};
@@ -13,6 +15,7 @@ use trimaran_types::{BrokerId, ClusterId, TopicName};
 
 use crate::connection::Connection;
 use crate::failure::Result;
+use crate::output::notice;
 
 /// Selects a broker or a topic. Without either, the cluster-wide settings are selected.
 #[derive(Debug, Clone, Args)]
@@ -58,10 +61,21 @@ impl ConfigResource {
         Ok(list.data.into_iter().map(|listed| listed.setting).collect())
     }
 
-    /// Fetches every setting, including unset ones. A setting that brokers may define in their
-    /// files has no value until it is set for the cluster.
+    /// Fetches every setting, including unset ones. Unless it is a topic default, a setting that brokers
+    /// may define in their files has no value until it is set for the cluster.
     pub(crate) async fn all_settings(&self, connection: &Connection) -> Result<Vec<SettingData>> {
         let mut settings = self.settings(connection).await?;
+        if *self == Self::Cluster {
+            let in_files = file_defaults(connection).await.unwrap_or_else(|_| {
+                notice("note: could not read the topic defaults in the brokers' files");
+                Vec::new()
+            });
+            for default in in_files {
+                if settings.iter().all(|it| it.name != default.name) {
+                    settings.push(default);
+                }
+            }
+        }
         if !matches!(self, Self::Topic(_)) {
             for setting in broker_settings() {
                 if settings
@@ -118,6 +132,29 @@ impl ConfigResource {
             Self::Topic(name) => format!("v3/clusters/{cluster}/topics/{name}/configs"),
         }
     }
+}
+
+/// Fetches the topic defaults that the cluster has from the brokers' files. Every broker reports the same.
+async fn file_defaults(connection: &Connection) -> Result<Vec<SettingData>> {
+    let listed: BrokersResponse = connection.get(paths::BROKERS, &[]).await?;
+    let mut brokers = listed.brokers.iter();
+    let active = brokers.find(|it| it.state == BrokerState::Active);
+    let Some(broker) = active.or(listed.brokers.first()) else {
+        return Ok(Vec::new());
+    };
+    let broker = ConfigResource::Broker(broker.broker_id);
+    let in_file = |setting: SettingData| {
+        broker_setting(&setting.name)?.topic_setting?;
+        let mut synonyms = setting.synonyms;
+        let is_static = |it: &ConfigSynonym| {
+            it.source == ConfigSource::StaticBrokerConfig && it.name == setting.name
+        };
+        synonyms.drain(..synonyms.iter().position(is_static)?);
+        let value = synonyms[0].value.clone();
+        Some(SettingData::new(setting.name, value, false, synonyms))
+    };
+    let settings = broker.settings(connection).await?;
+    Ok(settings.into_iter().filter_map(in_file).collect())
 }
 
 /// Returns the built-in default of a maintenance or topic setting, given its broker-level name.

@@ -160,7 +160,10 @@ fn dynamic_default_takes_precedence_until_it_is_unset() {
         expect_setting(cluster, TOPIC, "segment.ms", "9000").await?;
         let log = cluster.node(BROKER)?.log();
         ensure!(log.matches("trimaran config unset log.roll.ms").count() == 1);
-        cluster.trimaran(&["config", "unset", key]).await?;
+        let changed = cluster.trimaran(&["config", "unset", key]).await?;
+        ensure!(changed.contains("2000"), "{changed}");
+        let shown = cluster.trimaran(&["config", "get", key]).await?;
+        ensure!(shown.starts_with("log.roll.ms=2000"), "{shown}");
         expect_setting(cluster, TOPIC, "segment.ms", "2000").await
     });
 }
