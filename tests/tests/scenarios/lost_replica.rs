@@ -251,6 +251,15 @@ fn stray_log_returns_its_missing_record_once_and_is_then_discarded() {
             .wait_for_output(&live, &["it was not set aside"])
             .await?;
 
+        let (_, admin) = cluster.clients()?;
+        admin
+            .create_topic("brief", 1, 1, &[("retention.ms", "1")])
+            .await?;
+        let elsewhere = format!("{command} --restore --discard --topic brief");
+        cluster
+            .wait_for_output(&elsewhere, &["older than the retention of brief"])
+            .await?;
+
         let path = saved.to_string_lossy();
         for (last_flag, restored) in [("--restore", 1), ("--restore", 0), ("--discard", 0)] {
             let output = cluster

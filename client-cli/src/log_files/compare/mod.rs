@@ -62,6 +62,8 @@ struct Target {
     is_compacted: bool,
     /// The topic's `delete.retention.ms`.
     tombstone_retention_ms: i64,
+    /// The age at which the topic deletes a restored record, if it does.
+    retention_ms: Option<i64>,
 }
 
 impl CompareArguments {
@@ -78,6 +80,7 @@ impl CompareArguments {
         let mut restored = 0;
         if self.restore && runs.iter().any(|run| run.state == State::Missing) {
             self.check_restorable(&source, &target)?;
+            check_retention(&mut source, &target)?;
             restored = restore::run(connection, &mut source, &target.partition, &runs).await?;
             runs = compare(connection, &mut source, &target).await?;
         }
@@ -138,7 +141,11 @@ impl CompareArguments {
                 .and_then(|it| it.value.as_deref())
                 .unwrap_or_default()
         };
+        let expires_by_timestamp = value("cleanup.policy").contains("delete")
+            && value("message.timestamp.type") == "CreateTime";
+        let retention_ms = value("retention.ms").parse().ok();
         Ok(Target {
+            retention_ms: retention_ms.filter(|ms| *ms >= 0 && expires_by_timestamp),
             partition,
             topic_id: summary.map(|summary| summary.topic_id),
             is_compacted: value("cleanup.policy").contains("compact"),
@@ -197,21 +204,51 @@ impl CompareArguments {
     }
 }
 
+/// Returns the time `ms` milliseconds ago.
+fn time_ago(ms: i64) -> Timestamp {
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    let now_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
+    Timestamp(now_ms.saturating_sub(ms))
+}
+
+/// Checks that a topic other than the log's own does not delete the restored records at once.
+fn check_retention(source: &mut SourceLog, target: &Target) -> Result {
+    let Some(retention_ms) = target
+        .retention_ms
+        .filter(|_| target.topic_id != source.topic_id)
+    else {
+        return Ok(());
+    };
+    let expired = Timestamp(0)..time_ago(retention_ms);
+    source.rewind();
+    while let Some(local) = source.next_record()? {
+        if expired.contains(&local.record.timestamp) {
+            let topic = &target.partition.topic;
+            let message = format!(
+                "cannot restore the records: the one at offset {} is older than the retention of {topic}, which would delete it",
+                local.offset
+            );
+            return Err(Failure::failed(message).try_next(format!(
+                "trimaran config set --topic {topic} retention.ms=-1"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Reads the log and the partition side by side, and returns the state of each of the log's records.
 async fn compare(
     connection: &Connection,
     source: &mut SourceLog,
     target: &Target,
 ) -> Result<Vec<OffsetRun>> {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    let now_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
     let mut rules = PartitionRules {
         offsets: Offset::ZERO..Offset::ZERO,
         is_own_topic: target.topic_id.is_some() && target.topic_id == source.topic_id,
         is_compacted: target.is_compacted,
-        purged_before: Timestamp(now_ms.saturating_sub(target.tombstone_retention_ms)),
+        purged_before: time_ago(target.tombstone_retention_ms),
     };
     let TopicPartition { topic, partition } = &target.partition;
     let (mut from, mut stable_end) = (Offset::ZERO, Offset::ZERO);
