@@ -60,12 +60,8 @@ fn replica_outside_the_isr_leads_if_the_last_leader_returns_with_an_older_log() 
         forget_high_watermarks(cluster)?;
         cluster.kill(ONE)?;
         until("the loss of the leader", TIMEOUT, async || {
-            Ok(admin
-                .partition(TOPIC, 0)
-                .await?
-                .leader
-                .is_none()
-                .then_some(()))
+            let log = cluster.node(NodeName::Controller(1))?.log();
+            Ok(log.contains("fenced a broker broker=1").then_some(()))
         })
         .await?;
         cluster.restart(TWO).await?;
