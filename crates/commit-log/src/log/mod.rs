@@ -106,8 +106,10 @@ pub struct Log {
     epochs: EpochCache,
     /// The content of `leader-epoch-checkpoint`; `None` after a failed write.
     epochs_on_disk: Option<Vec<EpochStart>>,
-    /// The content of `txnindex-checksums`; `None` if it is corrupt or after a failed write.
+    /// The content of `txnindex-checksums`; `None` if the file must be written whatever it holds.
     txn_checksums_on_disk: Option<TxnIndexChecksums>,
+    /// Whether a transaction marker was appended since the log was opened.
+    has_appended_marker: bool,
     active: ActiveSegment,
     log_start: Offset,
     /// The stored start, while the segments between it and `log_start` are missing.

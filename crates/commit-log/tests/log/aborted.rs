@@ -255,17 +255,17 @@ fn failed_checksum_write_on_close_does_not_advance_the_recovery_point() {
 }
 
 #[test]
-fn log_without_aborted_transactions_has_no_checksum_file() {
+fn log_has_a_checksum_file_from_its_first_marker() {
     let rig = Rig::new();
     let mut log = rig.fresh();
     append(&mut log, vec![sequenced_batch(1, 0, 0, 2, true)]).unwrap();
-    let marker = end_marker((1, 0), TransactionEnd::Commit);
-    log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
     let end = log.close().unwrap();
     assert!(!rig.dir().join(CHECKSUMS_FILE).exists());
-    let (log, _) = rig.open(end.0, true).unwrap();
+    let (mut log, _) = rig.open(end.0, true).unwrap();
+    let marker = end_marker((1, 0), TransactionEnd::Commit);
+    log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
     log.close().unwrap();
-    assert!(!rig.dir().join(CHECKSUMS_FILE).exists());
+    assert!(rig.dir().join(CHECKSUMS_FILE).exists());
 }
 
 /// With a wrong index, the cleaner would drop committed records or retain aborted ones.

@@ -78,6 +78,7 @@ pub(super) fn assemble(
         epochs,
         epochs_on_disk: Some(epochs_on_disk.entries().to_vec()),
         txn_checksums_on_disk: restored.sums_on_disk,
+        has_appended_marker: false,
         active: ActiveSegment::new(last, recovered.indexer, context),
         log_start,
         lost_from: None,

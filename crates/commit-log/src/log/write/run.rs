@@ -293,6 +293,9 @@ impl Log {
             .map(|first| SegmentStartTime::new(first, now));
         self.active.start_time = self.active.start_time.or(start_time);
         self.active.last_append = Some(now);
+        if run.headers.iter().any(|it| it.attributes.is_control()) {
+            self.require_txn_checksums();
+        }
         self.shared.touch();
         let mut state = self.shared.write();
         state.offsets.pending.extend(offsets);

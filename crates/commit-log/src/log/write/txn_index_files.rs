@@ -122,6 +122,14 @@ impl Log {
         sums
     }
 
+    /// Makes the next checkpoint write `txnindex-checksums` even if it is empty. Only that file shows a
+    /// salvage that no transaction was aborted.
+    pub(crate) fn require_txn_checksums(&mut self) {
+        if !std::mem::replace(&mut self.has_appended_marker, true) {
+            self.txn_checksums_on_disk.take_if(|sums| sums.is_empty());
+        }
+    }
+
     pub(crate) fn txn_checksums_changed(&self) -> bool {
         self.txn_checksums_on_disk.as_ref() != Some(&self.txn_checksums())
     }
