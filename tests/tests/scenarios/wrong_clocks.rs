@@ -17,7 +17,7 @@ const EXPIRING: &str = "expiring";
 
 /// Runs `body` on a controller and `brokers` brokers, of which the first has both topics.
 fn run(brokers: u32, body: impl AsyncFnOnce(&mut Cluster, &WrongClocks, &Rest) -> Result<()>) {
-    let Some(clocks) = WrongClocks::build().unwrap() else {
+    let Some(clocks) = WrongClocks::build().expect("the clock library must build") else {
         return;
     };
     let spec = ClusterSpec::new(1, brokers)
