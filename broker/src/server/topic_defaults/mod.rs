@@ -184,7 +184,7 @@ impl DefaultsWriter {
             let settled = images.wait_for(|it| !has_file_layer(it) || self.is_settled(it));
             let _ = tokio::time::timeout(CHANGE_TIMEOUT, settled).await;
         }
-        // A downgrade needs the base.
+        // The base shows the next start whether the file was edited.
         if self.base != self.configured {
             self.save_base(self.configured.clone()).await;
         }
@@ -235,6 +235,7 @@ impl DefaultsWriter {
             file: Some(BrokerFile {
                 broker_id: self.broker_id,
                 values: self.configured.clone(),
+                previous: self.base.clone(),
             }),
         };
         let request = Request::post(paths::BROKER_CONFIGS).json(&change);

@@ -24,7 +24,8 @@ pub(crate) type BrokerFiles = BTreeMap<BrokerId, FileValues>;
 /// Returns the records that store a broker's file, and that update the cluster's defaults from it.
 ///
 /// The cluster follows a change if it had this broker's previous value. A broker that still has an old
-/// file therefore undoes no rolling change, and a key stays until the last file has lost it.
+/// file therefore undoes no rolling change, and a key stays until the last file has lost it. A broker
+/// whose disk lacks that previous value was restored or replaced, so its file may be outdated too.
 pub(super) fn store_file(view: &MetadataImage, file: &BrokerFile) -> Vec<MetadataRecord> {
     let mut files = stored_files(view);
     let (id, new) = (file.broker_id, &file.values);
@@ -36,7 +37,10 @@ pub(super) fn store_file(view: &MetadataImage, file: &BrokerFile) -> Vec<Metadat
     for name in old.keys().chain(new.keys()) {
         match new.get(name) {
             value if value == old.get(name) => {}
-            Some(value) if defaults.get(name) == old.get(name) => {
+            Some(value)
+                if defaults.get(name) == old.get(name)
+                    && file.previous.get(name) == old.get(name) =>
+            {
                 defaults.insert(name.clone(), value.clone());
             }
             None if !defaults.contains_key(name) => {}

@@ -32,6 +32,9 @@ pub struct BrokerFile {
     pub broker_id: BrokerId,
     /// The normalised values by the name of the cluster setting.
     pub values: BTreeMap<String, String>,
+    /// The values that the broker has applied last, according to its own disk.
+    #[serde(default)]
+    pub previous: BTreeMap<String, String>,
 }
 
 /// The dynamic settings of one broker or of all brokers.

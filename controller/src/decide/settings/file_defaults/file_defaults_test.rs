@@ -37,11 +37,26 @@ fn set(cluster: &mut TestCluster, value: Option<&str>, reported: &BrokerFiles) {
     cluster.commit(decision.unwrap());
 }
 
+fn stored_file(cluster: &TestCluster, broker: u32) -> FileValues {
+    let files = cluster.image.configs.broker_files();
+    files.get(&BrokerId(broker)).cloned().unwrap_or_default()
+}
+
 fn publish(cluster: &mut TestCluster, broker: u32, value: Option<&str>) {
+    publish_after(cluster, broker, value, stored_file(cluster, broker));
+}
+
+fn publish_after(
+    cluster: &mut TestCluster,
+    broker: u32,
+    value: Option<&str>,
+    previous: FileValues,
+) {
     let request = AlterBrokerConfigsRequest {
         file: Some(BrokerFile {
             broker_id: BrokerId(broker),
             values: values(value),
+            previous,
         }),
         ..dynamic_change(Some("13"))
     };
@@ -78,6 +93,18 @@ fn rolling_changes_apply_with_the_first_broker_and_removals_with_the_last() {
 }
 
 #[test]
+fn restored_or_replaced_broker_with_an_outdated_file_changes_no_value() {
+    for on_its_disk in [Some("1"), None] {
+        let mut cluster = TestCluster::with_brokers(2);
+        for broker in [1, 2] {
+            publish(&mut cluster, broker, Some("365"));
+        }
+        publish_after(&mut cluster, 2, Some("1"), values(on_its_disk));
+        assert_eq!(effective(&cluster), Some("365"));
+    }
+}
+
+#[test]
 fn new_policy_does_not_meet_a_shorter_limit_of_the_old_files() {
     let (mut cluster, policy) = (TestCluster::with_brokers(3), "log.cleanup.policy");
     let phases = [(Some("1"), "compact"), (None, "delete")];
@@ -86,6 +113,7 @@ fn new_policy_does_not_meet_a_shorter_limit_of_the_old_files() {
             let mut file = BrokerFile {
                 broker_id: BrokerId(broker),
                 values: values(retention),
+                previous: stored_file(&cluster, broker),
             };
             file.values.insert(policy.to_owned(), value.to_owned());
             let records = store_file(&cluster.image, &file);
