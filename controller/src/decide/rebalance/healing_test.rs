@@ -2,10 +2,13 @@
 
 use proptest::prelude::*;
 use trimaran_api::controller::{LoadReport, PartitionSize, RebalancePlan, RebalanceRequest};
+use trimaran_metadata::ChangeReason;
+use trimaran_metadata::record::PartitionChange;
 use trimaran_types::heartbeat::SpaceLevel;
 use trimaran_types::{BrokerId, MonotonicTime};
 
 use super::healing::{Healer, HealingPlan, Observations, start_moves};
+use crate::decide::Decision;
 use crate::decide::test_cluster::{TestCluster, id, ids};
 
 const MIB: u64 = 1 << 20;
@@ -157,6 +160,21 @@ fn replica_of_a_lost_broker_is_restored_in_its_rack() {
     );
     assert_eq!(it.run(60), 1);
     assert_eq!(it.replicas(0), ids(&[1, 2, 5]));
+}
+
+#[test]
+fn lost_replica_that_keeps_committed_records_is_not_replaced() {
+    let mut it = Fixture::new(TestCluster::with_brokers(4), &[&[1, 2, 3]]);
+    it.lose(3);
+    assert_eq!(it.plan().moves.len(), 1);
+    let id = it.cluster.partition_id("t", 0);
+    let report = PartitionChange {
+        reason_broker: Some(BrokerId(3)),
+        ..PartitionChange::new(id.topic_id, id.partition, ChangeReason::RecordsKept)
+    };
+    let (records, response) = (vec![report.into()], ());
+    it.cluster.commit(Decision { records, response });
+    assert_eq!(it.plan().moves, []);
 }
 
 #[test]

@@ -103,7 +103,9 @@ impl<'a> Round<'a> {
             return;
         }
         let mut layout = self.layout(self.moves_left(), |partition| {
-            can_complete(self.view, partition.state, lost)
+            // Replacing a replica that keeps committed records would end the report of their loss.
+            partition.state.history.holders.is_empty()
+                && can_complete(self.view, partition.state, lost)
         });
         for broker in lost {
             let stuck = layout.drain(*broker, RackPolicy::Prefer, |_| true);

@@ -83,7 +83,7 @@ fn of_loss(dir: &SetAsideDir) -> Option<Problem> {
             .to_owned(),
         remedy: format!(
             "another replica may still have these records, which `trimaran log compare --restore` \
-             returns from its directory; tell the topic's owners; then, on this broker, delete the \
+             returns from its directory, and a backup may have them too; tell the topic's owners; then, on this broker, delete the \
              report and the damaged bytes: trimaran log compare {} --discard --yes",
             dir.path.display()
         ),
