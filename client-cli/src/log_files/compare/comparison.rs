@@ -23,7 +23,7 @@ pub(super) enum State {
     Missing,
     /// The record's transaction was aborted.
     Aborted,
-    /// The partition lacks the record, and the log lacks the marker of its transaction.
+    /// The log lacks the marker of the record's transaction, or the partition's copy may still be aborted.
     Undecided,
     /// Compaction may have removed the record, or a copy would replace a newer value of its key.
     Superseded,
@@ -45,6 +45,8 @@ pub(super) struct OffsetRun {
 pub(super) struct PartitionRules {
     /// From its start offset to its high watermark.
     pub(super) offsets: Range<Offset>,
+    /// Its last stable offset. A record from there on may be, or become, aborted.
+    pub(super) stable_end: Offset,
     /// Whether the log has the id of the partition's topic, so that their offsets correspond.
     pub(super) is_own_topic: bool,
     pub(super) is_compacted: bool,
@@ -121,6 +123,7 @@ impl Comparison {
         }
         let state = match local.outcome {
             BatchOutcome::Aborted => State::Aborted,
+            _ if is_present && offset >= self.rules.stable_end => State::Undecided,
             _ if is_present => State::Present,
             BatchOutcome::Undecided => State::Undecided,
             BatchOutcome::Committed => {
@@ -239,11 +242,11 @@ mod tests {
     use trimaran_types::PartitionIndex;
 
     use super::super::source_log::ORIGIN_HEADER;
-    use super::State::{Deleted, Missing, Present, Restored, Superseded};
+    use super::State::{Deleted, Missing, Present, Restored, Superseded, Undecided};
     use super::*;
 
     /// Compares records written as `KEY=VALUE`, whose index is their offset. `-` is an absent record, and
-    /// `@N` marks the restored copy of offset N.
+    /// `@N` marks the restored copy of offset N. A value that ends in `?` begins an open transaction.
     fn states(log: &str, partition: &str, start: i64, is_compacted: bool) -> Vec<State> {
         states_at(log, partition, (start, is_compacted), Timestamp(0))
     }
@@ -278,6 +281,12 @@ mod tests {
         let records: Vec<_> = (0..).zip(partition.split(' ')).map(remote).collect();
         let rules = PartitionRules {
             offsets: Offset(start)..Offset(records.len() as i64),
+            stable_end: Offset(
+                partition
+                    .split(' ')
+                    .take_while(|it| !it.ends_with('?'))
+                    .count() as i64,
+            ),
             is_own_topic: true,
             is_compacted,
             purged_before,
@@ -315,6 +324,12 @@ mod tests {
     fn record_is_missing_unless_it_is_present_restored_or_deleted() {
         let states = states("a=1 b=1 c=1 d=1 e=1", "- b=1 x=1 c=1@2", 1, false);
         assert_eq!(states, [Deleted, Present, Restored, Missing, Missing]);
+    }
+
+    #[test]
+    fn copy_in_an_open_transaction_is_not_present() {
+        let states = states("a=1 b=? c=1", "a=1 b=?", 0, false);
+        assert_eq!(states, [Present, Undecided, Missing]);
     }
 
     #[test]

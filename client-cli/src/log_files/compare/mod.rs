@@ -246,15 +246,16 @@ async fn compare(
 ) -> Result<Vec<OffsetRun>> {
     let mut rules = PartitionRules {
         offsets: Offset::ZERO..Offset::ZERO,
+        stable_end: Offset::ZERO,
         is_own_topic: target.topic_id.is_some() && target.topic_id == source.topic_id,
         is_compacted: target.is_compacted,
         purged_before: time_ago(target.tombstone_retention_ms),
     };
     let TopicPartition { topic, partition } = &target.partition;
-    let (mut from, mut stable_end) = (Offset::ZERO, Offset::ZERO);
+    let mut from = Offset::ZERO;
     if let (Some(_), Some((first, oldest))) = (target.topic_id, source.first_and_oldest()?) {
         let stable = offsets(connection, topic, *partition, Isolation::ReadCommitted).await?;
-        stable_end = stable.end_offset;
+        rules.stable_end = stable.end_offset;
         let isolation = Isolation::ReadUncommitted;
         let bounds = offsets(connection, topic, *partition, isolation).await?;
         rules.offsets = bounds.beginning_offset..bounds.end_offset;
@@ -263,7 +264,7 @@ async fn compare(
         let by_time = offsets_at_time(connection, topic, *partition, isolation, oldest).await?;
         from = by_time.offset.map_or(first, |offset| offset.min(first));
     }
-    let end = rules.offsets.end;
+    let (end, stable_end) = (rules.offsets.end, rules.stable_end);
     let from = match target.is_compacted {
         // An older value of a key shows that the key was not deleted.
         true => rules.offsets.start,

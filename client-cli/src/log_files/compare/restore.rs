@@ -101,7 +101,11 @@ impl Request {
         let response = connection.send_with_retries(&post).await;
         let response: Result<ProduceResponseV2, RequestError> =
             response.and_then(|response| Ok(response.json()?));
-        let note = "repeating the command restores the remaining records, and duplicates none";
+        let note = &format!(
+            "the restore has stopped at offset {}; repeating the command duplicates no record. Records are \
+             sent uncompressed, so the topic may need a higher max.message.bytes",
+            self.offsets[0]
+        );
         let response = response.map_err(|error| Failure::from(error).with_note(note))?;
         for (offset, result) in self.offsets.iter().zip(response.offsets) {
             if let Some(error) = result.error {
