@@ -428,6 +428,10 @@ pub(super) async fn lead_from_the_copy(
 
 pub(super) async fn restart_from_the_copy(cluster: &mut Cluster) -> Result<()> {
     cluster.kill(OUTDATED)?;
+    start_from_the_copy(cluster).await
+}
+
+pub(super) async fn start_from_the_copy(cluster: &mut Cluster) -> Result<()> {
     let data = cluster.node(OUTDATED)?.data_path().to_owned();
     std::fs::remove_dir_all(&data)?;
     std::fs::rename(data.with_extension("copy"), &data)?;

@@ -9,7 +9,7 @@ use trimaran_tests::until;
 use trimaran_types::{BrokerId, Offset, PartitionIndex};
 
 use super::outdated_disk::{
-    lead_from_the_copy, move_to, restart_from_the_copy, stop, stop_and_copy_disk, write_until,
+    lead_from_the_copy, move_to, start_from_the_copy, stop, stop_and_copy_disk, write_until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -65,7 +65,7 @@ fn replica_outside_the_isr_leads_if_the_last_leader_returns_with_an_older_log() 
         })
         .await?;
         cluster.restart(TWO).await?;
-        restart_from_the_copy(cluster).await?;
+        start_from_the_copy(cluster).await?;
 
         admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
         wait_for_end(cluster, &admin, end).await?;
@@ -225,10 +225,10 @@ fn only_replica_without_its_oldest_segment_makes_no_other_broker_forget_it() {
 
         // The former replica keeps its log.
         cluster.restart(TWO).await?;
-        let stray = cluster.renamed_replica_dirs(TWO, TOPIC, 0)?.pop();
-        let stray = cluster
-            .replica_dir(TWO, TOPIC, 0)?
-            .with_file_name(stray.context("no stray log")?);
+        let logs = std::fs::read_dir(cluster.node(TWO)?.data_path().join("logs"))?;
+        let mut logs = logs.flatten().map(|entry| entry.path());
+        let stray = logs.find(|path| path.to_string_lossy().ends_with("committed-stray"));
+        let stray = stray.context("no stray log")?;
         ensure!(stray.join(FIRST_SEGMENT).exists());
 
         // A move waits until the segment is back.
