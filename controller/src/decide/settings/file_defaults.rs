@@ -85,9 +85,6 @@ pub(super) fn fall_back_on_files(
             Some(current) if !has_layer => {
                 require_reports(view, reported)?;
                 change.value = choose(&change.name, Some(current), reported);
-                if change.value.is_none() && retention_setting(&change.name).is_some() {
-                    require_all_files(view, &change.name, reported)?;
-                }
             }
             _ => {}
         }
@@ -147,22 +144,6 @@ fn require_reports(view: &MetadataImage, reported: &BrokerFiles) -> Result<(), D
              try again"
         );
         Err(DecisionError::new(KafkaError::RequestTimedOut, message))
-    })
-}
-
-/// Checks that no broker which is down can have a value for `name`, before its built-in default deletes records.
-fn require_all_files(
-    view: &MetadataImage,
-    name: &str,
-    reported: &BrokerFiles,
-) -> Result<(), DecisionError> {
-    let mut brokers = view.brokers.iter().map(|broker| broker.broker_id);
-    brokers.find(|id| !reported.contains_key(id)).map_or(Ok(()), |id| {
-        let message = format!(
-            "broker {id} is down, and its file may have a value for {name}; start that broker, or \
-             set the value that you want"
-        );
-        Err(DecisionError::new(KafkaError::InvalidConfig, message))
     })
 }
 

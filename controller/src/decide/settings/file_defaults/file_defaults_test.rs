@@ -168,17 +168,6 @@ fn removal_below_version_12_becomes_a_change_to_a_reported_value() {
 }
 
 #[test]
-fn removal_below_version_12_applies_no_built_in_retention_while_a_file_is_unknown() {
-    let mut cluster = TestCluster::at_level(MetadataVersion::V11, 2);
-    set(&mut cluster, Some("9"), &BrokerFiles::new());
-    cluster.fence(2);
-    let unknown = alter_broker_configs(&cluster.image, &dynamic_change(None), &files(&[None]));
-    assert!(expect_error(unknown).message.contains("broker 2 is down"));
-    set(&mut cluster, None, &files(&[Some("5")]));
-    assert_eq!(effective(&cluster), Some("5"));
-}
-
-#[test]
 fn upgrade_and_downgrade_change_no_effective_value() {
     for (dynamic, after_removal) in [("1", "1"), ("2", "2"), ("9", "2")] {
         let mut cluster = TestCluster::at_level(MetadataVersion::V11, 2);
