@@ -228,6 +228,7 @@ impl SettingsOps {
                 let request = AlterBrokerConfigsRequest {
                     broker_id,
                     file: None,
+                    is_from_client: true,
                     configs,
                     validate_only,
                 };

@@ -229,6 +229,7 @@ impl DefaultsWriter {
 
     async fn commit(&self, configs: Vec<ConfigEntry>) -> Result<(), CallError> {
         let change = AlterBrokerConfigsRequest {
+            is_from_client: false,
             broker_id: None,
             configs,
             validate_only: false,

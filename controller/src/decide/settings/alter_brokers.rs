@@ -104,7 +104,7 @@ fn dynamic_records(
             .map_err(|error| invalid(error.message))?;
     }
     let file_defaults = match broker {
-        None => fall_back_on_files(view, &mut changes, reported)?,
+        None => fall_back_on_files(view, &mut changes, reported, request.is_from_client)?,
         Some(_) => None,
     };
     let changes_lag_settings = touches_lags(&changes);

@@ -75,6 +75,7 @@ pub(super) fn fall_back_on_files(
     view: &MetadataImage,
     changes: &mut [Change],
     reported: &BrokerFiles,
+    is_from_client: bool,
 ) -> Result<Option<MetadataRecord>, DecisionError> {
     let mut defaults = view.configs.file_defaults().clone();
     let is_removal = |it: &&mut Change| it.value.is_none() && is_file_setting(&it.name);
@@ -85,6 +86,10 @@ pub(super) fn fall_back_on_files(
             Some(current) if !has_layer => {
                 require_reports(view, reported)?;
                 change.value = choose(&change.name, Some(current), reported);
+                let is_retention = retention_setting(&change.name).is_some();
+                if is_from_client && is_retention && change.value.is_none() {
+                    require_all_files(view, &change.name, reported)?;
+                }
             }
             _ => {}
         }
@@ -144,6 +149,22 @@ fn require_reports(view: &MetadataImage, reported: &BrokerFiles) -> Result<(), D
              try again"
         );
         Err(DecisionError::new(KafkaError::RequestTimedOut, message))
+    })
+}
+
+/// Checks that no broker which is down can have a value for `name`, before its built-in default deletes records.
+fn require_all_files(
+    view: &MetadataImage,
+    name: &str,
+    reported: &BrokerFiles,
+) -> Result<(), DecisionError> {
+    let mut brokers = view.brokers.iter().map(|broker| broker.broker_id);
+    brokers.find(|id| !reported.contains_key(id)).map_or(Ok(()), |id| {
+        let message = format!(
+            "broker {id} is down, and its file may have a value for {name}; start that broker, or \
+             set the value that you want"
+        );
+        Err(DecisionError::new(KafkaError::InvalidConfig, message))
     })
 }
 

@@ -23,6 +23,9 @@ pub struct AlterBrokerConfigsRequest {
     /// stores it and ignores `configs`; below, it applies only `configs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<BrokerFile>,
+    /// Whether a client has requested the change. Unlike a starting broker, it can act on a rejection.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_client: bool,
 }
 
 /// The topic defaults and cluster settings in a broker's configuration.

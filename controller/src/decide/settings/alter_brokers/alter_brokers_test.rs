@@ -7,6 +7,7 @@ use crate::decide::test_cluster::{TestCluster, expect_error, ids};
 
 fn request(broker: Option<u32>, entries: &[(&str, Option<&str>)]) -> AlterBrokerConfigsRequest {
     AlterBrokerConfigsRequest {
+        is_from_client: true,
         file: None,
         broker_id: broker.map(BrokerId),
         configs: entries

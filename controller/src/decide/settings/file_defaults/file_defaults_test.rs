@@ -22,6 +22,7 @@ fn files(retentions: &[Option<&str>]) -> BrokerFiles {
 
 fn dynamic_change(value: Option<&str>) -> AlterBrokerConfigsRequest {
     AlterBrokerConfigsRequest {
+        is_from_client: true,
         broker_id: None,
         configs: vec![ConfigEntry {
             name: KEY.to_owned(),
@@ -165,6 +166,22 @@ fn removal_below_version_12_becomes_a_change_to_a_reported_value() {
         set(&mut cluster, None, &files(&reported));
         assert_eq!(effective(&cluster), expected, "{reported:?}");
     }
+}
+
+#[test]
+fn removal_by_a_client_below_version_12_applies_no_built_in_retention_while_a_file_is_unknown() {
+    let mut cluster = TestCluster::at_level(MetadataVersion::V11, 2);
+    set(&mut cluster, Some("9"), &BrokerFiles::new());
+    cluster.fence(2);
+    let unknown = alter_broker_configs(&cluster.image, &dynamic_change(None), &files(&[None]));
+    assert!(expect_error(unknown).message.contains("broker 2 is down"));
+    let from_a_starting_broker = AlterBrokerConfigsRequest {
+        is_from_client: false,
+        ..dynamic_change(None)
+    };
+    assert!(alter_broker_configs(&cluster.image, &from_a_starting_broker, &files(&[None])).is_ok());
+    set(&mut cluster, None, &files(&[Some("5")]));
+    assert_eq!(effective(&cluster), Some("5"));
 }
 
 #[test]
