@@ -217,6 +217,7 @@ impl TestCluster {
             damaged_replicas: Vec::new(),
             restored_replicas: Vec::new(),
             holding_replicas: Vec::new(),
+            salvaged_replicas: Vec::new(),
             replicas_lacking_space: Vec::new(),
             peers: PeerReachability::default(),
             stragglers: StragglingLeaders::default(),

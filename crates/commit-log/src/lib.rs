@@ -57,7 +57,9 @@ pub use log::inspect::{
 };
 pub use log::reader::{FileRange, LogReader, ReadError, ScrubCursor, ScrubProgress, SealedSegment};
 pub use log::retention::DeletedSegments;
-pub use log::salvage::{BatchOutcome, SalvageParams, SetAsideLog, last_intact_record, salvage_log};
+pub use log::salvage::{
+    BatchOutcome, Patch, SalvageParams, SetAsideLog, last_intact_record, salvage_log,
+};
 pub use log::{
     AppendError, AppendInfo, AppendedBatch, AssignEpochError, CloseError, DeleteError, Log,
     OpenError, RecoveryReport, ReplaceError, ReplacedFiles, RetentionOutcome, TornTail,

@@ -21,7 +21,7 @@ pub(crate) fn explain_partition(facts: &ClusterFacts, partition: PartitionRef<'_
         "{name} {leader_text}, {in_sync} of {replica_count} replicas in sync; last change {since}: {}",
         state.last_change.reason
     ));
-    if state.leader.is_some() && !state.history.holders.is_empty() {
+    if state.leader.is_some() && !state.history.holders().is_empty() {
         explain_kept_records(facts, &name, state, &mut explanation);
         return explanation;
     }
@@ -47,11 +47,22 @@ fn explain_kept_records(
     state: &PartitionState,
     explanation: &mut Explanation,
 ) {
-    let holders = &state.history.holders;
-    explanation.add_cause(format!(
-        "broker {} keeps committed records that are missing on the leader",
-        list(holders)
-    ));
+    let former = state.history.former_holders();
+    let mut holders = state.history.holders().to_vec();
+    holders.retain(|holder| !former.contains(holder));
+    if !holders.is_empty() {
+        explanation.add_cause(format!(
+            "broker {} keeps committed records that are missing on the leader",
+            list(&holders)
+        ));
+    }
+    if !former.is_empty() {
+        explanation.add_cause(format!(
+            "broker {} had committed records that are missing on the leader, but its replica has since \
+             been emptied or removed; after --discard, `trimaran log compare --restore` returns them from its old disk",
+            list(former)
+        ));
+    }
     explanation
         .add_effect("writes are rejected, because they would reuse the offsets of those records");
     for holder in holders
@@ -60,7 +71,7 @@ fn explain_kept_records(
     {
         explanation.add_command(facts.start_broker_command(*holder));
     }
-    if !state.history.is_recovering {
+    if !state.history.is_recovering && !holders.is_empty() {
         explanation.add_command(format!("trimaran elect --recover {name}"));
     }
     explanation.add_command(format!(

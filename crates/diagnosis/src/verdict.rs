@@ -268,7 +268,7 @@ fn count_partitions(facts: &ClusterFacts) -> (PartitionCounts, Vec<Explanation>)
         } else {
             let is_under_min_isr = state.isr.len() < minimum;
             partitions.under_min_isr += usize::from(is_under_min_isr);
-            let lacks_records = !is_under_min_isr && !state.history.holders.is_empty();
+            let lacks_records = !is_under_min_isr && !state.history.holders().is_empty();
             partitions.lacking_records += usize::from(lacks_records);
             is_under_min_isr || lacks_records
         };

@@ -1,9 +1,11 @@
 //! The replica reports in a broker's heartbeat, and the lease in the heartbeat response.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, MetadataOffset, PartitionEpoch,
+    BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, MetadataOffset, Offset, PartitionEpoch,
     TopicIdPartition,
 };
 
@@ -20,6 +22,16 @@ pub struct DamagedReplica {
     /// epochs does not apply to a new log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub served_up_to: Option<LeaderEpoch>,
+}
+
+/// A replica whose salvage has lost records.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SalvagedReplica {
+    /// The partition.
+    #[serde(flatten)]
+    pub partition: TopicIdPartition,
+    /// The offsets of the records that the replica no longer serves.
+    pub lost_offsets: Vec<Range<Offset>>,
 }
 
 /// The kind of damage to a replica's log.

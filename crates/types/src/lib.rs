@@ -12,6 +12,7 @@ mod error_code;
 pub mod heartbeat;
 pub mod limits;
 mod number;
+pub mod offset_ranges;
 mod probation;
 pub mod replica;
 pub mod schemas;

@@ -58,6 +58,12 @@ pub const REPLICA_FETCH_PARTITION_BYTES_MAX: usize = 1024 * 1024;
 /// disk space. Each list takes about 70 KB of JSON. Later heartbeats report the rest.
 pub const REPLICAS_REPORTED_MAX: usize = 1_000;
 
+/// The maximum number of salvaged replicas that one heartbeat reports. Later heartbeats report the rest.
+pub const SALVAGES_REPORTED_MAX: usize = 32;
+
+/// The maximum number of ranges in the lost offsets of one partition. Beyond it, the nearest ranges are joined.
+pub const LOST_RANGES_MAX: usize = 64;
+
 /// The maximum number of partitions that one heartbeat reports as recently written. The limit keeps
 /// the election of their new leaders a small metadata change.
 pub const WRITTEN_REPORTED_MAX: usize = 500;

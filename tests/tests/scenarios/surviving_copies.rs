@@ -1,5 +1,6 @@
 //! One replica has lost records or has other settings. The others never destroy their copies because of it.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -115,13 +116,147 @@ fn late_replica_saves_its_tail_until_the_partition_starts_after_it() {
         cluster
             .trimaran(&["topic", "delete-records", TOPIC, "--partition=0", &before])
             .await?;
-        until("the deletion of the tail", TIMEOUT, async || {
-            Ok(cluster
-                .renamed_replica_dirs(TWO, TOPIC, 0)?
-                .is_empty()
-                .then_some(()))
-        })
+        // The records are deleted, but their report remains until an operator discards it.
+        let report = ["were deleted before they were restored", &offsets];
+        cluster.wait_for_health(1, "HEALTHY", &report).await?;
+        let report = only_set_aside_dir(cluster, TWO)?;
+        ensure!(std::fs::read_dir(&report)?.count() == 1 && !tail.exists());
+        let output = compare(cluster, &report, &["--discard", "--yes"]).await?;
+        ensure!(
+            output.contains("the saved records were deleted"),
+            "{output}"
+        );
+        ensure!(!report.exists());
+        Ok(())
+    });
+}
+
+/// Returns the one directory of the partition that the broker has set aside.
+fn only_set_aside_dir(cluster: &Cluster, broker: NodeName) -> Result<PathBuf> {
+    let logs = std::fs::read_dir(cluster.node(broker)?.data_path().join("logs"))?;
+    let mut dirs: Vec<PathBuf> = logs.flatten().map(|entry| entry.path()).collect();
+    dirs.retain(|dir| {
+        let name = dir.file_name().unwrap_or_default().to_string_lossy();
+        name.starts_with("orders-0.") && !name.ends_with("-delete")
+    });
+    ensure!(dirs.len() == 1, "{dirs:?}");
+    Ok(dirs.remove(0))
+}
+
+async fn compare(cluster: &Cluster, dir: &Path, flags: &[&str]) -> Result<String> {
+    let dir = dir.to_string_lossy();
+    cluster
+        .trimaran(&[&["log", "compare", &dir], flags].concat())
         .await
+}
+
+/// Salvages the log of broker 1, which loses offset 1. Broker 2 is down, and has that record.
+async fn salvage_without_the_follower(cluster: &mut Cluster, admin: &Admin) -> Result<()> {
+    write_segments(admin, &[1, 2]).await?;
+    stop(cluster, admin, 2).await?;
+    write_until(admin, TOPIC, Offset(3)).await?;
+    cluster.node_mut(ONE)?.terminate(TIMEOUT).await?;
+    let dir = cluster.replica_dir(ONE, TOPIC, 0)?;
+    let segment = dir.join("00000000000000000001.log");
+    let mut bytes = std::fs::read(&segment)?;
+    bytes[30] ^= 1;
+    std::fs::write(segment, bytes)?;
+    std::fs::write(dir.join("accept-data-loss"), "")?;
+    cluster.restart(ONE).await?;
+    write_until(admin, TOPIC, Offset(4)).await.map(drop)
+}
+
+#[test]
+fn follower_saves_its_copy_of_a_salvaged_record_before_a_move_deletes_its_log() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        salvage_without_the_follower(cluster, &admin).await?;
+        cluster.restart(TWO).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        let log = cluster.replica_dir(TWO, TOPIC, 0)?;
+        move_to(&admin, TOPIC, 0, &[1]).await?;
+        until("the removal of the log", TIMEOUT, async || {
+            Ok((!log.exists()).then_some(()))
+        })
+        .await?;
+
+        let report = ["the salvage of another replica", "the offsets 1 to 1"];
+        cluster.wait_for_health(1, "DEGRADED", &report).await?;
+        let tail = only_set_aside_dir(cluster, TWO)?;
+        let output = compare(cluster, &tail, &["--restore", "--discard"]).await?;
+        ensure!(output.contains("restored 1 record "), "{output}");
+        cluster.wait_for_health(1, "HEALTHY", &[]).await.map(drop)
+    });
+}
+
+#[test]
+fn follower_that_was_moved_while_down_keeps_its_copy_of_a_salvaged_record() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        salvage_without_the_follower(cluster, &admin).await?;
+        move_to(&admin, TOPIC, 0, &[1]).await?;
+        cluster.restart(TWO).await?;
+        cluster
+            .wait_for_health(1, "HEALTHY", &["logs/*-stray"])
+            .await?;
+        let output = compare(cluster, &only_set_aside_dir(cluster, TWO)?, &[]).await?;
+        ensure!(output.contains("orders-0 lacks 1 record;"), "{output}");
+        Ok(())
+    });
+}
+
+#[test]
+fn loss_stays_reported_if_the_replica_with_the_committed_records_is_emptied_or_removed() {
+    for is_emptied in [true, false] {
+        scenario(&ClusterSpec::new(1, 2), async |cluster| {
+            let (rest, admin) = cluster.clients()?;
+            let (copied, _) = outdate_the_copy(cluster, &admin).await?;
+            lead_from_the_copy(cluster, &admin, &[TOPIC]).await?;
+            cluster.restart(TWO).await?;
+            let cause = ["broker 2 keeps committed records"];
+            cluster.wait_for_health(1, "CRITICAL", &cause).await?;
+            stop(cluster, &admin, 2).await?;
+            if is_emptied {
+                cluster.node_mut(TWO)?.wipe()?;
+                cluster.restart(TWO).await?;
+                admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+            } else {
+                move_to(&admin, TOPIC, 0, &[1]).await?;
+            }
+            let report = ["broker 2 had committed records", "elect --discard orders-0"];
+            cluster.wait_for_health(1, "CRITICAL", &report).await?;
+            ensure!(write_one(&rest, TOPIC, 0).await.is_err());
+            cluster
+                .trimaran(&["elect", "--discard", "orders-0"])
+                .await?;
+            write_until(&admin, TOPIC, copied).await.map(drop)
+        });
+    }
+}
+
+#[test]
+fn writes_resume_when_the_leader_returns_with_its_current_disk() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        let (_, end) = outdate_the_copy(cluster, &admin).await?;
+        let data = cluster.node(ONE)?.data_path().to_owned();
+        let [copy, older, current] = ["copy", "older", "current"].map(|it| data.with_extension(it));
+        std::fs::rename(&copy, &older)?;
+        stop_and_copy_disk(cluster, &admin).await?;
+        std::fs::rename(&copy, &current)?;
+        std::fs::rename(&older, &copy)?;
+        cluster.restart(ONE).await?;
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        lead_from_the_copy(cluster, &admin, &[TOPIC]).await?;
+        cluster.restart(TWO).await?;
+        let cause = ["broker 2 keeps committed records"];
+        cluster.wait_for_health(1, "CRITICAL", &cause).await?;
+
+        std::fs::rename(&current, &copy)?;
+        cluster.kill(ONE)?;
+        start_from_the_copy(cluster).await?;
+        cluster.wait_for_health(1, "HEALTHY", &[]).await?;
+        wait_for_end(cluster, &admin, end).await
     });
 }
 

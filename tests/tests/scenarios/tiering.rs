@@ -238,6 +238,50 @@ fn only_replica_that_lost_its_disk_continues_from_the_bucket() {
 }
 
 #[test]
+fn salvage_takes_damaged_batches_from_the_bucket_and_waits_while_that_is_unreadable() {
+    with_bucket(1, async |cluster, bucket| {
+        let ((_, admin), broker) = (cluster.clients()?, NodeName::Broker(1));
+        let settings = [("remote.storage.enable", "true"), ("retention.ms", "-1")];
+        admin.create_topic(TOPIC, 1, 1, &settings).await?;
+        for end in [30, 60] {
+            write(cluster, TOPIC, end - 30..end).await?;
+            expect_offset(cluster, LATEST_TIERED, end - 1).await?;
+            cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+            let dir = cluster.replica_dir(broker, TOPIC, 0)?;
+            let segment = dir.join("00000000000000000000.log");
+            let mut bytes = std::fs::read(&segment)?;
+            bytes[100] ^= 1;
+            std::fs::write(segment, bytes)?;
+            std::fs::write(dir.join("accept-data-loss"), "")?;
+            if end == 60 {
+                // A link to itself fails like a store that is down, and unlike a missing object.
+                let manifest = objects(bucket, "manifest").pop().context("no manifest")?;
+                let content = std::fs::read(&manifest)?;
+                std::fs::remove_file(&manifest)?;
+                std::os::unix::fs::symlink(&manifest, &manifest)?;
+                cluster.restart(broker).await?;
+                until("the report of the wait", TIMEOUT, async || {
+                    Ok(cluster
+                        .node(broker)?
+                        .log()
+                        .contains("waits for the bucket")
+                        .then_some(()))
+                })
+                .await?;
+                let repaired = manifest.with_extension("repaired");
+                std::fs::write(&repaired, content)?;
+                std::fs::rename(repaired, manifest)?;
+            } else {
+                cluster.restart(broker).await?;
+            }
+            expect_records(cluster, TOPIC, 0..end).await?;
+            ensure!(cluster.renamed_replica_dirs(broker, TOPIC, 0)?.is_empty());
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn outdated_leader_replaces_uploaded_records_only_if_the_topic_accepts_their_loss() {
     with_bucket(1, async |cluster, bucket| {
         fill_bucket(cluster, 1).await?;

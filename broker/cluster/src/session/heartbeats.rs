@@ -288,6 +288,7 @@ impl Session {
             damaged_replicas: damage.damaged.clone(),
             restored_replicas: damage.restored.clone(),
             holding_replicas: damage.holding.clone(),
+            salvaged_replicas: damage.salvaged.clone(),
             replicas_lacking_space: damage.lacking_space.clone(),
             peers: damage.peers.clone(),
             log_dirs: damage.log_dirs.clone(),

@@ -29,7 +29,6 @@ enum TopicMatch {
 struct Salvage {
     lost: Vec<[Offset; 2]>,
     aborted: Vec<[Offset; 2]>,
-    truncated: Vec<[Offset; 2]>,
     #[serde(skip)]
     description: String,
 }
@@ -46,6 +45,8 @@ pub(super) struct Outcome {
     restored_records: u64,
     unreadable_bytes: u64,
     salvage: Option<Salvage>,
+    /// Whether the directory only reports a saved tail whose records were deleted.
+    is_emptied: bool,
     pub(super) is_discarded: bool,
     #[serde(skip)]
     is_set_aside: bool,
@@ -60,7 +61,6 @@ impl Salvage {
         Self {
             lost: pairs(&loss.lost),
             aborted: pairs(&loss.aborted),
-            truncated: pairs(&loss.truncated),
             description: loss.to_string(),
         }
     }
@@ -105,6 +105,7 @@ impl Outcome {
             restored_records,
             unreadable_bytes: source.unreadable_bytes(),
             salvage: dir.and_then(|dir| dir.loss.as_ref()).map(Salvage::new),
+            is_emptied: dir.is_some_and(SetAsideDir::is_emptied_tail),
             is_discarded: false,
             is_set_aside: dir.is_some(),
         }
@@ -131,6 +132,9 @@ impl Outcome {
         if self.salvage.is_some() {
             effects.push("the report of a salvage".to_owned());
         }
+        if self.is_emptied {
+            effects.push("the report of a deleted tail".to_owned());
+        }
         (!effects.is_empty()).then(|| format!("that deletes {}", effects.join(" and ")))
     }
 
@@ -145,6 +149,11 @@ impl Outcome {
         report.table(&["STATE", "RECORDS", "OFFSETS", "MEANING"], self.rows());
         if let Some(salvage) = &self.salvage {
             report.paragraph(format!("the log was salvaged; {}", salvage.description));
+        }
+        if self.is_emptied {
+            report.paragraph(
+                "the saved records were deleted, because the partition starts after their offsets",
+            );
         }
         if self.unreadable_bytes > 0 {
             let bytes = counted(self.unreadable_bytes, "unreadable byte");

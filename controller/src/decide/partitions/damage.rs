@@ -14,7 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_api::controller::{HeartbeatRequest, REPLICAS_REPORTED_MAX};
 use trimaran_metadata::record::PartitionChange;
-use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
+use trimaran_metadata::{ChangeReason, MetadataImage, MetadataVersion, PartitionRef};
+use trimaran_types::limits::{LOST_RANGES_MAX, SALVAGES_REPORTED_MAX};
+use trimaran_types::offset_ranges::{covers, merged};
 use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicIdPartition};
 
 use super::broker_changes::collect_within_budget;
@@ -64,7 +66,49 @@ pub(in crate::decide) fn replica_report_changes(
         .iter()
         .filter_map(|(partition, epoch)| record_holder(view, hosted(partition)?, broker, *epoch));
     let changes = lost_changes.chain(restored_changes).chain(holder_changes);
-    collect_within_budget(changes, budget).0
+    // The lost offsets come first, so that they are known before the salvaged replica leads.
+    let mut salvages = salvage_changes(view, request);
+    let mut others = Vec::new();
+    for change in changes {
+        let is_same = |it: &&mut PartitionChange| {
+            (it.topic_id, it.partition) == (change.topic_id, change.partition)
+        };
+        match salvages.iter_mut().find(is_same) {
+            Some(salvage) => {
+                let lost_offsets = std::mem::take(&mut salvage.lost_offsets);
+                *salvage = PartitionChange {
+                    lost_offsets,
+                    ..change
+                };
+            }
+            None => others.push(change),
+        }
+    }
+    collect_within_budget(salvages.into_iter().chain(others), budget).0
+}
+
+/// Returns the changes that record the offsets which salvages have lost, unless the metadata has them (ADR 0073).
+fn salvage_changes(view: &MetadataImage, request: &HeartbeatRequest) -> Vec<PartitionChange> {
+    if view.metadata_version() < MetadataVersion::V12 {
+        return Vec::new();
+    }
+    let reported = request.salvaged_replicas.iter().take(SALVAGES_REPORTED_MAX);
+    let reported: BTreeMap<_, _> = reported
+        .map(|it| (it.partition, &it.lost_offsets))
+        .collect();
+    let changes = reported.into_iter().filter_map(|(id, lost)| {
+        let state = find_hosted_partition(view, id, request.broker_id)?.state;
+        let new = lost
+            .iter()
+            .filter(|it| !covers(&state.history.lost_offsets, it));
+        let lost_offsets = merged(new.cloned(), LOST_RANGES_MAX);
+        (!lost_offsets.is_empty()).then(|| PartitionChange {
+            lost_offsets,
+            reason_broker: Some(request.broker_id),
+            ..PartitionChange::new(id.topic_id, id.partition, ChangeReason::Salvaged)
+        })
+    });
+    changes.collect()
 }
 
 fn find_hosted_partition(

@@ -71,7 +71,7 @@ impl<'a> Conflict<'a> {
         });
         let from = holders.iter().filter_map(kept_from).min();
         if holders.is_empty() {
-            holders.clone_from(&state.history.holders);
+            holders = state.history.holders().to_vec();
         }
         if holders.is_empty() {
             return Err(no_holder_error(&name));
@@ -125,7 +125,7 @@ pub(super) fn record_holder(
     if view.metadata_version() < MetadataVersion::V12
         || state.leader_epoch != leader_epoch
         || state.leader.is_none_or(|leader| leader == broker)
-        || state.history.holders.contains(&broker)
+        || state.history.holders().contains(&broker)
     {
         return None;
     }
@@ -231,10 +231,12 @@ pub(crate) fn discard_kept_records(
         ));
     }
     let change = conflict.elect(view, leader, ChangeReason::ElectedUncleanly);
+    let mut held_by = conflict.holders;
+    held_by.retain(|it| conflict.from.is_some() || !state.history.former_holders().contains(it));
     let loss = PossibleLoss {
         from_offset: conflict.from,
         since: None,
-        held_by: conflict.holders,
+        held_by,
     };
     Ok(Decision {
         records: vec![change.into()],

@@ -104,7 +104,7 @@ impl<'a> Round<'a> {
         }
         let mut layout = self.layout(self.moves_left(), |partition| {
             // Replacing a replica that keeps committed records would end the report of their loss.
-            partition.state.history.holders.is_empty()
+            partition.state.history.holders().is_empty()
                 && can_complete(self.view, partition.state, lost)
         });
         for broker in lost {

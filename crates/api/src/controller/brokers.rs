@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_clock::TimeBounds;
 use trimaran_disk_health::DiskStatus;
 use trimaran_metadata::{ListenerEndpoint, MetadataVersion};
+use trimaran_types::heartbeat::SalvagedReplica;
 use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::heartbeat::{DirectoryReport, PeerReachability};
 use trimaran_types::{
@@ -92,6 +93,9 @@ pub struct HeartbeatRequest {
     /// They are limited and repeated like `damaged_replicas`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub holding_replicas: Vec<(TopicIdPartition, LeaderEpoch)>,
+    /// The replicas whose salvage has lost records, until the metadata shows those offsets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub salvaged_replicas: Vec<SalvagedReplica>,
     /// The replicas whose appends have failed for some seconds because the disk is full, with
     /// leaders first. The controller moves their leadership to an ISR member that has free space,
     /// if there is one, and elects none of them. The limit is [`REPLICAS_REPORTED_MAX`], and a full

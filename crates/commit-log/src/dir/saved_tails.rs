@@ -7,9 +7,13 @@ use trimaran_types::{Offset, Timestamp, TopicId, TopicIdPartition, TopicPartitio
 
 use super::partitions::set_aside_name;
 use super::{LogDir, LogDirError, RetireReason, io_error_at, parse_partition_dir};
+use crate::disk::ignore_not_found;
+use crate::segment::names::SegmentFile;
 
 const SUFFIX: &str = "-tail";
-const COMMITTED_SUFFIX: &str = "_committed-tail";
+/// The end of the name of a tail whose records were deleted.
+pub(super) const REPORT_SUFFIX: &str = "-report";
+const COMMITTED_INFIX: &str = "_committed";
 /// The end of the name of a copy that is not complete yet.
 pub(crate) const UNFINISHED_SUFFIX: &str = ".saving";
 
@@ -26,16 +30,24 @@ pub struct SavedTail {
     pub newest: Timestamp,
     /// Whether some of the records are known to have been committed.
     pub is_committed: bool,
+    /// Whether the records were deleted, so that only the directory remains to report them.
+    pub is_emptied: bool,
 }
 
 impl SavedTail {
     /// Returns the name of the directory.
     pub fn dir_name(&self) -> String {
-        self.name_with(if self.is_committed {
-            COMMITTED_SUFFIX
+        let infix = if self.is_committed {
+            COMMITTED_INFIX
+        } else {
+            ""
+        };
+        let suffix = if self.is_emptied {
+            REPORT_SUFFIX
         } else {
             SUFFIX
-        })
+        };
+        self.name_with(&format!("{infix}{suffix}"))
     }
 
     fn name_with(&self, suffix: &str) -> String {
@@ -47,9 +59,10 @@ impl SavedTail {
     }
 
     fn parse(dir_name: &str) -> Option<Self> {
-        let committed = dir_name.strip_suffix(COMMITTED_SUFFIX);
-        let stem = committed.or_else(|| dir_name.strip_suffix(SUFFIX))?;
-        let (name, fields) = stem.rsplit_once('.')?;
+        let emptied = dir_name.strip_suffix(REPORT_SUFFIX);
+        let stem = emptied.or_else(|| dir_name.strip_suffix(SUFFIX))?;
+        let committed = stem.strip_suffix(COMMITTED_INFIX);
+        let (name, fields) = committed.unwrap_or(stem).rsplit_once('.')?;
         let name = parse_partition_dir(name)?;
         let mut fields = fields.split('_');
         let topic_id = TopicId::from_uuid(fields.next()?.parse().ok()?);
@@ -63,6 +76,7 @@ impl SavedTail {
             offsets: Offset(number()?)..Offset(number()?),
             newest: Timestamp(number()?),
             is_committed: committed.is_some(),
+            is_emptied: emptied.is_some(),
         })
     }
 }
@@ -93,6 +107,35 @@ impl LogDir {
         Ok(())
     }
 
+    /// Durably deletes the records of a saved tail, and returns the empty tail that reports them. An interrupted call
+    /// must be repeated.
+    pub fn empty_saved_tail(&self, tail: &SavedTail) -> Result<SavedTail, LogDirError> {
+        self.context.health.check()?;
+        let emptied = SavedTail {
+            is_emptied: true,
+            ..tail.clone()
+        };
+        let (disk, source) = (
+            self.context.disk.as_ref(),
+            self.logs_dir.join(tail.dir_name()),
+        );
+        let target = self.logs_dir.join(emptied.dir_name());
+        let empty = || {
+            for entry in disk.list(&source)? {
+                if SegmentFile::parse(&entry.name).is_some() {
+                    disk.remove_file(&source.join(entry.name))?;
+                }
+            }
+            disk.sync_dir(&source)?;
+            // The same records may have been saved twice.
+            ignore_not_found(disk.remove_dir(&target))?;
+            disk.rename(&source, &target)?;
+            disk.sync_dir(&self.logs_dir)
+        };
+        empty().map_err(io_error_at(&source))?;
+        Ok(emptied)
+    }
+
     /// Durably renames a saved tail, so that [`LogDir::remove_deleted`] removes it.
     pub fn delete_saved_tail(&self, tail: &SavedTail) -> Result<(), LogDirError> {
         self.context.health.check()?;
@@ -118,7 +161,9 @@ mod tests {
     #[test]
     fn name_of_a_saved_tail_round_trips_and_is_no_partition() {
         let name = parse_partition_dir("a.b_c-tail-12").unwrap();
-        for is_committed in [false, true] {
+        for (is_committed, is_emptied) in
+            [(false, false), (true, false), (false, true), (true, true)]
+        {
             let tail = SavedTail {
                 id: TopicIdPartition {
                     topic_id: TopicId::from_uuid("f".repeat(32).parse().unwrap()),
@@ -128,6 +173,7 @@ mod tests {
                 offsets: Offset(10)..Offset(100),
                 newest: Timestamp(1_234),
                 is_committed,
+                is_emptied,
             };
             assert_eq!(parse_partition_dir(&tail.dir_name()), None);
             assert_eq!(SavedTail::parse(&tail.dir_name()), Some(tail));

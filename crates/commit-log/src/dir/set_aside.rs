@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use trimaran_types::{TopicId, TopicPartition};
 
 use super::partitions::retired_name;
+use super::saved_tails::REPORT_SUFFIX;
 use super::{LogDir, LogDirError, RetireReason, io_error_at, parse_partition_dir};
 use crate::disk::{Disk, ignore_not_found};
 use crate::segment::loss_report::LossReport;
 
-const SUFFIXES: [&str; 4] = ["-stray", "-tail", "-damaged", "-distrusted"];
+const SUFFIXES: [&str; 5] = ["-stray", "-tail", REPORT_SUFFIX, "-damaged", "-distrusted"];
 
 /// A directory that a broker has set aside.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +20,8 @@ pub struct SetAsideDir {
     pub path: PathBuf,
     /// The partition in its name. A very long topic name is shortened.
     pub partition: TopicPartition,
+    /// The topic id in its name.
+    pub topic_id: Option<TopicId>,
     /// What the partition has lost, if the directory holds the remains of a salvage.
     pub loss: Option<LossReport>,
 }
@@ -31,8 +34,14 @@ impl SetAsideDir {
         Some(Self {
             path: path.to_owned(),
             partition: parse_partition_dir(name)?,
+            topic_id: (rest.split(['_', '-']).next()?.parse().ok()).map(TopicId::from_uuid),
             loss: LossReport::read(disk, path),
         })
+    }
+
+    /// Returns whether the directory only reports a saved tail whose records were deleted.
+    pub fn is_emptied_tail(&self) -> bool {
+        self.path.to_string_lossy().ends_with(REPORT_SUFFIX)
     }
 
     /// Deletes the directory, even while its broker runs. It is renamed first, so that an interruption

@@ -15,6 +15,7 @@ mod record_times;
 mod recover;
 pub(crate) mod retention;
 pub(crate) mod salvage;
+mod save_lost;
 mod save_tail;
 mod shared;
 mod swap;

@@ -21,8 +21,6 @@ pub struct LossReport {
     /// The transactions that were aborted because their outcome is lost, from their first to their
     /// last intact record.
     pub aborted: Vec<Range<Offset>>,
-    /// The offsets at the end of the log that were left for the bucket to supply.
-    pub truncated: Vec<Range<Offset>>,
 }
 
 impl LossReport {
@@ -36,12 +34,13 @@ impl LossReport {
         *self == Self::default()
     }
 
+    /// Returns the offsets at which another replica may have records that this log does not serve.
+    pub fn unreadable(&self) -> impl Iterator<Item = Range<Offset>> {
+        self.lost.iter().chain(&self.aborted).cloned()
+    }
+
     pub(crate) fn format(&self) -> String {
-        let lists = [
-            ("lost", &self.lost),
-            ("aborted", &self.aborted),
-            ("truncated", &self.truncated),
-        ];
+        let lists = [("lost", &self.lost), ("aborted", &self.aborted)];
         let mut text = VERSION_LINE.to_owned();
         for (name, ranges) in lists {
             for range in ranges {
@@ -51,7 +50,7 @@ impl LossReport {
         checksum_line::append_checksum(text)
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let text = checksum_line::verify_and_strip(text)?;
         let mut report = Self::default();
         for line in text.strip_prefix(VERSION_LINE)?.lines() {
@@ -59,7 +58,6 @@ impl LossReport {
             let ranges = match fields.next()? {
                 "lost" => &mut report.lost,
                 "aborted" => &mut report.aborted,
-                "truncated" => &mut report.truncated,
                 _ => return None,
             };
             let mut offset = || fields.next()?.parse().ok().map(Offset);
@@ -91,10 +89,6 @@ impl fmt::Display for LossReport {
                 "transactions that were aborted because their outcome is lost",
                 &self.aborted,
             ),
-            (
-                "offsets that are lost unless the bucket has them",
-                &self.truncated,
-            ),
         ];
         let parts = lists.into_iter().filter(|(_, ranges)| !ranges.is_empty());
         let parts = parts.map(|(name, ranges)| format!("{name}: {}", describe_offsets(ranges)));
@@ -111,7 +105,6 @@ mod tests {
         let report = LossReport {
             lost: vec![Offset(5)..Offset(6), Offset(10)..Offset(20)],
             aborted: vec![Offset(7)..Offset(9)],
-            truncated: Vec::new(),
         };
         let text = report.format();
         assert!(text.starts_with("version: 1\nlost 5 5\nlost 10 19\naborted 7 8\n#crc32c "));

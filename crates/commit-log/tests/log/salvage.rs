@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use trimaran_commit_log::{
     BatchOutcome, Checkpointed, Disk, InspectEvent, Log, LogConfig, LogDir, LossReport, OpenMode,
-    ReadOnlyDisk, SalvageParams, SetAsideLog, Severity, inspect_partition, parse_partition_dir,
-    salvage_log,
+    Patch, ReadOnlyDisk, SalvageParams, SetAsideLog, Severity, inspect_partition,
+    parse_partition_dir, salvage_log,
 };
 use trimaran_records::{RecordBatch, TransactionEnd};
 use trimaran_sim_disk::logs::{open_dir, open_log};
@@ -28,7 +28,6 @@ fn params() -> SalvageParams {
         topic_id: topic_id(),
         leader_epoch: LeaderEpoch(3),
         is_compacted: false,
-        has_bucket: false,
     }
 }
 
@@ -321,21 +320,99 @@ fn damaged_last_batch_keeps_its_offsets_without_any_checkpoint() {
     }
 }
 
+/// Patches the log from a copy that has the original batches below `copy_end`, and returns two at a time.
+fn patch(disk: &SimDisk, original: &Original, copy_end: i64, params: SalvageParams) {
+    let mut patch = Patch::begin(&log_dir(disk), &partition(), params).unwrap();
+    while let Some(from) = patch.next_offset() {
+        let is_next = |it: &&Stored| it.offsets().end > from && it.offsets().end.0 <= copy_end;
+        let batches = original.batches.iter().filter(is_next).take(2);
+        let bytes: Vec<u8> = batches.flat_map(|it| it.batch.bytes().to_vec()).collect();
+        match bytes.is_empty() {
+            true => patch.skip_hole(Offset(copy_end)),
+            false => patch.add(bytes.into()).unwrap(),
+        }
+    }
+    patch.apply().unwrap();
+}
+
 #[test]
-fn missing_end_is_left_to_the_bucket() {
+fn patch_fills_the_holes_as_far_as_the_copy_reaches() {
     let original = plain_log(1024);
-    let disk = original.flipped(2, 700);
-    remove_files(&disk, "16.log");
+    for (copy_end, lost) in [
+        (24, &[][..]),
+        (20, &[(20, 24)]),
+        (6, &[(16, 24)]),
+        (4, &[(4, 6), (16, 24)]),
+    ] {
+        let disk = original.flipped(2, 700);
+        remove_files(&disk, "16.log");
+        patch(&disk, &original, copy_end, params());
+        let (log, loss) = salvage(&disk);
+        assert_eq!(loss.lost, offsets(lost), "{copy_end}");
+        original.assert_kept(&log, &loss, &copy_end.to_string());
+    }
+}
+
+#[test]
+fn patch_repairs_any_batch_and_any_part_of_a_longer_hole() {
+    let original = plain_log(1024);
+    for index in 0..original.batches.len() - 1 {
+        for is_partial in [false, true] {
+            let disk = original.flipped(index, 700);
+            original.erase(&disk, index + 1..index + 2);
+            let second = original.batches[index + 1].offsets();
+            let copy_end = if is_partial { second.start } else { second.end };
+            patch(&disk, &original, copy_end.0, params());
+            let (log, loss) = salvage(&disk);
+            let case = format!("batch {index}, partial: {is_partial}");
+            assert_eq!(
+                loss.lost,
+                Vec::from_iter(is_partial.then_some(second)),
+                "{case}"
+            );
+            original.assert_kept(&log, &loss, &case);
+        }
+    }
+}
+
+#[test]
+fn patch_returns_no_record_whose_tombstone_may_have_been_purged() {
+    let original = Original::new(ONE_SEGMENT, |log| {
+        Rig::new().fill(log, 6, 100);
+        log.raise_purged_end(log.log_end().plus(-3)).unwrap();
+    });
+    let last = original.batches.len() - 1;
+    let disk = original.flipped(1, 700);
+    original.erase(&disk, last..last + 1);
     let params = SalvageParams {
-        has_bucket: true,
+        is_compacted: true,
         ..params()
     };
-    let (log, loss) = salvage_with(&disk, params);
+    patch(&disk, &original, original.end.0, params);
+    let (_, loss) = salvage_with(&disk, params);
+    assert_eq!(loss.lost, [original.batches[1].offsets()]);
+}
+
+#[test]
+fn intact_replica_saves_the_lost_records_once_and_a_salvaged_one_saves_none() {
+    let original = plain_log(1024);
+    let (salvaged, loss) = salvage(&original.flipped(2, 700));
+    let save = |log: &Log| log.save_lost_records(topic_id(), &loss.lost, NOW).unwrap();
+    assert_eq!(save(&salvaged), []);
+
+    let disk = original.copy();
+    let (intact, _) = salvage(&disk);
+    let tails = save(&intact);
     assert_eq!(
-        (loss.lost, loss.truncated),
-        (offsets(&[(4, 6)]), offsets(&[(16, 24)]))
+        Vec::from_iter(tails.iter().map(|it| it.offsets.clone())),
+        loss.lost
     );
-    assert_eq!(log.log_end(), Offset(16));
+    let saved = disk.files(
+        &Path::new(ROOT).join("logs").join(tails[0].dir_name()),
+        ".log",
+    );
+    assert_eq!(saved[0].1, original.batches[2].batch.bytes().to_vec());
+    assert_eq!(save(&intact), []);
 }
 
 #[test]

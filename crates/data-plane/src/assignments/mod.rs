@@ -214,7 +214,9 @@ impl Assignments {
             .min(self.applied.metadata_version())
             >= MetadataVersion::V11;
         let may_have_other_records = |state: &PartitionState| {
-            keeps_records || (has_history && !state.history.removed.contains(&local_id))
+            keeps_records
+                || !state.history.lost_offsets.is_empty()
+                || (has_history && !state.history.removed.contains(&local_id))
         };
         if state.is_some_and(may_have_other_records)
             || self.applied.may_be_recovered_since(previous)
@@ -257,6 +259,8 @@ impl Assignments {
     /// and broker changes, and skipping followers saves thousands of updates when a broker fails.
     fn is_following_current_epoch(&self, handle: &PartitionHandle) -> bool {
         let (status, state) = (handle.status(), self.applied.partition(handle.id()));
+        // Every replica needs the offsets that a salvage has lost.
+        let state = state.filter(|state| state.history.lost_offsets.is_empty());
         let epoch = state.map(|state| state.leader_epoch);
         status.role == PartitionRole::Follower && status.leader_epoch == epoch
     }

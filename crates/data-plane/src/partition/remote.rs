@@ -113,7 +113,7 @@ pub struct RemoteShared {
 }
 
 impl RemoteShared {
-    pub(super) fn is_configured(&self) -> bool {
+    pub(crate) fn is_configured(&self) -> bool {
         self.is_configured.load(Ordering::Relaxed)
     }
 }

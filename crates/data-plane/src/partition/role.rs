@@ -1,6 +1,7 @@
 //! A replica's role: the [`Assignment`] from the metadata, and the [`Replication`] state that results
 //! from it.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use trimaran_metadata::record::{DeferredMarker, MirrorCut, RemoteState};
@@ -47,6 +48,8 @@ pub struct Assignment {
     pub may_lack_records: bool,
     /// Whether another replica keeps committed records that the leader lacks, so that writes are rejected.
     pub lacks_committed_records: bool,
+    /// The offsets that the salvage of a replica has lost.
+    pub lost_offsets: Vec<Range<Offset>>,
     /// What justifies a follower's truncation of committed records.
     pub evidence: TruncationEvidence,
     /// The replicas that may have committed records which the leader lacks.
@@ -98,7 +101,8 @@ impl Assignment {
                 is_recovering: state.history.is_recovering,
                 empty_isr_epoch: state.history.empty_isr_epoch,
             },
-            lacks_committed_records: !state.history.holders.is_empty(),
+            lacks_committed_records: !state.history.holders().is_empty(),
+            lost_offsets: state.history.lost_offsets.to_vec(),
             uncompared: state.history.uncompared.clone(),
             state: CommittedState {
                 replicas: state.replicas.clone(),

@@ -94,6 +94,17 @@ pub enum CreateError {
         /// The number of logs already in quarantine.
         kept: usize,
     },
+    /// The log is damaged, and the bucket that may have its lost records cannot be read.
+    #[error(
+        "the salvage of {partition} waits for the bucket, which may have the lost records: {cause}; \
+         to salvage it without them, start this broker without remote.log.storage.url"
+    )]
+    Bucket {
+        /// The partition.
+        partition: TopicPartition,
+        /// The store's error.
+        cause: String,
+    },
     /// The task that was opening the log panicked.
     #[error("a task panicked while it opened the log of {partition}, please report it")]
     Panicked {
@@ -246,9 +257,12 @@ impl Replicas {
         if origin == LogOrigin::New && self.must_copy_log(state) {
             Box::pin(self.prepare_copy(image, &topic, id, assigned, damage.is_some())).await?;
         }
-        // An abandoned log counts as restored once it is open, so an empty one must not take its place.
-        let is_abandoned = origin == LogOrigin::Abandoned;
-        let is_spare = is_spare(state, local_id) && !is_abandoned;
+        // Such a log counts as restored once it is open, so an empty one must not take its place.
+        let is_restored = matches!(origin, LogOrigin::Abandoned | LogOrigin::LossAccepted(_));
+        if is_restored {
+            Box::pin(self.patch_from_bucket(assigned, &topic, id, origin)).await?;
+        }
+        let is_spare = is_spare(state, local_id) && !is_restored;
         let (must_exist, lost_start) = (self.must_have_log(state), LostStartRule::of(state));
         let settings =
             TopicSettings::from_image(image, &topic.topic, state, &self.context.log_defaults);
@@ -270,6 +284,9 @@ impl Replicas {
                     partition: name.clone(),
                     cause,
                 })?;
+            if is_restored {
+                replicas.dirs.count_damaged();
+            }
             Ok((log, settings, log_dir.id()))
         });
         let opened = opened.await.map_err(|_| CreateError::Panicked {
@@ -291,8 +308,8 @@ impl Replicas {
         let dir = log_dir.ok_or_else(|| CreateError::DirectoryOffline {
             partition: topic.clone(),
         })?;
-        let handle = self.start_replica(dir, topic, id, log, settings, is_abandoned);
-        if is_abandoned {
+        let handle = self.start_replica(dir, topic, id, log, settings, is_restored);
+        if is_restored {
             self.update_report(&self.context.current_image());
         }
         Ok(handle)

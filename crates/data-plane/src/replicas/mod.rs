@@ -29,6 +29,7 @@ mod panics;
 mod parking;
 mod read_delegation;
 mod report;
+mod salvage;
 mod saved_tails;
 mod send_window;
 mod set_aside_watch;

@@ -4,6 +4,7 @@
 //! any. A comparison without a result is repeated. Some damaged logs are compared in the same way, and always kept.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,14 +85,17 @@ impl Replicas {
             replicas.read_moved_log(&image, replicas.dirs.get(directory)?, &log)
         });
         match read.await.ok().flatten() {
-            Some((id, records)) => self.compare_before(image, id, records, deadline).await,
+            Some((id, records)) => {
+                let reason = self.compare_before(image, id, records, deadline).await;
+                self.keep_unsaved(reason, id, (directory, name)).await
+            }
             None => RetireReason::Stray,
         }
     }
 
     /// Groups replicas that this broker has lost by the way in which their logs are set aside.
     pub(super) async fn classify_replicas(
-        &self,
+        self: &Arc<Self>,
         partitions: &[TopicIdPartition],
     ) -> BTreeMap<RetireReason, Vec<TopicIdPartition>> {
         let image = &self.context.current_image();
@@ -103,7 +107,11 @@ impl Replicas {
                 return Some(RetireReason::CommittedStray);
             }
             let records = last_records(handle.reader(), status.high_watermark);
-            Some(self.compare_before(image, id, records, deadline).await)
+            let reason = self.compare_before(image, id, records, deadline).await;
+            Some(
+                self.keep_unsaved(reason, id, (handle.directory_id(), handle.topic()))
+                    .await,
+            )
         };
         let comparisons: Vec<_> = partitions.iter().copied().map(classify).collect();
         let results = stream::iter(comparisons).buffered(CONCURRENT_COMPARISONS_MAX);
@@ -114,6 +122,35 @@ impl Replicas {
             classified.entry(reason).or_default().push(*id);
         }
         classified
+    }
+
+    /// Returns `reason`, unless that would delete a log which has not saved its records at the offsets that a salvage
+    /// has lost. The leader's log agrees with it in every epoch, although it lacks those records.
+    async fn keep_unsaved(
+        self: &Arc<Self>,
+        reason: RetireReason,
+        id: TopicIdPartition,
+        (directory, name): (DirectoryId, &TopicPartition),
+    ) -> RetireReason {
+        let lost = self.lost_offsets(id);
+        if reason != RetireReason::Delete || lost.is_empty() {
+            return reason;
+        }
+        let (replicas, name) = (Arc::clone(self), name.clone());
+        let is_saved = trimaran_runtime::spawn_blocking(move || {
+            (replicas.dirs.get(directory)).is_some_and(|dir| dir.dir.has_saved(&name, &lost))
+        });
+        match is_saved.await {
+            Ok(true) => reason,
+            _ => RetireReason::Stray,
+        }
+    }
+
+    fn lost_offsets(&self, id: TopicIdPartition) -> Vec<Range<Offset>> {
+        let image = self.context.current_image();
+        let topic = image.live_or_deleted_topic(id.topic_id);
+        let state = topic.and_then(|topic| topic.partition(id.partition));
+        state.map_or_else(Vec::new, |state| state.history.lost_offsets.to_vec())
     }
 
     /// Completes the comparisons that were postponed, until the future is dropped.
@@ -143,6 +180,11 @@ impl Replicas {
             let reason = match stray.is_damaged {
                 true => self.compare_damaged(&image, &stray).await,
                 false => self.compare(&image, stray.id, stray.records).await,
+            };
+            let is_salvaged = !self.lost_offsets(stray.id).is_empty();
+            let reason = match reason {
+                Some(RetireReason::Delete) if is_salvaged => Some(RetireReason::Stray),
+                reason => reason,
             };
             results.extend(reason.map(|reason| (stray, reason)));
         }

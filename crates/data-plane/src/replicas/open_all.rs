@@ -309,9 +309,11 @@ impl Replicas {
         to_open: LogToOpen,
     ) -> Result<OpenOutcome, CreateError> {
         let (topic, id, origin) = (to_open.topic.clone(), to_open.id, to_open.origin);
+        let patched = Box::pin(self.patch_from_bucket(log_dir, &topic, id, origin)).await;
         let replicas = Arc::clone(self);
         let opening = trimaran_runtime::spawn_blocking(move || {
-            Some(replicas.open_blocking(replicas.dirs.get(log_dir)?, to_open))
+            let dir = replicas.dirs.get(log_dir)?;
+            Some(replicas.open_blocking(dir, to_open, patched))
         });
         let panicked = |_| CreateError::Panicked {
             partition: topic.clone(),
@@ -329,7 +331,7 @@ impl Replicas {
             incomplete_end,
         } = match outcome {
             Ok(recovered) => recovered,
-            Err(error) if lacks_space(&error) => {
+            Err(error) if lacks_space(&error) || matches!(error, CreateError::Bucket { .. }) => {
                 // Nothing is wrong with the log or its disk.
                 tracing::error!(partition = %topic, %error, "cannot open a log; trying again");
                 let failure = OpenFailure::from_error(&error, topic, Some(log_dir));
@@ -376,6 +378,7 @@ impl Replicas {
         &self,
         log_dir: &DataDir,
         to_open: LogToOpen,
+        patched: Result<(), CreateError>,
     ) -> Result<RecoveryOutcome, CreateError> {
         let LogToOpen {
             topic,
@@ -385,7 +388,7 @@ impl Replicas {
             lost_start,
             origin,
         } = to_open;
-        let opened = open_log(&log_dir.dir, &topic, id, &settings, origin);
+        let opened = patched.and_then(|()| open_log(&log_dir.dir, &topic, id, &settings, origin));
         let damage = match &opened {
             Err(CreateError::Open { cause, .. }) => {
                 damage_of(cause).map(|damage_cause| (damage_cause, cause))

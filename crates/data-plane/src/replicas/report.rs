@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use trimaran_metadata::{MetadataImage, MetadataVersion, PartitionState};
-use trimaran_types::heartbeat::{DamageCause, DamagedReplica, PeerReachability};
+use trimaran_types::heartbeat::{DamageCause, DamagedReplica, PeerReachability, SalvagedReplica};
 use trimaran_types::heartbeat::{DirectoryReport, StragglingLeaders};
 use trimaran_types::limits::REPLICAS_REPORTED_MAX;
 use trimaran_types::{DirectoryId, LeaderEpoch, PartitionIndex, TopicId, TopicIdPartition};
@@ -31,6 +31,8 @@ pub struct DamageReport {
     /// Replicas that keep committed records, with the epoch of the leader that lacks them, until the metadata
     /// shows that.
     pub holding: Vec<(TopicIdPartition, LeaderEpoch)>,
+    /// Replicas whose salvage has lost records, until the metadata shows those offsets.
+    pub salvaged: Vec<SalvagedReplica>,
     /// Replicas that have been out of space for several seconds, leaders first.
     pub lacking_space: Vec<TopicIdPartition>,
     /// Local leaders with recent client writes, by topic.
@@ -61,10 +63,13 @@ impl Replicas {
         self.reports.current.subscribe()
     }
 
-    /// Whether the report names replicas that are damaged, restored or holding records.
+    /// Whether the report names replicas that are damaged, restored, salvaged or holding records.
     pub(crate) fn has_reported(&self) -> bool {
         let current = self.reports.current.borrow();
-        !(current.damaged.is_empty() && current.restored.is_empty() && current.holding.is_empty())
+        !(current.damaged.is_empty()
+            && current.restored.is_empty()
+            && current.holding.is_empty()
+            && current.salvaged.is_empty())
     }
 
     /// Rebuilds the report against `image`. Failed directories are reported separately.
@@ -139,6 +144,7 @@ impl Replicas {
             damaged,
             restored,
             holding: self.unrecorded_holders(image),
+            salvaged: self.unrecorded_salvages(image),
             has_more,
             lacking_space: self.reports.lacking_space.lock().clone(),
             written: previous.written.clone(),
@@ -160,7 +166,7 @@ impl Replicas {
             return Vec::new();
         }
         let is_recorded =
-            |state: &PartitionState| state.history.holders.contains(&self.context.broker_id);
+            |state: &PartitionState| state.history.holders().contains(&self.context.broker_id);
         let entries = holding.iter().map(|(id, epoch)| (*id, *epoch));
         entries
             .filter(|(id, _)| !image.partition(*id).is_some_and(is_recorded))

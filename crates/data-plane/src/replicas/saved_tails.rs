@@ -91,18 +91,32 @@ impl Replicas {
         let (tails, image) = (dir.dir.saved_tails()?, self.context.current_image());
         let mut remaining = Vec::new();
         for tail in tails {
-            let Some(cause) = self.obsolete_because(&tail, &image, previous) else {
+            if let Some(cause) = self.obsolete_because(&tail, &image, previous) {
+                tracing::info!(tail = tail.dir_name(), cause, "deleting a saved tail");
+                dir.dir.delete_saved_tail(&tail)?;
+                self.remove_deleted_in(dir.id());
+            } else if !tail.is_emptied && self.starts_after(&tail) {
+                // The client that has deleted these offsets may never have read the tail's records (P-LOUD).
+                tracing::warn!(
+                    tail = tail.dir_name(),
+                    "deleting the records of a saved tail, because the partition starts after its offsets"
+                );
+                remaining.push(dir.dir.empty_saved_tail(&tail)?);
+            } else {
                 remaining.push(tail);
-                continue;
-            };
-            tracing::info!(tail = tail.dir_name(), cause, "deleting a saved tail");
-            dir.dir.delete_saved_tail(&tail)?;
-            self.remove_deleted_in(dir.id());
+            }
         }
         Ok(remaining)
     }
 
-    /// Returns why the records of `tail` must go, if they must.
+    fn starts_after(&self, tail: &SavedTail) -> bool {
+        // A follower of a tiered topic knows only where its local log starts.
+        let status = self.get(tail.id).map(|replica| replica.status());
+        let status = status.filter(|it| !it.is_tiered || it.role == PartitionRole::Leader);
+        status.is_some_and(|status| status.log_start >= tail.offsets.end)
+    }
+
+    /// Returns why `tail` and its report must go, if they must.
     fn obsolete_because(
         &self,
         tail: &SavedTail,
@@ -118,12 +132,6 @@ impl Replicas {
             return (never_recovered || has_seen_purge).then_some("its topic was purged");
         }
         let partition = image.partition_ref(tail.id)?;
-        // A follower of a tiered topic knows only where its local log starts.
-        let status = self.get(tail.id).map(|replica| replica.status());
-        let status = status.filter(|it| !it.is_tiered || it.role == PartitionRole::Leader);
-        if status.is_some_and(|status| status.log_start >= tail.offsets.end) {
-            return Some("the partition starts after its offsets");
-        }
         // The partition's retention is that of its leader.
         let defaults = &LogDefaults {
             broker_id: partition.state.leader?,

@@ -165,12 +165,10 @@ impl Replicas {
             self.fail_directory(log_dir, error)?;
         }
         let origin = if is_salvaged {
-            let topic_image = image.topics.get(id.topic_id);
             LogOrigin::LossAccepted(SalvageParams {
                 topic_id: id.topic_id,
                 leader_epoch: state.leader_epoch,
                 is_compacted: settings.log.compacted,
-                has_bucket: topic_image.is_some_and(|it| it.remote_state(id.partition).is_some()),
             })
         } else if is_lost && (is_spare || has_marker) {
             LogOrigin::Suspect
@@ -395,7 +393,7 @@ pub(super) fn classify_unassigned(
 
 /// Returns whether a reassignment has removed this broker's replica, and enough other replicas are
 /// in sync now. Absence from the replicas proves nothing, because a recovered quorum may have lost
-/// the move that added this one.
+/// the move that added this one. After a salvage, the other replicas may lack records of this one.
 pub(super) fn has_moved(
     image: &MetadataImage,
     topic_id: TopicId,
@@ -407,6 +405,7 @@ pub(super) fn has_moved(
     let state = topic.and_then(|topic| topic.partition(name.partition));
     state.is_some_and(|state| {
         state.history.removed.contains(&local_id)
+            && state.history.lost_offsets.is_empty()
             && (state.leader.is_some() || image.deleted_topics.get(topic_id).is_some())
             && state.isr.len() >= image.min_insync_replicas(&name.topic, state)
     })

@@ -12,7 +12,7 @@ use trimaran_security::quota::QuotaKind;
 use trimaran_types::schemas::SubjectName;
 
 use super::{
-    AccessControlEntry, Annotation, BrokerRegistrationChange, ChangeReason, ClientQuota, Config,
+    AccessControlEntry, Annotation, BrokerRegistrationChange, ClientQuota, Config,
     ConfigResourceType, DeferredMarker, DelegationToken, DeleteSubjectVersions, FailoverPoint,
     FeatureLevel, FileDefaults, LogDirectories, Mirror, MirrorAcl, MirrorPartition, MirrorTopic,
     NoOp, Partition, PartitionChange, ProducerIds, PurgeBackup, RegisterBroker, RemotePartition,
@@ -226,13 +226,14 @@ impl MetadataRecord {
             Self::Config(record) if record.resource_type == ConfigResourceType::ClientMetrics => 2,
             Self::FeatureLevel(record) if record.origin.is_some() => 1,
             Self::Partition(record)
-                if record.history.needs_version_12()
-                    || record.reason == ChangeReason::RecordsKept =>
+                if record.history.needs_version_12() || record.reason.needs_version_12() =>
             {
                 2
             }
             Self::Partition(record) => (!record.history.is_empty()).into(),
-            Self::PartitionChange(record) => (record.reason == ChangeReason::RecordsKept).into(),
+            Self::PartitionChange(record) => {
+                (record.reason.needs_version_12() || !record.lost_offsets.is_empty()).into()
+            }
             Self::SoftDeleteTopic(record) => {
                 (record.has_purged_namesake || record.was_mirrored).into()
             }

@@ -117,7 +117,12 @@ fn partition_with_holders() -> MetadataRecord {
     let history = ReplicaHistory {
         restarted: brokers(&[1]),
         empty_isr_epoch: Some(LeaderEpoch(0)),
-        holders: brokers(&[2]),
+        holders: Some(Box::new(Holders {
+            brokers: brokers(&[2]),
+            epoch: LeaderEpoch(0),
+            former: brokers(&[2]),
+        })),
+        lost_offsets: Box::new([Offset(5)..Offset(6), Offset(8)..Offset(9)]),
         ..ReplicaHistory::default()
     };
     let created = Partition::created(
@@ -127,6 +132,15 @@ fn partition_with_holders() -> MetadataRecord {
         directories(),
     );
     Partition { history, ..created }.into()
+}
+
+fn salvaged() -> MetadataRecord {
+    PartitionChange {
+        lost_offsets: vec![Offset(5)..Offset(6), Offset(8)..Offset(9)],
+        reason_broker: Some(BrokerId(2)),
+        ..PartitionChange::new(topic_id(), PartitionIndex(5), ChangeReason::Salvaged)
+    }
+    .into()
 }
 
 fn records_kept() -> MetadataRecord {
@@ -658,6 +672,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
             ("partition-history", partition_with_history()),
             ("partition-holders", partition_with_holders()),
             ("records-kept", records_kept()),
+            ("salvaged", salvaged()),
             ("purged-namesake", deletion_with_purged_namesake()),
             ("scoped-token", scoped_token()),
             ("delegation-token", delegation_token()),
@@ -873,7 +888,7 @@ fn client_metrics_subscriptions_require_metadata_version_11() {
 
 #[test]
 fn holders_of_committed_records_require_metadata_version_12() {
-    for record in [partition_with_holders(), records_kept()] {
+    for record in [partition_with_holders(), records_kept(), salvaged()] {
         assert_eq!(record.metadata_version(), MetadataVersion::V12);
     }
 }

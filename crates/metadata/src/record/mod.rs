@@ -60,7 +60,7 @@ pub use reason::{ChangeReason, FenceReason};
 pub use register_broker::{ListenerEndpoint, RegisterBroker};
 pub use remote_partition::{RemotePartition, RemoteState};
 pub use remove_topic::RemoveTopic;
-pub use replica_history::{ReplicaHistory, TopicGrowth};
+pub use replica_history::{Holders, ReplicaHistory, TopicGrowth};
 pub use schemas::{
     DeleteSubjectVersions, ReservedSchemaIds, RetiredSchemaId, Schema, SchemaCompatibility,
     SchemaMode, SchemaOptions, SubjectVersion,

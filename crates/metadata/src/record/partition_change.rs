@@ -1,7 +1,9 @@
 //! The [`PartitionChange`] record, which updates part of a partition's state.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Deserializer, Serialize};
-use trimaran_types::{BrokerId, DirectoryId, PartitionIndex, TopicId};
+use trimaran_types::{BrokerId, DirectoryId, Offset, PartitionIndex, TopicId};
 
 use super::{ChangeReason, LeaderRecovery};
 
@@ -49,6 +51,10 @@ pub struct PartitionChange {
     /// The last leader, if the partition is currently leaderless. Contains at most one broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_known_eligible: Option<Vec<BrokerId>>,
+    /// The offsets that a salvage has lost, in addition to those in the partition's history. From
+    /// `metadata.version` 12.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_offsets: Vec<Range<Offset>>,
     /// The reason for the change.
     pub reason: ChangeReason,
     /// The broker that `reason` refers to.
@@ -71,6 +77,7 @@ impl PartitionChange {
             leader_recovery: None,
             eligible_leader_replicas: None,
             last_known_eligible: None,
+            lost_offsets: Vec::new(),
             reason,
             reason_broker: None,
         }

@@ -78,6 +78,9 @@ reasons! {
         /// A broker reported that its replica keeps committed records which the leader lacks. This
         /// reason needs `metadata.version` 12.
         RecordsKept = "records-kept",
+        /// A broker reported the offsets that the salvage of its replica has lost. This reason needs
+        /// `metadata.version` 12.
+        Salvaged = "salvaged",
     }
 
     /// Why a broker's registration last changed.
@@ -101,5 +104,12 @@ reasons! {
         ShutDown = "shut-down",
         /// The broker reported a failed log directory.
         DirectoryFailed = "directory-failed",
+    }
+}
+
+impl ChangeReason {
+    /// Returns whether releases before `metadata.version` 12 cannot read this reason.
+    pub const fn needs_version_12(self) -> bool {
+        matches!(self, Self::RecordsKept | Self::Salvaged)
     }
 }

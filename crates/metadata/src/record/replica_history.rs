@@ -1,7 +1,9 @@
 //! [`ReplicaHistory`]: the past events of a partition that a broker needs as evidence (ADR 0060).
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
-use trimaran_types::{BrokerId, LeaderEpoch, Timestamp};
+use trimaran_types::{BrokerId, LeaderEpoch, Offset, Timestamp};
 
 /// What a broker must know about a partition's past before it discards records or starts an empty
 /// log. Replay derives it from the partition's changes. It is empty below `metadata.version` 11.
@@ -51,11 +53,28 @@ pub struct ReplicaHistory {
     pub empty_isr_epoch: Option<LeaderEpoch>,
     /// The replicas that keep committed records which the leader lacks. The leader rejects writes while
     /// there are any. From `metadata.version` 12.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub holders: Vec<BrokerId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holders: Option<Box<Holders>>,
+    /// The offsets that salvages have lost. A replica saves its own records at them (ADR 0073). From
+    /// `metadata.version` 12.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub lost_offsets: Box<[Range<Offset>]>,
     /// Present in the last of the partitions that were added to the topic together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub growth: Option<Box<TopicGrowth>>,
+}
+
+/// The replicas that have reported committed records which the leader lacks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Holders {
+    /// Their brokers. Never empty.
+    pub brokers: Vec<BrokerId>,
+    /// The leader epoch of the latest report.
+    pub epoch: LeaderEpoch,
+    /// Those of the `brokers` whose replicas have since been emptied, or were removed while they were down.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former: Vec<BrokerId>,
 }
 
 /// An addition of partitions, after which the retry of a request would select other partitions.
@@ -75,8 +94,21 @@ impl ReplicaHistory {
         *self == Self::default()
     }
 
+    /// Returns the brokers that have reported committed records which the leader lacks.
+    pub fn holders(&self) -> &[BrokerId] {
+        self.holders.as_ref().map_or(&[], |it| &it.brokers)
+    }
+
+    /// Returns the [holders](Self::holders()) whose replicas no longer have those records.
+    pub fn former_holders(&self) -> &[BrokerId] {
+        self.holders.as_ref().map_or(&[], |it| &it.former)
+    }
+
     /// Returns whether the history has a field that needs `metadata.version` 12.
     pub const fn needs_version_12(&self) -> bool {
-        !self.restarted.is_empty() || self.empty_isr_epoch.is_some() || !self.holders.is_empty()
+        !self.restarted.is_empty()
+            || self.empty_isr_epoch.is_some()
+            || self.holders.is_some()
+            || !self.lost_offsets.is_empty()
     }
 }

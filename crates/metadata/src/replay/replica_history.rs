@@ -1,11 +1,13 @@
 //! Derives each partition's [`ReplicaHistory`] from its changes.
 
+use trimaran_types::limits::LOST_RANGES_MAX;
+use trimaran_types::offset_ranges::merged;
 use trimaran_types::{BrokerId, LeaderEpoch};
 
 use super::topics::live_or_deleted;
 use crate::MetadataVersion;
 use crate::image::{MetadataImage, PartitionState};
-use crate::record::{ChangeReason, MirrorPhase, PartitionChange, ReplicaHistory};
+use crate::record::{ChangeReason, Holders, MirrorPhase, PartitionChange, ReplicaHistory};
 
 /// The number of removed brokers that a partition remembers. A broker that was removed before them
 /// keeps its log as a stray log.
@@ -89,6 +91,9 @@ pub(super) fn after_change(
     history.exempt = exempt_replicas(image, old, change, history.unclean_epoch);
     if image.metadata_version() >= MetadataVersion::V12 {
         track_doubtful_logs(&mut history, old, change, leader_epoch);
+        history.holders = holders_after(image, &history, old, change, leader_epoch);
+        let lost = old.history.lost_offsets.iter().chain(&change.lost_offsets);
+        history.lost_offsets = merged(lost.cloned(), LOST_RANGES_MAX).into();
     }
     history.removed.shrink_to_fit();
     history
@@ -102,22 +107,17 @@ fn track_doubtful_logs(
     leader_epoch: LeaderEpoch,
 ) {
     let replicas = change.replicas.as_ref().unwrap_or(&old.replicas);
-    let isr = change.isr.as_ref().unwrap_or(&old.isr);
     let eligible = change.eligible_leader_replicas.as_ref();
     let eligible = eligible.unwrap_or(&old.eligible_leader_replicas);
     history.restarted.clone_from(&old.history.restarted);
-    history.holders.clone_from(&old.history.holders);
     history.empty_isr_epoch = old.history.empty_isr_epoch;
 
-    let reported = match change.reason {
-        ChangeReason::ReplicaUncleanRestart if replicas.len() > 1 => Some(&mut history.restarted),
-        ChangeReason::RecordsKept => Some(&mut history.holders),
-        _ => None,
-    };
-    if let (Some(list), Some(broker)) = (reported, change.reason_broker)
-        && !list.contains(&broker)
+    if let (ChangeReason::ReplicaUncleanRestart, Some(broker)) =
+        (change.reason, change.reason_broker)
+        && replicas.len() > 1
+        && !history.restarted.contains(&broker)
     {
-        list.push(broker);
+        history.restarted.push(broker);
     }
     if let Some(leader) = change.leader.flatten()
         && !is_admission(old, change)
@@ -130,15 +130,64 @@ fn track_doubtful_logs(
             // The new leader may have lost what the removed replicas gave it.
             history.removed.clear();
         }
-        // A replica that the new leader's log does not satisfy reports that again.
-        if is_unclean || history.holders.contains(&leader) || is_recovery(old, change, leader) {
-            history.holders.clear();
-        }
     }
     history.restarted.retain(|broker| eligible.contains(broker));
-    history
-        .holders
-        .retain(|broker| replicas.contains(broker) && !isr.contains(broker));
+}
+
+/// Returns the replicas that keep committed records which the leader lacks. One that loses its log stays among
+/// them until an operator decides, because nothing else shows the loss any more (P-LOUD).
+fn holders_after(
+    image: &MetadataImage,
+    history: &ReplicaHistory,
+    old: &PartitionState,
+    change: &PartitionChange,
+    leader_epoch: LeaderEpoch,
+) -> Option<Box<Holders>> {
+    let replicas = change.replicas.as_ref().unwrap_or(&old.replicas);
+    let isr = change.isr.as_ref().unwrap_or(&old.isr);
+    let directories = change.directories.as_ref().unwrap_or(&old.directories);
+    let mut holders = old.history.holders().to_vec();
+    let mut former = old.history.former_holders().to_vec();
+    let mut epoch = old.history.holders.as_ref().map(|it| it.epoch);
+
+    if let (ChangeReason::RecordsKept, Some(broker)) = (change.reason, change.reason_broker)
+        && !holders.contains(&broker)
+    {
+        holders.push(broker);
+        epoch = Some(leader_epoch);
+    }
+    // A replica that the new leader's log does not satisfy reports that again.
+    if let Some(leader) = change.leader.flatten()
+        && !is_admission(old, change)
+        && (history.unclean_epoch == Some(leader_epoch)
+            || (holders.contains(&leader) && !former.contains(&leader))
+            || is_recovery(old, change, leader))
+    {
+        return None;
+    }
+    // The leader's log gains records only from another disk or from the bucket.
+    let leader_may_have_records = history.empty_isr_epoch > epoch
+        || (has_manifest(image, change) && Some(leader_epoch) > epoch);
+    holders.retain(|broker| {
+        let mut assigned = replicas.iter().zip(directories);
+        let is_resolved = match assigned.find(|(replica, _)| *replica == broker) {
+            _ if former.contains(broker) => return true,
+            // A running broker reports the log that it sets aside.
+            None => image.brokers.is_active(*broker),
+            Some((_, directory)) if isr.contains(broker) => {
+                leader_may_have_records && old.directory_of(*broker) == Some(*directory)
+            }
+            Some(_) => return true,
+        };
+        former.extend((!is_resolved).then_some(*broker));
+        !is_resolved
+    });
+    let epoch = epoch.filter(|_| !holders.is_empty())?;
+    Some(Box::new(Holders {
+        brokers: holders,
+        epoch,
+        former,
+    }))
 }
 
 /// Returns whether a leader has requested `change` to add replicas to its ISR, or to end a reassignment.
@@ -257,13 +306,14 @@ fn remove_version_12(image: &mut MetadataImage) {
     let deleted = before.deleted_topics.iter().map(|deleted| &deleted.topic);
     for topic in before.topics.iter().chain(deleted) {
         for (index, state) in topic.partitions() {
-            let has_new_reason = state.last_change.reason == ChangeReason::RecordsKept;
+            let has_new_reason = state.last_change.reason.needs_version_12();
             if (has_new_reason || state.history.needs_version_12())
                 && let Ok(topic) = live_or_deleted(image, topic.topic_id)
             {
                 let mut state = state.clone();
                 state.history.restarted.clear();
-                state.history.holders.clear();
+                state.history.holders = None;
+                state.history.lost_offsets = Box::default();
                 state.history.empty_isr_epoch = None;
                 if has_new_reason {
                     state.last_change.reason = ChangeReason::IsrConfirmed;

@@ -20,7 +20,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 /// The growth from one window to the next that counts as none.
 const HEAP_NOISE_BYTES: i64 = 512;
 /// The endings of directories that a broker keeps for an operator.
-const SET_ASIDE: [&str; 3] = ["-stray", "-damaged", "-tail"];
+const SET_ASIDE: [&str; 4] = ["-stray", "-damaged", "-tail", "-report"];
 /// The endings of the files that a broker must remove or rename by itself.
 const TEMPORARY: [&str; 4] = [".deleted", ".cleaned", ".swap", ".tmp"];
 

@@ -8,6 +8,7 @@
 
 mod descriptors;
 mod recurring_logs;
+mod saved_tails;
 mod set_aside;
 mod space;
 mod storage;

@@ -8,7 +8,7 @@ use trimaran_commit_log::SetAsideDir;
 /// The number of salvaged logs that are reported, each as its own problem.
 const LOSSES_MAX: usize = 20;
 
-/// The end of a directory's name, and why the broker has set such logs aside. `storage` describes saved tails.
+/// The end of a directory's name, and why the broker has set such logs aside. `saved_tails` describes the others.
 const CAUSES: [(&str, &str); 3] = [
     ("-stray", "the metadata does not assign them to this broker"),
     ("-damaged", "they failed verification"),
@@ -82,9 +82,8 @@ fn of_loss(dir: &SetAsideDir) -> Option<Problem> {
         cause: "its log was damaged, and an operator has created the file accept-data-loss"
             .to_owned(),
         remedy: format!(
-            "another replica may still have these records, which `trimaran log compare --restore` \
-             returns from its directory, and a backup may have them too; tell the topic's owners; then, on this broker, delete the \
-             report and the damaged bytes: trimaran log compare {} --discard --yes",
+            "start the partition's other brokers, which save and report their copies of these records; tell the topic's \
+             owners; then, on this broker, delete the report and the damaged bytes: trimaran log compare {} --discard --yes",
             dir.path.display()
         ),
         partitions: 1,

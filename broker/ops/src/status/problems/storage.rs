@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use trimaran_api::problems::{Problem, Severity, kinds};
-use trimaran_commit_log::{PRODUCERS_MAX, SavedTail};
+use trimaran_commit_log::PRODUCERS_MAX;
 use trimaran_data_plane::failures::{Failure, FailureKind, FailureSubject};
 use trimaran_data_plane::partition::PartitionHandle;
 use trimaran_data_plane::producer_budget::DeduplicationWindow;
@@ -28,7 +28,7 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     problems.extend(super::space::problems(replicas));
     problems.extend(of_offline_replicas(replicas));
     problems.extend(of_kept_records(replicas));
-    problems.extend(of_saved_tails(replicas));
+    problems.extend(super::saved_tails::problems(replicas));
     problems.extend(of_lost_starts(replicas));
     problems.extend(super::set_aside::problems(
         &replicas.dirs().set_aside_dirs(),
@@ -178,50 +178,6 @@ fn of_kept_records(replicas: &Replicas) -> impl Iterator<Item = Problem> {
     recoverable
         .into_iter()
         .chain(describe_kept_records(recovered, discard))
-}
-
-/// One problem for the committed records that automatic unclean elections have removed, and one note for all other
-/// saved tails. Their records may never have been acknowledged, or an operator has given them up.
-fn of_saved_tails(replicas: &Replicas) -> impl Iterator<Item = Problem> {
-    let image = replicas.context().current_image();
-    let is_loss = |tail: &SavedTail| {
-        let topic = image.topics.get(tail.id.topic_id);
-        tail.is_committed
-            && topic.is_some_and(|topic| image.unclean_leader_election_enabled(&topic.name))
-    };
-    let (lost, others): (Vec<_>, Vec<_>) = replicas.saved_tails().into_iter().partition(is_loss);
-    let describe = |tails: Vec<SavedTail>, severity, cause: &str| {
-        let mut names: Vec<String> = tails.iter().map(|tail| tail.name.to_string()).collect();
-        names.sort_unstable();
-        names.dedup();
-        let first = tails.first()?;
-        Some(Problem {
-            kind: kinds::SET_ASIDE_LOGS.to_owned(),
-            severity,
-            summary: format!(
-                "records of {} were truncated, and saved as logs/*-tail",
-                list(&names)
-            ),
-            cause: format!(
-                "{cause}; in {}, they had the offsets {} to {}",
-                first.name,
-                first.offsets.start,
-                first.offsets.end.plus(-1)
-            ),
-            remedy: super::set_aside::remedy(&replicas.saved_tail_path(first)),
-            partitions: names.len(),
-        })
-    };
-    let unclean = "an unclean election has chosen a leader that lacks these committed records";
-    let unknown = match others.iter().any(|tail| tail.is_committed) {
-        true => unclean,
-        false => {
-            "a leader was elected without them while no replica was in sync; they were acknowledged only if its disk has lost writes"
-        }
-    };
-    let lost = describe(lost, Severity::Degraded, unclean);
-    lost.into_iter()
-        .chain(describe(others, Severity::Note, unknown))
 }
 
 fn of_lost_starts(replicas: &Replicas) -> Option<Problem> {
@@ -396,7 +352,7 @@ fn describe(failure: &Failure, subjects: &str, partitions: usize) -> Problem {
 }
 
 /// The first few names, and the number of the others.
-fn list(names: &[String]) -> String {
+pub(super) fn list(names: &[String]) -> String {
     let (shown, rest) = names.split_at(names.len().min(NAMES_MAX));
     match rest.len() {
         0 => shown.join(", "),

@@ -196,17 +196,17 @@ fn holder_is_recorded_only_for_the_current_leader_and_leaves_the_isr() {
     cluster.set_isr("t", 0, &[1, 2, 3]);
     let epoch = cluster.state("t", 0).leader_epoch;
     report_kept_records(&mut cluster, 2, LeaderEpoch(epoch.0 + 1));
-    assert_eq!(cluster.state("t", 0).history.holders, []);
+    assert_eq!(cluster.state("t", 0).history.holders(), []);
     report_kept_records(&mut cluster, 2, epoch);
     let state = cluster.state("t", 0);
     assert_eq!(leader_and_isr(state), (Some(1), vec![1, 3]));
-    assert_eq!(state.history.holders, ids(&[2]));
+    assert_eq!(state.history.holders(), ids(&[2]));
 
     // Another leader with the same log still lacks the records.
     cluster.fence(1);
-    assert_eq!(cluster.state("t", 0).history.holders, ids(&[2]));
+    assert_eq!(cluster.state("t", 0).history.holders(), ids(&[2]));
     commit(&mut cluster, MetadataVersion::V11.record());
-    assert_eq!(cluster.state("t", 0).history.holders, []);
+    assert_eq!(cluster.state("t", 0).history.holders(), []);
 }
 
 #[test]
@@ -219,5 +219,26 @@ fn records_of_a_stopped_holder_can_be_discarded_but_not_recovered() {
     assert!(recover_kept_records(&cluster.image, &logs).is_err());
     let election = cluster.commit(discard_kept_records(&cluster.image, &logs).unwrap());
     assert_eq!(election.possible_loss.unwrap().held_by, ids(&[2]));
-    assert_eq!(cluster.state("t", 0).history.holders, []);
+    assert_eq!(cluster.state("t", 0).history.holders(), []);
+}
+
+#[test]
+fn holder_that_rejoins_an_unchanged_leader_has_lost_its_records_and_stays_recorded() {
+    let mut cluster = cluster();
+    let epoch = cluster.state("t", 0).leader_epoch;
+    report_kept_records(&mut cluster, 2, epoch);
+    cluster.set_isr("t", 0, &[1, 2]);
+    // Not even its election shows that the records are back.
+    cluster.fence(1);
+    let state = cluster.state("t", 0);
+    assert_eq!(state.leader, Some(BrokerId(2)));
+    assert_eq!(state.history.holders(), ids(&[2]));
+    assert_eq!(state.history.former_holders(), ids(&[2]));
+
+    let logs = reports(&cluster, [(5, None), (5, None), (5, None)]);
+    assert!(recover_kept_records(&cluster.image, &logs).is_err());
+    let election = cluster.commit(discard_kept_records(&cluster.image, &logs).unwrap());
+    assert_eq!(election.possible_loss.unwrap().held_by, []);
+    let history = &cluster.state("t", 0).history;
+    assert!(history.holders().is_empty() && history.former_holders().is_empty());
 }

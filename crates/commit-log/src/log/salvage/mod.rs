@@ -1,13 +1,14 @@
 //! Salvages a damaged log whose loss an operator has accepted (ADR 0073).
 //!
 //! `survey` finds the intact batches and the holes, `plan` decides what replaces each hole, and this
-//! module rewrites the segments. The result is an ordinary log, which earlier releases can read.
+//! module rewrites the segments. Before that, `patch` can fill holes from a copy. The result is an ordinary log, which earlier releases can read.
 //!
 //! The report is durable before the first segment changes, and each segment is replaced atomically. The
 //! file `accept-data-loss` and the checkpoints remain until the end, so the next start completes an
 //! interrupted salvage.
 
 mod evidence;
+mod patch;
 mod plan;
 mod remains;
 mod set_aside_log;
@@ -17,11 +18,12 @@ mod transactions;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
+pub use patch::Patch;
 pub use set_aside_log::{BatchOutcome, SetAsideLog, last_intact_record};
 
 use super::open::{OpenError, expected_start, io_error_at, sync_dir, write_error_at};
@@ -40,7 +42,7 @@ use crate::segment::names::{
 };
 use crate::segment::{epoch_file, partition_metadata};
 use evidence::Evidence;
-use plan::{Edit, Plan, Planner};
+use plan::{Content, Edit, Plan, Planner};
 use survey::{Survey, SurveyedSegment, correct_epochs, open_segment};
 
 const COPY_BYTES: u64 = 1024 * 1024;
@@ -54,8 +56,6 @@ pub struct SalvageParams {
     pub leader_epoch: LeaderEpoch,
     /// Whether the topic is compacted, so that missing offsets are no damage.
     pub is_compacted: bool,
-    /// Whether a bucket may have the records that are missing at the end of the log.
-    pub has_bucket: bool,
 }
 
 /// Replaces the damaged and missing batches of a closed log, and keeps all others at their offsets. The
@@ -70,23 +70,10 @@ pub fn salvage_log(
     partition: &TopicPartition,
     params: SalvageParams,
 ) -> Result<LossReport, OpenError> {
-    let (context, dir) = (log_dir.context(), log_dir.partition_dir(partition));
-    context.health.check()?;
-    // Replaying the journal after a crash would write to positions that have moved.
-    if let Some(journal) = &context.journal {
-        journal.purge(&[Arc::from(partition.to_string())])?;
-    }
-    let entries = settle_swaps(context, &dir)?;
-    let salvage = Salvage {
-        log_dir,
-        partition,
-        params,
-        dir: &dir,
-        source: ReadOnlyDisk::wrap(Arc::clone(&context.disk)),
-    };
-    let (segments, plan) = salvage.plan(&entries).map_err(io_error_at(&dir))?;
+    let (salvage, entries) = Salvage::begin(log_dir, partition, params)?;
+    let (segments, plan) = salvage.plan(&entries).map_err(io_error_at(&salvage.dir))?;
     let applied = salvage.apply(&segments, plan);
-    applied.map_err(write_error_at(context, &dir))
+    applied.map_err(write_error_at(log_dir.context(), &salvage.dir))
 }
 
 /// Resolves an interrupted compaction, and returns the directory's files. A damaged copy that was
@@ -125,14 +112,47 @@ struct Salvage<'a> {
     log_dir: &'a LogDir,
     partition: &'a TopicPartition,
     params: SalvageParams,
-    dir: &'a Path,
+    dir: PathBuf,
     /// The disk for reading the damaged files.
     source: Arc<dyn Disk>,
 }
 
-impl Salvage<'_> {
-    fn plan(&self, entries: &[DiskEntry]) -> io::Result<(Vec<SurveyedSegment>, Plan)> {
-        let (disk, dir) = (self.source.as_ref(), self.dir);
+/// The intact batches and the holes of a log, and what its other files show.
+#[derive(Debug)]
+struct SurveyedLog {
+    segments: Vec<SurveyedSegment>,
+    epochs: EpochCache,
+    log_start: Offset,
+    recovery_point: Offset,
+    gaps_allowed: bool,
+}
+
+impl<'a> Salvage<'a> {
+    /// Prepares the log for the replacement of its segments, and returns its files.
+    fn begin(
+        log_dir: &'a LogDir,
+        partition: &'a TopicPartition,
+        params: SalvageParams,
+    ) -> Result<(Self, Vec<DiskEntry>), OpenError> {
+        let (context, dir) = (log_dir.context(), log_dir.partition_dir(partition));
+        context.health.check()?;
+        // Replaying the journal after a crash would write to positions that have moved.
+        if let Some(journal) = &context.journal {
+            journal.purge(&[Arc::from(partition.to_string())])?;
+        }
+        let entries = settle_swaps(context, &dir)?;
+        let salvage = Self {
+            log_dir,
+            partition,
+            params,
+            dir,
+            source: ReadOnlyDisk::wrap(Arc::clone(&context.disk)),
+        };
+        Ok((salvage, entries))
+    }
+
+    fn survey(&self, entries: &[DiskEntry]) -> io::Result<SurveyedLog> {
+        let (disk, dir) = (self.source.as_ref(), self.dir.as_path());
         let stored = self
             .log_dir
             .open_params(self.partition, self.params.topic_id);
@@ -152,19 +172,30 @@ impl Salvage<'_> {
         };
         let mut segments = survey.run()?;
         correct_epochs(&mut segments, &epochs, self.params.leader_epoch);
+        Ok(SurveyedLog {
+            segments,
+            epochs,
+            log_start,
+            recovery_point: stored.recovery_point,
+            gaps_allowed,
+        })
+    }
+
+    fn plan(&self, entries: &[DiskEntry]) -> io::Result<(Vec<SurveyedSegment>, Plan)> {
+        let (disk, dir) = (self.source.as_ref(), self.dir.as_path());
+        let log = self.survey(entries)?;
         let planner = Planner {
             disk,
             dir,
-            segments: &segments,
-            evidence: &Evidence::read(disk, dir, entries, stored.recovery_point)?,
-            epochs: &epochs,
+            segments: &log.segments,
+            evidence: &Evidence::read(disk, dir, entries, log.recovery_point)?,
+            epochs: &log.epochs,
             current_epoch: self.params.leader_epoch,
-            log_start,
-            gaps_allowed,
-            has_bucket: self.params.has_bucket,
+            log_start: log.log_start,
+            gaps_allowed: log.gaps_allowed,
         };
         let plan = planner.run()?;
-        Ok((segments, plan))
+        Ok((log.segments, plan))
     }
 
     /// Returns the highest offset that a checkpoint or the name of a file shows the log to have reached.
@@ -196,12 +227,17 @@ impl Salvage<'_> {
             self.save_remains(&plan)?;
         }
         if plan.leaves_gaps {
-            mark_gaps(self.log_dir.context(), self.dir)?;
+            mark_gaps(self.log_dir.context(), &self.dir)?;
         }
         for segment in segments {
             let edits = plan.edits.remove(&segment.base).unwrap_or_default();
             if !edits.is_empty() || segment.bytes.is_none() {
-                self.rewrite(segment, edits)?;
+                rewrite(
+                    self.log_dir.context(),
+                    &self.dir,
+                    (segment.base, segment.bytes),
+                    edits,
+                )?;
             }
         }
         Ok(plan.loss)
@@ -220,7 +256,7 @@ impl Salvage<'_> {
                 let Some(offset) = edit.saved_as else {
                     continue;
                 };
-                let source = open_segment(self.source.as_ref(), self.dir, *base)?;
+                let source = open_segment(self.source.as_ref(), &self.dir, *base)?;
                 let copy = disk.open(&SegmentFile::Log.path(&remains, offset), OpenMode::Empty)?;
                 copy_bytes(source.as_ref(), edit.bytes.clone(), copy.as_ref(), &mut 0)?;
                 sync_data(copy.as_ref())?;
@@ -234,51 +270,69 @@ impl Salvage<'_> {
         }
         sync_dir(context, self.log_dir.logs_dir())
     }
+}
 
-    /// Durably replaces a segment with its edited copy.
-    fn rewrite(&self, segment: &SurveyedSegment, edits: Vec<Edit>) -> Result<(), ChangeError> {
-        let context = self.log_dir.context();
-        let disk = context.disk.as_ref();
-        let path = SegmentFile::Log.path(self.dir, segment.base);
-        let temporary = suffixed(&path, TEMPORARY_SUFFIX);
-        if let Err(error) = self.write_copy(segment, edits, &temporary) {
-            // On a full disk, the incomplete copy would take the space of all other logs.
-            drop(disk.remove_file(&temporary));
-            return Err(error);
-        }
-        for index in [SegmentFile::OffsetIndex, SegmentFile::TimeIndex] {
-            ignore_not_found(disk.remove_file(&index.path(self.dir, segment.base)))?;
-        }
-        disk.rename(&temporary, &path)?;
-        sync_dir(context, self.dir)
+/// A segment's base offset, and its size if it exists.
+type SegmentExtent = (Offset, Option<u64>);
+
+/// Durably replaces a segment with its edited copy.
+fn rewrite(
+    context: &LogContext,
+    dir: &Path,
+    segment @ (base, _): SegmentExtent,
+    edits: Vec<Edit>,
+) -> Result<(), ChangeError> {
+    let disk = context.disk.as_ref();
+    let path = SegmentFile::Log.path(dir, base);
+    let temporary = suffixed(&path, TEMPORARY_SUFFIX);
+    if let Err(error) = write_copy(context, dir, segment, edits, &temporary) {
+        // On a full disk, the incomplete copy would take the space of all other logs.
+        drop(disk.remove_file(&temporary));
+        return Err(error);
     }
+    for index in [SegmentFile::OffsetIndex, SegmentFile::TimeIndex] {
+        ignore_not_found(disk.remove_file(&index.path(dir, base)))?;
+    }
+    disk.rename(&temporary, &path)?;
+    sync_dir(context, dir)
+}
 
-    fn write_copy(
-        &self,
-        segment: &SurveyedSegment,
-        mut edits: Vec<Edit>,
-        path: &Path,
-    ) -> Result<(), ChangeError> {
-        let copy = self.log_dir.context().disk.open(path, OpenMode::Empty)?;
-        let open = |_| open_segment(self.source.as_ref(), self.dir, segment.base);
-        let source = segment.bytes.map(open).transpose()?;
-        let keep = |bytes: Range<u64>, written: &mut u64| match &source {
-            Some(source) => copy_bytes(source.as_ref(), bytes, copy.as_ref(), written),
-            None => Ok(()),
-        };
-        edits.sort_by_key(|edit| (edit.bytes.start, edit.bytes.end));
-        let (mut read, mut written) = (0, 0);
-        for edit in edits {
-            // The correction of an epoch may lie within a batch that is replaced.
-            if edit.bytes.start >= read {
-                keep(read..edit.bytes.start, &mut written)?;
-                copy.write_all_at(written, &edit.replacement)?;
-                (read, written) = (edit.bytes.end, written + edit.replacement.len() as u64);
+fn write_copy(
+    context: &LogContext,
+    dir: &Path,
+    (base, bytes): SegmentExtent,
+    mut edits: Vec<Edit>,
+    path: &Path,
+) -> Result<(), ChangeError> {
+    let copy = context.disk.open(path, OpenMode::Empty)?;
+    let source_disk = ReadOnlyDisk::wrap(Arc::clone(&context.disk));
+    let open = |_| open_segment(source_disk.as_ref(), dir, base);
+    let source = bytes.map(open).transpose()?;
+    let keep = |bytes: Range<u64>, written: &mut u64| match &source {
+        Some(source) => copy_bytes(source.as_ref(), bytes, copy.as_ref(), written),
+        None => Ok(()),
+    };
+    edits.sort_by_key(|edit| (edit.bytes.start, edit.bytes.end));
+    let (mut read, mut written) = (0, 0);
+    for edit in edits {
+        // The correction of an epoch may lie within a batch that is replaced.
+        if edit.bytes.start < read {
+            continue;
+        }
+        keep(read..edit.bytes.start, &mut written)?;
+        match edit.replacement {
+            Content::Bytes(bytes) => {
+                copy.write_all_at(written, &bytes)?;
+                written += bytes.len() as u64;
+            }
+            Content::File(file, bytes) => {
+                copy_bytes(file.as_ref(), bytes, copy.as_ref(), &mut written)?;
             }
         }
-        keep(read..segment.bytes.unwrap_or(0), &mut written)?;
-        sync_data(copy.as_ref())
+        read = edit.bytes.end;
     }
+    keep(read..bytes.unwrap_or(0), &mut written)?;
+    sync_data(copy.as_ref())
 }
 
 /// Returns the segments from the one that contains `log_start`. If the log should have records from `start`

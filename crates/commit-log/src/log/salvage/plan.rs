@@ -8,17 +8,18 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
 use trimaran_records::{
     BatchHeader, BatchProducer, EndMarker, RecordBatch, TransactionEnd, fillers,
 };
+use trimaran_types::offset_ranges::merged;
 use trimaran_types::{LeaderEpoch, Offset};
 
 use super::evidence::Evidence;
-use super::remains::LostMarkers;
 use super::survey::{Hole, Part, Run, SurveyedSegment, open_segment, runs};
 use super::transactions::{Ending, Interrupted, Transaction, TransactionScan};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile};
 use crate::segment::epochs::EpochCache;
 use crate::segment::loss_report::LossReport;
 use crate::segment::producers::SnapshotProducer;
@@ -26,11 +27,19 @@ use crate::segment::producers::SnapshotProducer;
 /// The position of the leader epoch in a batch.
 const EPOCH_BYTES: Range<u64> = 12..16;
 
+/// The bytes that an [`Edit`] inserts.
+#[derive(Debug)]
+pub(super) enum Content {
+    Bytes(Vec<u8>),
+    /// A part of another file.
+    File(Arc<dyn DiskFile>, Range<u64>),
+}
+
 /// Replaces some bytes of a segment.
 #[derive(Debug)]
 pub(super) struct Edit {
     pub bytes: Range<u64>,
-    pub replacement: Vec<u8>,
+    pub replacement: Content,
     /// The first offset of the replaced bytes, if they held records and are therefore saved.
     pub saved_as: Option<Offset>,
 }
@@ -62,7 +71,6 @@ pub(super) struct Planner<'a> {
     /// Records below this offset were deleted, so their loss is not reported.
     pub log_start: Offset,
     pub gaps_allowed: bool,
-    pub has_bucket: bool,
 }
 
 impl Planner<'_> {
@@ -71,12 +79,11 @@ impl Planner<'_> {
         let mut markers = self.required_markers(&mut plan)?;
         let mut later_epochs = runs(self.segments).map(|run| run.epoch).peekable();
         let mut latest = LeaderEpoch::FIRST;
-        let mut parts = self
+        let parts = self
             .segments
             .iter()
-            .flat_map(|segment| segment.parts.iter().map(move |part| (segment.base, part)))
-            .peekable();
-        while let Some((base, part)) = parts.next() {
+            .flat_map(|segment| segment.parts.iter().map(move |part| (segment.base, part)));
+        for (base, part) in parts {
             match part {
                 Part::Run(run) => {
                     latest = later_epochs.next().unwrap_or(latest);
@@ -87,14 +94,7 @@ impl Planner<'_> {
                     let epochs = (latest, next.unwrap_or(self.current_epoch).max(latest));
                     let key = (hole.offsets.start, hole.offsets.end);
                     let markers = markers.remove(&key).unwrap_or_default();
-                    let is_log_end = parts.peek().is_none() && self.is_last_segment(base);
-                    let replacement = match is_log_end && self.is_left_to_bucket(hole, &markers) {
-                        true => {
-                            plan.loss.truncated.push(hole.offsets.clone());
-                            Vec::new()
-                        }
-                        false => self.fill(&mut plan, hole, markers, epochs)?,
-                    };
+                    let replacement = Content::Bytes(self.fill(&mut plan, hole, markers, epochs)?);
                     plan.edits.entry(base).or_default().push(Edit {
                         bytes: hole.bytes.clone(),
                         replacement,
@@ -106,20 +106,6 @@ impl Planner<'_> {
         plan.loss.lost = self.normalise(plan.loss.lost);
         plan.loss.aborted = self.normalise(plan.loss.aborted);
         Ok(plan)
-    }
-
-    fn is_last_segment(&self, base: Offset) -> bool {
-        self.segments.last().is_some_and(|last| last.base == base)
-    }
-
-    /// Returns whether the log should end before its last hole. A leader gets the records after its
-    /// log end from the bucket, but not those of offsets that it has filled.
-    fn is_left_to_bucket(&self, hole: &Hole, markers: &[RequiredMarker]) -> bool {
-        self.has_bucket
-            && hole.remains.lost_markers == LostMarkers::Unknown
-            && hole.remains.markers.is_empty()
-            && markers.is_empty()
-            && hole.offsets.start >= self.log_start
     }
 
     /// Returns the markers that each hole must provide, by the hole's offsets.
@@ -183,7 +169,7 @@ impl Planner<'_> {
             let position = batch?.position;
             plan.edits.entry(base).or_default().push(Edit {
                 bytes: position + EPOCH_BYTES.start..position + EPOCH_BYTES.end,
-                replacement: run.epoch.0.to_be_bytes().to_vec(),
+                replacement: Content::Bytes(run.epoch.0.to_be_bytes().to_vec()),
                 saved_as: None,
             });
         }
@@ -252,7 +238,7 @@ impl Planner<'_> {
         let abort = abort.to_batch().stamped(last.header.last_offset(), epoch);
         plan.edits.entry(last.segment).or_default().push(Edit {
             bytes: last.bytes,
-            replacement: abort.bytes().to_vec(),
+            replacement: Content::Bytes(abort.bytes().to_vec()),
             saved_as: Some(offsets.start),
         });
         plan.leaves_gaps |= last.header.last_offset_delta > 0;
@@ -260,17 +246,11 @@ impl Planner<'_> {
     }
 
     /// Sorts and merges ranges, and removes the offsets below the log start.
-    fn normalise(&self, mut ranges: Vec<Range<Offset>>) -> Vec<Range<Offset>> {
-        ranges.retain(|range| range.end > self.log_start);
-        ranges.sort_by_key(|range| range.start);
-        let mut merged: Vec<Range<Offset>> = Vec::new();
-        for range in ranges {
-            match merged.last_mut() {
-                Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
-                _ => merged.push(range.start.max(self.log_start)..range.end),
-            }
-        }
-        merged
+    fn normalise(&self, ranges: Vec<Range<Offset>>) -> Vec<Range<Offset>> {
+        let kept = ranges
+            .into_iter()
+            .map(|it| it.start.max(self.log_start)..it.end);
+        merged(kept, usize::MAX)
     }
 }
 

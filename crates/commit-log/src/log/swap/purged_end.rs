@@ -5,11 +5,12 @@
 //! durable before any data from which tombstones or markers were removed enters the log.
 
 use std::io;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use trimaran_types::Offset;
 
-use crate::disk::{atomic_file, checksum_line};
+use crate::disk::{Disk, atomic_file, checksum_line};
 use crate::log::Log;
 use crate::log::reader::LogReader;
 use crate::log::sync::checkpoint::CloseError;
@@ -44,13 +45,19 @@ impl Purges {
 }
 
 /// Formats the content of `gaps-allowed`.
-pub(super) fn format(purged_end: Offset) -> String {
+pub(crate) fn format(purged_end: Offset) -> String {
     checksum_line::append_checksum(format!("{PREFIX}{}\n", purged_end.0))
 }
 
 fn parse(text: &str) -> Option<Offset> {
     let number = checksum_line::verify_and_strip(text)?.strip_prefix(PREFIX)?;
     number.trim_end().parse().ok().map(Offset)
+}
+
+/// Returns the purged end of the log in `dir`, or `None` if it has no valid one.
+pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> io::Result<Option<Offset>> {
+    let text = atomic_file::read_text(disk, &dir.join(GAPS_ALLOWED))?;
+    Ok(text.as_deref().and_then(parse))
 }
 
 impl Log {
@@ -101,9 +108,7 @@ impl Log {
         if !self.config.compacted {
             return Ok(());
         }
-        let path = self.dir().join(GAPS_ALLOWED);
-        let text = atomic_file::read_text(self.context().disk.as_ref(), &path)?;
-        let stored = text.as_deref().and_then(parse);
+        let stored = read(self.context().disk.as_ref(), self.dir())?;
         let (purges, end) = (&self.shared.purges, stored.unwrap_or(self.log_end));
         purges.end.store(end.0, Ordering::SeqCst);
         purges

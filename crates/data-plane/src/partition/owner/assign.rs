@@ -1,6 +1,7 @@
 //! Role changes: the replica becomes leader, follower or idle when it is assigned, and leaves service
 //! when its log fails.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use trimaran_commit_log::LogConfig;
@@ -37,6 +38,7 @@ impl Owner {
             is_new,
             may_lack_records,
             lacks_committed_records,
+            lost_offsets,
             evidence,
             uncompared,
             deferred_markers,
@@ -46,6 +48,7 @@ impl Owner {
         if matches!(self.replication.role(), Role::Failed) {
             return;
         }
+        self.save_lost_records(&lost_offsets);
         let settings_before = Arc::clone(&self.settings);
         self.apply_settings(settings);
         let settings_unchanged = settings_before == self.settings;
@@ -101,6 +104,28 @@ impl Owner {
         self.execute_actions(actions);
         self.deferred_markers = deferred_markers;
         self.resume_in_role(settings_unchanged);
+    }
+
+    /// Saves this log's records at the offsets that another replica's salvage has lost. After a failure, the next
+    /// assignment tries again, and a move keeps the log.
+    fn save_lost_records(&self, lost: &[Range<Offset>]) {
+        if lost.is_empty() {
+            return;
+        }
+        let (partition, now) = (&self.context.name, self.context.wall_time());
+        match self
+            .log
+            .save_lost_records(self.context.id.topic_id, lost, now)
+        {
+            Ok(tails) if tails.is_empty() => return,
+            Ok(_) => {
+                tracing::warn!(%partition, "saved records that the salvage of another replica has lost: see `trimaran health`");
+            }
+            Err(error) => {
+                tracing::error!(%partition, %error, "cannot save the records that the salvage of another replica has lost; `trimaran log compare` finds them in this log");
+            }
+        }
+        self.context.broker.alarms.tail_saved.notify_one();
     }
 
     /// Stops or resumes writes. Those that are waiting fail, because they reuse the offsets of committed records.

@@ -163,6 +163,7 @@ pub(super) fn assignment(
         remote: None,
         may_lack_records: false,
         lacks_committed_records: false,
+        lost_offsets: Vec::new(),
         uncompared: Vec::new(),
         evidence: trimaran_replication::follower::TruncationEvidence::default(),
     }
