@@ -33,6 +33,7 @@ mod memory_disk;
 mod open_error;
 mod options;
 mod range;
+mod record_types;
 mod rocks_database;
 mod shared;
 mod snapshot_body;

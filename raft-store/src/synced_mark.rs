@@ -17,8 +17,8 @@ use std::path::Path;
 
 use crate::open_error::OpenError;
 
-const BLOCK_BYTES: usize = 32 * 1024;
-const FRAGMENT_HEADER_BYTES: usize = 7;
+pub(crate) const BLOCK_BYTES: usize = 32 * 1024;
+pub(crate) const FRAGMENT_HEADER_BYTES: usize = 7;
 const RECORD_HEADER_BYTES: usize = 12;
 /// The fragment types that start a record: a full record and a first fragment.
 const RECORD_START_TYPES: [u8; 2] = [1, 2];
@@ -70,7 +70,7 @@ fn highest_in_block(mut block: &[u8]) -> u64 {
 }
 
 /// Returns the type and content of the fragment at the start of `block`, if it is valid.
-fn parse_fragment(block: &[u8]) -> Option<(u8, &[u8])> {
+pub(crate) fn parse_fragment(block: &[u8]) -> Option<(u8, &[u8])> {
     let (masked_checksum, rest) = block.split_first_chunk::<4>()?;
     let (length, checksummed) = rest.split_first_chunk::<2>()?;
     let kind = *checksummed.first()?;

@@ -19,7 +19,7 @@ use crate::format::SyncedEnd;
 use crate::open_error::OpenError;
 use crate::rocks_database::RocksDatabase;
 use crate::synced_end_file::SyncedEndFile;
-use crate::synced_mark;
+use crate::{record_types, synced_mark};
 
 /// Opens or creates the database in `path`, discarding any torn, unsynced tail of its write-ahead
 /// log. `read_end` returns the log end and vote of an open database.
@@ -50,6 +50,7 @@ fn open_or_create(
     if let Some(database) = RocksDatabase::create(path)? {
         return Ok(database);
     }
+    record_types::replace_recyclable(path)?;
     let Some(recorded) = SyncedEndFile::read(path)? else {
         // Without a synced-end file, only the position of the corruption distinguishes a torn tail
         // from data loss.

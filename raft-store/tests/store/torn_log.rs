@@ -187,3 +187,35 @@ async fn sync_marks_detect_loss_when_synced_end_file_is_stale() {
     let opened = Store::open(torn.directory.path(), StoreOptions::default());
     assert!(matches!(opened.err(), Some(OpenError::Database(_))));
 }
+
+#[tokio::test]
+async fn damaged_record_type_in_the_manifest_or_the_log_is_an_error_and_no_endless_loop() {
+    let directory = directory();
+    let (original, damaged) = (
+        directory.path().to_owned(),
+        directory.path().with_file_name("damaged"),
+    );
+    let store = open(&original);
+    for index in 0..3 {
+        append(&mut store.log(), vec![entry(1, index)]).await;
+    }
+    store.close().await.unwrap();
+    drop(store);
+    let files = fs::read_dir(&original)
+        .unwrap()
+        .map(|file| file.unwrap().path());
+    let manifest = files
+        .filter(|it| it.to_string_lossy().contains("MANIFEST-"))
+        .max();
+    for file in [manifest.unwrap(), wal(&original)] {
+        copy(&original, &damaged);
+        let mut bytes = fs::read(&file).unwrap();
+        let second_record = 7 + usize::from(u16::from_le_bytes([bytes[4], bytes[5]]));
+        bytes[second_record + 6] ^= 4;
+        fs::write(damaged.join(file.file_name().unwrap()), bytes).unwrap();
+        assert!(
+            Store::open(&damaged, StoreOptions::default()).is_err(),
+            "{file:?}"
+        );
+    }
+}

@@ -4,7 +4,6 @@
 //! leaves the log unchanged, so its tail is saved again.
 
 use std::io;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,18 +20,9 @@ use crate::segment::names::{GAPS_ALLOWED, PARTITION_METADATA, SegmentFile};
 use crate::segment::partition_metadata;
 
 /// The number of bytes that one read copies.
-pub(super) const CHUNK_BYTES: usize = 1024 * 1024;
+const CHUNK_BYTES: usize = 1024 * 1024;
 /// The size at which the copy continues in another segment.
 const SEGMENT_BYTES: u64 = 1024 * 1024 * 1024;
-
-/// Iterates over the headers of whole batches.
-pub(super) fn headers(mut batches: &[u8]) -> impl Iterator<Item = BatchHeader> {
-    std::iter::from_fn(move || {
-        let header = BatchHeader::parse(batches).ok()?;
-        batches = batches.get(header.total_bytes()..).unwrap_or_default();
-        Some(header)
-    })
-}
 
 /// A tail that is being saved. Dropping it removes an unfinished copy.
 pub(super) struct TailWriter<'a> {
@@ -73,7 +63,6 @@ impl<'a> TailWriter<'a> {
                 offsets: Offset::ZERO..Offset::ZERO,
                 newest: Timestamp(-1),
                 is_committed: false,
-                is_emptied: false,
             },
             segment: None,
         };
@@ -108,9 +97,11 @@ impl<'a> TailWriter<'a> {
         };
         file.write_all_at(position, batches)?;
         self.segment = Some((file, position + batches.len() as u64));
-        for header in headers(batches) {
+        let mut rest = batches;
+        while let Ok(header) = BatchHeader::parse(rest) {
             self.tail.offsets.end = header.next_offset();
             self.tail.newest = self.tail.newest.max(header.max_timestamp);
+            rest = rest.get(header.total_bytes()..).unwrap_or_default();
         }
         Ok(self.tail.offsets.end)
     }
@@ -163,25 +154,13 @@ impl Log {
         is_committed: bool,
         now: Timestamp,
     ) -> Result<Option<SavedTail>, TruncateError> {
-        self.save_offsets(topic_id, from..self.log_end, is_committed, now)
-    }
-
-    /// Like [`Self::save_tail`], but the copy ends with `offsets`.
-    pub(super) fn save_offsets(
-        &self,
-        topic_id: TopicId,
-        offsets: Range<Offset>,
-        is_committed: bool,
-        now: Timestamp,
-    ) -> Result<Option<SavedTail>, TruncateError> {
         self.context().health.check()?;
         let failed = |error| TruncateError::from(self.close_error(error));
         let writer =
             TailWriter::create(self.context(), self.dir(), topic_id, self.config.compacted);
-        let (mut writer, reader, mut next) =
-            (writer.map_err(failed)?, self.reader(), offsets.start);
+        let (mut writer, reader, mut next) = (writer.map_err(failed)?, self.reader(), from);
         loop {
-            let batches = reader.read(next, offsets.end, CHUNK_BYTES)?;
+            let batches = reader.read(next, self.log_end, CHUNK_BYTES)?;
             if batches.is_empty() {
                 return writer.finish(is_committed, now).map_err(failed);
             }
