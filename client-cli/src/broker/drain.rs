@@ -1,6 +1,8 @@
 //! `trimaran broker drain`: moves all replicas off a broker, or cancels a drain.
 
 use trimaran_api::controller::ConfigEntry;
+use trimaran_api::paths;
+use trimaran_api::problems::{ClusterProblemsResponse, kinds};
 use trimaran_api::rest::ReassignmentData;
 use trimaran_metadata::settings::CORDONED;
 use trimaran_types::{BrokerId, KafkaError, TopicPartition};
@@ -121,6 +123,19 @@ async fn set_cordon(connection: &Connection, broker: BrokerId, value: Option<&st
     };
     let owner = ConfigResource::Broker(broker);
     owner.alter(connection, &[entry], false).await
+}
+
+/// Returns the summaries of a broker's problems about logs and tails that it has set aside.
+pub(crate) async fn kept_logs(connection: &Connection, broker: BrokerId) -> Result<Vec<String>> {
+    let response: Option<ClusterProblemsResponse> =
+        connection.get_optional(paths::BROKER_PROBLEMS, &[]).await?;
+    let brokers = response.unwrap_or_default().brokers.into_iter();
+    let problems = brokers
+        .filter(|it| it.broker_id == broker)
+        .flat_map(|it| it.problems);
+    let kept = problems
+        .filter(|it| [kinds::SET_ASIDE_LOGS, kinds::COMMITTED_RECORDS].contains(&it.kind.as_str()));
+    Ok(kept.map(|problem| problem.summary).collect())
 }
 
 #[cfg(test)]

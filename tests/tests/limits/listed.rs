@@ -48,6 +48,8 @@ const DECLARED: &[(&str, &str)] = &[
     ("REPLICA_FETCH_BYTES_MAX", "no: continues"),
     ("REPLICA_FETCH_PARTITION_BYTES_MAX", "no: continues"),
     ("REPLICAS_REPORTED_MAX", "no: delays"),
+    ("SALVAGES_REPORTED_MAX", "no: delays"),
+    ("LOST_RANGES_MAX", "no: continues"),
     ("WRITTEN_REPORTED_MAX", "no: delays"),
     ("connections_max", "connections"),
     ("header_bytes_max", "request-head"),

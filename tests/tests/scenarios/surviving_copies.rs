@@ -167,26 +167,89 @@ async fn salvage_without_the_follower(cluster: &mut Cluster, admin: &Admin) -> R
 }
 
 #[test]
-fn follower_saves_its_copy_of_a_salvaged_record_before_a_move_deletes_its_log() {
+fn follower_from_before_a_salvage_sets_its_log_aside_and_copies_the_salvaged_one() {
     scenario(&ClusterSpec::new(1, 2), async |cluster| {
         let (_, admin) = cluster.clients()?;
         salvage_without_the_follower(cluster, &admin).await?;
+        // The second start must not set the new copy aside.
+        for _ in 0..2 {
+            cluster.restart(TWO).await?;
+            let report = ["logs/*_unmatched-damaged: 1", "in a salvage"];
+            cluster.wait_for_health(1, "DEGRADED", &report).await?;
+            admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+            cluster.compare_partition(TOPIC, 0, &[ONE, TWO])?;
+            stop(cluster, &admin, 2).await?;
+        }
         cluster.restart(TWO).await?;
         admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
-        let log = cluster.replica_dir(TWO, TOPIC, 0)?;
+        let copy = cluster.replica_dir(TWO, TOPIC, 0)?;
         move_to(&admin, TOPIC, 0, &[1]).await?;
-        until("the removal of the log", TIMEOUT, async || {
-            Ok((!log.exists()).then_some(()))
+        let original = until("the deletion of the copy", TIMEOUT, async || {
+            ensure!(!copy.exists());
+            only_set_aside_dir(cluster, TWO).map(Some)
         })
         .await?;
+        let drained = cluster.trimaran(&["broker", "drain", "2"]).await?;
+        ensure!(
+            drained.contains("the only copy of some records"),
+            "{drained}"
+        );
 
-        let report = ["the salvage of another replica", "the offsets 1 to 1"];
-        cluster.wait_for_health(1, "DEGRADED", &report).await?;
-        let tail = only_set_aside_dir(cluster, TWO)?;
-        let output = compare(cluster, &tail, &["--restore", "--discard"]).await?;
+        let output = compare(cluster, &original, &["--restore", "--discard"]).await?;
         ensure!(output.contains("restored 1 record "), "{output}");
         cluster.wait_for_health(1, "HEALTHY", &[]).await.map(drop)
     });
+}
+
+#[test]
+fn records_of_an_outdated_leader_survive_a_recovered_log_that_starts_after_their_offsets() {
+    for is_moved in [false, true] {
+        scenario(&ClusterSpec::new(1, 2), async |cluster| {
+            let (_, admin) = cluster.clients()?;
+            let (copied, end) = outdate_the_copy(cluster, &admin).await?;
+            let before = format!("--before={}", end.plus(-1));
+            cluster
+                .trimaran(&["topic", "delete-records", TOPIC, "--partition=0", &before])
+                .await?;
+            lead_from_the_copy(cluster, &admin, &[TOPIC]).await?;
+            write_until(&admin, TOPIC, copied).await?;
+            cluster.restart(TWO).await?;
+            cluster
+                .wait_for_health(2, "CRITICAL", &["elect --recover"])
+                .await?;
+            if is_moved {
+                stop(cluster, &admin, 1).await?;
+            }
+            cluster
+                .trimaran(&["elect", "--recover", "orders-0"])
+                .await?;
+            if is_moved {
+                move_to(&admin, TOPIC, 0, &[2]).await?;
+                cluster.restart(ONE).await?;
+                return cluster
+                    .wait_for_health(2, "HEALTHY", &["logs/*-stray"])
+                    .await
+                    .map(drop);
+            }
+            cluster
+                .wait_for_health(2, "CRITICAL", &["broker 1: committed records"])
+                .await?;
+            cluster
+                .trimaran(&["elect", "--discard", "orders-0"])
+                .await?;
+            admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+            // A broker lists its tails only after it has deleted the obsolete ones.
+            stop(cluster, &admin, 1).await?;
+            cluster.restart(ONE).await?;
+            cluster
+                .wait_for_health(2, "HEALTHY", &["logs/*-tail"])
+                .await?;
+            let output =
+                compare(cluster, &only_set_aside_dir(cluster, ONE)?, &["--restore"]).await?;
+            ensure!(output.contains("restored 1 record "), "{output}");
+            Ok(())
+        });
+    }
 }
 
 #[test]
@@ -197,7 +260,7 @@ fn follower_that_was_moved_while_down_keeps_its_copy_of_a_salvaged_record() {
         move_to(&admin, TOPIC, 0, &[1]).await?;
         cluster.restart(TWO).await?;
         cluster
-            .wait_for_health(1, "HEALTHY", &["logs/*-stray"])
+            .wait_for_health(1, "DEGRADED", &["in a salvage"])
             .await?;
         let output = compare(cluster, &only_set_aside_dir(cluster, TWO)?, &[]).await?;
         ensure!(output.contains("orders-0 lacks 1 record;"), "{output}");

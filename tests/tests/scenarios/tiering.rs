@@ -10,7 +10,7 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::protocol::StrBytes;
 use serde_json::{Value, json};
 use trimaran_api::rest::backup::{BackupStatus, Restoration};
-use trimaran_tests::client::{JsonResponse, KafkaConnection};
+use trimaran_tests::client::{JsonResponse, KafkaConnection, write_one};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 
@@ -254,11 +254,10 @@ fn salvage_takes_damaged_batches_from_the_bucket_and_waits_while_that_is_unreada
             std::fs::write(segment, bytes)?;
             std::fs::write(dir.join("accept-data-loss"), "")?;
             if end == 60 {
-                // A link to itself fails like a store that is down, and unlike a missing object.
+                // A directory that is not mounted has no manifest.
                 let manifest = objects(bucket, "manifest").pop().context("no manifest")?;
                 let content = std::fs::read(&manifest)?;
                 std::fs::remove_file(&manifest)?;
-                std::os::unix::fs::symlink(&manifest, &manifest)?;
                 cluster.restart(broker).await?;
                 until("the report of the wait", TIMEOUT, async || {
                     Ok(cluster
@@ -277,6 +276,35 @@ fn salvage_takes_damaged_batches_from_the_bucket_and_waits_while_that_is_unreada
             expect_records(cluster, TOPIC, 0..end).await?;
             ensure!(cluster.renamed_replica_dirs(broker, TOPIC, 0)?.is_empty());
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn outdated_leader_acknowledges_no_write_at_an_uploaded_offset_while_it_starts() {
+    with_bucket(1, async |cluster, _| {
+        let ((rest, admin), broker) = (cluster.clients()?, NodeName::Broker(1));
+        admin.create_topic(TOPIC, 1, 1, &TIERED).await?;
+        write(cluster, TOPIC, 0..10).await?;
+        expect_offset(cluster, LATEST_TIERED, 9).await?;
+        cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+        copy_disk(cluster)?;
+        cluster.restart(broker).await?;
+        write(cluster, TOPIC, 10..60).await?;
+        expect_offset(cluster, LATEST_TIERED, 59).await?;
+
+        let first_write = async {
+            loop {
+                if let Ok(offset) = write_one(&rest, TOPIC, 0).await {
+                    return offset;
+                }
+            }
+        };
+        // The broker is killed before the first write is sent.
+        let first_write = tokio::time::timeout(TIMEOUT, first_write);
+        let (restarted, offset) = tokio::join!(restart_from_the_copy(cluster), first_write);
+        restarted?;
+        ensure!(offset?.0 >= 60);
         Ok(())
     });
 }

@@ -49,6 +49,10 @@ pub(super) struct PartitionRules {
     pub(super) stable_end: Offset,
     /// Whether the log has the id of the partition's topic, so that their offsets correspond.
     pub(super) is_own_topic: bool,
+    /// Whether the log's records were written after those that the partition has, or had, at their offsets.
+    pub(super) is_log_newer: bool,
+    /// The offset from which the log had records before any compaction.
+    pub(super) log_start: Option<Offset>,
     pub(super) is_compacted: bool,
     /// A tombstone that was written before this time may have been purged.
     pub(super) purged_before: Timestamp,
@@ -61,6 +65,8 @@ struct Absent {
     timestamp: Timestamp,
     /// The hash of its key, in a compacted topic.
     key: Option<u64>,
+    /// The hash of its key and value. Two histories of a restored disk can have the same offsets and epochs.
+    content: u64,
 }
 
 enum Entry {
@@ -74,10 +80,10 @@ pub(super) struct Comparison {
     rules: PartitionRules,
     origin_prefix: String,
     entries: Vec<Entry>,
-    /// The originals of the partition's restored records.
-    restored: BTreeSet<(Offset, LeaderEpoch)>,
+    /// The originals of the partition's restored records, with the hashes of their contents.
+    restored: BTreeSet<(Offset, LeaderEpoch, u64)>,
     /// The offset from which the partition's records may be newer than the log's: the one after the last common
-    /// record, or else the log's first.
+    /// record, or else the log's start.
     newer_from: Option<Offset>,
     /// The offset after the partition's last record so far.
     remote_end: Offset,
@@ -85,8 +91,8 @@ pub(super) struct Comparison {
     gap_end: Option<Offset>,
     /// The first offset at which the partition has another record, or has never had one.
     diverges_at: Option<Offset>,
-    /// The last offset of each key in a compacted partition, except in restored records.
-    key_offsets: HashMap<u64, Offset>,
+    /// The last offset and timestamp of each key in a compacted partition, except in restored records.
+    key_offsets: HashMap<u64, (Offset, Timestamp)>,
     /// The latest original of each key among the restored records of a compacted partition.
     restored_keys: HashMap<u64, (LeaderEpoch, Offset)>,
     hasher: RandomState,
@@ -114,7 +120,8 @@ impl Comparison {
         let offset = local.offset;
         let is_present = counterpart.is_some_and(|other| local.has_content_of(other));
         if self.rules.is_own_topic {
-            self.newer_from.get_or_insert(offset);
+            self.newer_from
+                .get_or_insert(self.rules.log_start.unwrap_or(offset));
         }
         if is_present {
             self.newer_from = Some(offset.next());
@@ -133,6 +140,8 @@ impl Comparison {
                     epoch: local.epoch,
                     timestamp: local.record.timestamp,
                     key: key.map(|key| self.hasher.hash_one(&key[..])),
+                    content: (self.hasher)
+                        .hash_one((local.record.key.as_deref(), local.record.value.as_deref())),
                 }));
             }
         };
@@ -152,13 +161,16 @@ impl Comparison {
         let key = record.key.as_ref().filter(|_| self.rules.is_compacted);
         let key = key.map(|key| self.hasher.hash_one(&key[..]));
         if let Some((offset, epoch)) = original_of(record, &self.origin_prefix) {
-            self.restored.insert((offset, epoch));
+            let content = (record.key.as_deref(), record.value.as_deref());
+            self.restored
+                .insert((offset, epoch, self.hasher.hash_one(content)));
             if let Some(key) = key {
                 let latest = self.restored_keys.entry(key).or_insert((epoch, offset));
                 *latest = (epoch, offset).max(*latest);
             }
         } else if let Some(key) = key {
-            self.key_offsets.insert(key, record.offset);
+            self.key_offsets
+                .insert(key, (record.offset, record.timestamp));
         }
     }
 
@@ -168,7 +180,7 @@ impl Comparison {
             self.gap_end = Some(self.rules.offsets.end);
         }
         let last_restored = self.entries.iter().rev().find_map(|entry| match entry {
-            Entry::Absent(it) if self.restored.contains(&(it.offset, it.epoch)) => Some(it.offset),
+            Entry::Absent(it) if self.is_restored(it) => Some(it.offset),
             _ => None,
         });
         let mut runs: Vec<OffsetRun> = Vec::new();
@@ -185,12 +197,17 @@ impl Comparison {
         runs
     }
 
+    fn is_restored(&self, absent: &Absent) -> bool {
+        self.restored
+            .contains(&(absent.offset, absent.epoch, absent.content))
+    }
+
     fn state_of(&self, absent: &Absent, last_restored: Option<Offset>) -> State {
         let (rules, offset) = (&self.rules, absent.offset);
-        if self.restored.contains(&(offset, absent.epoch)) {
+        if self.is_restored(absent) {
             return State::Restored;
         }
-        if rules.is_own_topic && offset < rules.offsets.start {
+        if rules.is_own_topic && !rules.is_log_newer && offset < rules.offsets.start {
             return State::Deleted;
         }
         // Records are restored in order, so compaction has removed the copy of an earlier one.
@@ -209,8 +226,9 @@ impl Comparison {
             return true;
         }
         // An older value would not have survived the purge of a tombstone.
-        if let Some(at) = absent.key.and_then(|key| self.key_offsets.get(&key)) {
-            return *at > offset || Some(*at) >= self.newer_from;
+        if let Some((at, timestamp)) = absent.key.and_then(|key| self.key_offsets.get(&key)) {
+            // Retention may have moved the log's start past the offset at which it diverges.
+            return *at > offset || Some(*at) >= self.newer_from || *timestamp > absent.timestamp;
         }
         let may_be_compacted = self.diverges_at.is_none_or(|at| offset < at);
         let may_be_deleted = restored.is_none()
@@ -245,7 +263,8 @@ mod tests {
     use super::State::{Deleted, Missing, Present, Restored, Superseded, Undecided};
     use super::*;
 
-    /// Compares records written as `KEY=VALUE`, whose index is their offset. `-` is an absent record, and
+    /// Compares records written as `KEY=VALUE`, whose index is their offset. `-` is an absent record, a leading `_`
+    /// is one that compaction has removed from the log, and
     /// `@N` marks the restored copy of offset N. A value that ends in `?` begins an open transaction.
     fn states(log: &str, partition: &str, start: i64, is_compacted: bool) -> Vec<State> {
         states_at(log, partition, (start, is_compacted), Timestamp(0))
@@ -288,6 +307,8 @@ mod tests {
                     .count() as i64,
             ),
             is_own_topic: true,
+            is_log_newer: false,
+            log_start: log.starts_with('_').then_some(Offset::ZERO),
             is_compacted,
             purged_before,
         };
@@ -324,6 +345,17 @@ mod tests {
     fn record_is_missing_unless_it_is_present_restored_or_deleted() {
         let states = states("a=1 b=1 c=1 d=1 e=1", "- b=1 x=1 c=1@2", 1, false);
         assert_eq!(states, [Deleted, Present, Restored, Missing, Missing]);
+    }
+
+    #[test]
+    fn restored_copy_of_another_record_from_the_same_offset_does_not_count() {
+        assert_eq!(states("a=1", "x=1 a=2@0", 0, false), [Missing]);
+    }
+
+    #[test]
+    fn key_that_was_written_where_the_log_has_a_gap_is_newer() {
+        assert_eq!(states("- - k=1", "k=2 x=1 y=1", 0, true), [Missing]);
+        assert_eq!(states("_ - k=1", "k=2 x=1 y=1", 0, true), [Superseded]);
     }
 
     #[test]

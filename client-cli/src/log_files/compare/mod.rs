@@ -248,6 +248,10 @@ async fn compare(
         offsets: Offset::ZERO..Offset::ZERO,
         stable_end: Offset::ZERO,
         is_own_topic: target.topic_id.is_some() && target.topic_id == source.topic_id,
+        is_log_newer: (SetAsideDir::at(&RealDisk, &source.path))
+            .and_then(|dir| dir.saved_tail())
+            .is_some_and(|tail| tail.is_newer),
+        log_start: source.start,
         is_compacted: target.is_compacted,
         purged_before: time_ago(target.tombstone_retention_ms),
     };

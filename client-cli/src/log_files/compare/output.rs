@@ -105,7 +105,9 @@ impl Outcome {
             restored_records,
             unreadable_bytes: source.unreadable_bytes(),
             salvage: dir.and_then(|dir| dir.loss.as_ref()).map(Salvage::new),
-            is_emptied: dir.is_some_and(SetAsideDir::is_emptied_tail),
+            is_emptied: dir
+                .and_then(SetAsideDir::saved_tail)
+                .is_some_and(|tail| tail.is_emptied),
             is_discarded: false,
             is_set_aside: dir.is_some(),
         }

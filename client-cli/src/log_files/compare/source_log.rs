@@ -68,6 +68,8 @@ pub(super) fn original_of(record: &ReadRecord, prefix: &str) -> Option<(Offset, 
 /// The compared log, which is read record by record.
 #[derive(Debug)]
 pub(super) struct SourceLog {
+    /// The offset from which the log had records before any compaction.
+    pub(super) start: Option<Offset>,
     log: SetAsideLog,
     pub(super) path: PathBuf,
     pub(super) topic_id: Option<TopicId>,
@@ -81,6 +83,7 @@ pub(super) struct SourceLog {
 impl SourceLog {
     pub(super) fn new(log: SetAsideLog, path: &Path, partition: PartitionIndex) -> Self {
         Self {
+            start: log.start(),
             topic_id: log.topic_id(),
             log,
             path: path.to_owned(),

@@ -166,7 +166,8 @@ pub(crate) fn recover_kept_records(
     if has_manifest && high_watermark.is_none_or(|committed| committed > from) {
         let message = format!(
             "the bucket may have other records of {name} from offset {from}, which would replace \
-             the kept ones; save those with `trimaran log dump --records --json` on broker {leader}, then use --discard"
+             the kept ones; save those with `trimaran log dump --records --json` on broker {leader}, and copy \
+             the bucket, because --discard also gives up the uploaded records that the leader lacks; then use --discard"
         );
         return Err(DecisionError::new(
             KafkaError::EligibleLeadersNotAvailable,

@@ -95,6 +95,11 @@ pub struct UncomparedStray {
 }
 
 impl UncomparedStray {
+    /// Returns the name of its directory.
+    pub fn dir_name(&self) -> &str {
+        &self.dir_name
+    }
+
     fn parse(dir_name: &str) -> Option<Self> {
         let damaged = dir_name.strip_suffix(UNCOMPARED_DAMAGED_SUFFIX);
         let stem = damaged.or_else(|| dir_name.strip_suffix(UNCOMPARED_SUFFIX))?;

@@ -13,6 +13,7 @@ use crate::segment::names::SegmentFile;
 const SUFFIX: &str = "-tail";
 /// The end of the name of a tail whose records were deleted.
 pub(super) const REPORT_SUFFIX: &str = "-report";
+const NEWER_INFIX: &str = "_newer";
 const COMMITTED_INFIX: &str = "_committed";
 /// The end of the name of a copy that is not complete yet.
 pub(crate) const UNFINISHED_SUFFIX: &str = ".saving";
@@ -30,6 +31,9 @@ pub struct SavedTail {
     pub newest: Timestamp,
     /// Whether some of the records are known to have been committed.
     pub is_committed: bool,
+    /// Whether the records were written after those that the partition has at their offsets. A deletion of those
+    /// offsets then says nothing about them.
+    pub is_newer: bool,
     /// Whether the records were deleted, so that only the directory remains to report them.
     pub is_emptied: bool,
 }
@@ -47,7 +51,8 @@ impl SavedTail {
         } else {
             SUFFIX
         };
-        self.name_with(&format!("{infix}{suffix}"))
+        let newer = if self.is_newer { NEWER_INFIX } else { "" };
+        self.name_with(&format!("{newer}{infix}{suffix}"))
     }
 
     fn name_with(&self, suffix: &str) -> String {
@@ -58,11 +63,13 @@ impl SavedTail {
         )
     }
 
-    fn parse(dir_name: &str) -> Option<Self> {
+    pub(super) fn parse(dir_name: &str) -> Option<Self> {
         let emptied = dir_name.strip_suffix(REPORT_SUFFIX);
         let stem = emptied.or_else(|| dir_name.strip_suffix(SUFFIX))?;
         let committed = stem.strip_suffix(COMMITTED_INFIX);
-        let (name, fields) = committed.unwrap_or(stem).rsplit_once('.')?;
+        let stem = committed.unwrap_or(stem);
+        let newer = stem.strip_suffix(NEWER_INFIX);
+        let (name, fields) = newer.unwrap_or(stem).rsplit_once('.')?;
         let name = parse_partition_dir(name)?;
         let mut fields = fields.split('_');
         let topic_id = TopicId::from_uuid(fields.next()?.parse().ok()?);
@@ -76,6 +83,7 @@ impl SavedTail {
             offsets: Offset(number()?)..Offset(number()?),
             newest: Timestamp(number()?),
             is_committed: committed.is_some(),
+            is_newer: newer.is_some(),
             is_emptied: emptied.is_some(),
         })
     }
@@ -173,6 +181,7 @@ mod tests {
                 offsets: Offset(10)..Offset(100),
                 newest: Timestamp(1_234),
                 is_committed,
+                is_newer: is_committed != is_emptied,
                 is_emptied,
             };
             assert_eq!(parse_partition_dir(&tail.dir_name()), None);

@@ -6,12 +6,15 @@ use std::path::{Path, PathBuf};
 use trimaran_types::{TopicId, TopicPartition};
 
 use super::partitions::retired_name;
-use super::saved_tails::REPORT_SUFFIX;
+use super::saved_tails::{REPORT_SUFFIX, SavedTail};
 use super::{LogDir, LogDirError, RetireReason, io_error_at, parse_partition_dir};
 use crate::disk::{Disk, ignore_not_found};
 use crate::segment::loss_report::LossReport;
 
 const SUFFIXES: [&str; 5] = ["-stray", "-tail", REPORT_SUFFIX, "-damaged", "-distrusted"];
+
+/// Precedes the suffix of the remains of a salvage whose lost offsets belong in the metadata.
+const SHARED_INFIX: &str = "_shared";
 
 /// A directory that a broker has set aside.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +27,8 @@ pub struct SetAsideDir {
     pub topic_id: Option<TopicId>,
     /// What the partition has lost, if the directory holds the remains of a salvage.
     pub loss: Option<LossReport>,
+    /// Whether the salvage has prepared its log for the metadata to record the lost offsets.
+    pub is_loss_shared: bool,
 }
 
 impl SetAsideDir {
@@ -35,13 +40,15 @@ impl SetAsideDir {
             path: path.to_owned(),
             partition: parse_partition_dir(name)?,
             topic_id: (rest.split(['_', '-']).next()?.parse().ok()).map(TopicId::from_uuid),
+            is_loss_shared: rest
+                .ends_with(&format!("{SHARED_INFIX}{}", RetireReason::Damaged.suffix())),
             loss: LossReport::read(disk, path),
         })
     }
 
-    /// Returns whether the directory only reports a saved tail whose records were deleted.
-    pub fn is_emptied_tail(&self) -> bool {
-        self.path.to_string_lossy().ends_with(REPORT_SUFFIX)
+    /// Describes the directory as a saved tail, if it is one.
+    pub fn saved_tail(&self) -> Option<SavedTail> {
+        SavedTail::parse(self.path.file_name()?.to_str()?)
     }
 
     /// Deletes the directory, even while its broker runs. It is renamed first, so that an interruption
@@ -84,9 +91,11 @@ impl LogDir {
         topic_id: TopicId,
         partition: &TopicPartition,
         loss: &LossReport,
+        is_shared: bool,
     ) -> PathBuf {
         let digest = crc32c::crc32c(loss.format().as_bytes());
-        let unique = format!("{}_{digest}", topic_id.as_uuid().simple());
+        let infix = if is_shared { SHARED_INFIX } else { "" };
+        let unique = format!("{}_{digest}{infix}", topic_id.as_uuid().simple());
         let name = retired_name(partition, &unique, RetireReason::Damaged);
         self.logs_dir.join(name)
     }

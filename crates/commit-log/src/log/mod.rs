@@ -15,7 +15,6 @@ mod record_times;
 mod recover;
 pub(crate) mod retention;
 pub(crate) mod salvage;
-mod save_lost;
 mod save_tail;
 mod shared;
 mod swap;

@@ -60,9 +60,11 @@ impl<'a> TailWriter<'a> {
                     partition,
                 },
                 name,
-                offsets: Offset::ZERO..Offset::ZERO,
+                offsets: Offset(i64::MAX)..Offset(i64::MAX),
                 newest: Timestamp(-1),
                 is_committed: false,
+                is_newer: false,
+                is_emptied: false,
             },
             segment: None,
         };
@@ -84,7 +86,8 @@ impl<'a> TailWriter<'a> {
     pub(super) fn append(&mut self, batches: &[u8]) -> Result<Offset, ChangeError> {
         let first = BatchHeader::parse(batches).map_err(io::Error::other)?;
         if self.segment.is_none() {
-            self.tail.offsets = first.base_offset..first.base_offset;
+            let start = self.tail.offsets.start.min(first.base_offset);
+            self.tail.offsets = start..start;
         }
         let (file, position) = match self.segment.take() {
             Some(segment) if segment.1 < SEGMENT_BYTES => segment,
@@ -143,7 +146,8 @@ impl Drop for TailWriter<'_> {
 
 impl Log {
     /// Durably copies the batches from the one that contains `from` into a directory of their own. Returns `None`
-    /// if there is no such batch. The age of the copy never counts from a time after `now`.
+    /// if there is no such batch. The age of the copy never counts from a time after `now`. [`SavedTail`]
+    /// describes the two flags.
     ///
     /// # Errors
     /// Fails if the batches cannot be read or the copy cannot be written. The log is unchanged.
@@ -151,7 +155,7 @@ impl Log {
         &self,
         topic_id: TopicId,
         from: Offset,
-        is_committed: bool,
+        (is_committed, is_newer): (bool, bool),
         now: Timestamp,
     ) -> Result<Option<SavedTail>, TruncateError> {
         self.context().health.check()?;
@@ -159,6 +163,9 @@ impl Log {
         let writer =
             TailWriter::create(self.context(), self.dir(), topic_id, self.config.compacted);
         let (mut writer, reader, mut next) = (writer.map_err(failed)?, self.reader(), from);
+        writer.tail.is_newer = is_newer;
+        // A comparison must know where the logs diverge, even if compaction has left no record there.
+        writer.tail.offsets = from..from;
         loop {
             let batches = reader.read(next, self.log_end, CHUNK_BYTES)?;
             if batches.is_empty() {

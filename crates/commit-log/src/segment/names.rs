@@ -19,8 +19,8 @@ pub(crate) const SWAP_SUFFIX: &str = ".swap";
 pub(crate) const GAPS_ALLOWED: &str = "gaps-allowed";
 /// The file that lists what a salvage has lost. It is never part of a log in use.
 pub(crate) const LOST_OFFSETS: &str = "lost-offsets";
-/// The file that lists the offsets, lost by another replica's salvage, whose records this log has saved.
-pub(crate) const SAVED_OFFSETS: &str = "saved-offsets";
+/// The file that lists the offsets at which the log equals the salvaged logs of its partition.
+pub(crate) const ADOPTED_LOSSES: &str = "adopted-losses";
 /// The file that holds the entry count and checksum of each transaction index.
 pub(crate) const TXN_INDEX_CHECKSUMS: &str = "txnindex-checksums";
 

@@ -28,6 +28,7 @@ fn params() -> SalvageParams {
         topic_id: topic_id(),
         leader_epoch: LeaderEpoch(3),
         is_compacted: false,
+        shares_losses: true,
     }
 }
 
@@ -394,25 +395,18 @@ fn patch_returns_no_record_whose_tombstone_may_have_been_purged() {
 }
 
 #[test]
-fn intact_replica_saves_the_lost_records_once_and_a_salvaged_one_saves_none() {
+fn only_a_salvaged_log_and_one_that_ends_before_the_loss_adopt_it() {
     let original = plain_log(1024);
     let (salvaged, loss) = salvage(&original.flipped(2, 700));
-    let save = |log: &Log| log.save_lost_records(topic_id(), &loss.lost, NOW).unwrap();
-    assert_eq!(save(&salvaged), []);
+    assert!(salvaged.adopt_losses(&loss.lost).unwrap());
 
     let disk = original.copy();
-    let (intact, _) = salvage(&disk);
-    let tails = save(&intact);
-    assert_eq!(
-        Vec::from_iter(tails.iter().map(|it| it.offsets.clone())),
-        loss.lost
-    );
-    let saved = disk.files(
-        &Path::new(ROOT).join("logs").join(tails[0].dir_name()),
-        ".log",
-    );
-    assert_eq!(saved[0].1, original.batches[2].batch.bytes().to_vec());
-    assert_eq!(save(&intact), []);
+    let (mut intact, _) = salvage(&disk);
+    assert!(!intact.adopt_losses(&loss.lost).unwrap());
+    intact.truncate_to(loss.lost[0].start).unwrap();
+    assert!(intact.adopt_losses(&loss.lost).unwrap());
+    Rig::new().fill(&mut intact, 2, 100);
+    assert!(intact.adopt_losses(&loss.lost).unwrap());
 }
 
 #[test]

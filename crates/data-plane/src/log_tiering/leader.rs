@@ -31,6 +31,9 @@ const IDLE_PAUSE: Duration = Duration::from_secs(30);
 /// How long the task waits for its broker to apply a registration.
 const METADATA_WAIT: Duration = Duration::from_secs(10);
 
+/// How long a new leader whose log is probably complete makes its clients wait for the manifest.
+const MANIFEST_WAIT: Duration = Duration::from_secs(3);
+
 /// Why a step failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum StepError {
@@ -95,6 +98,12 @@ impl LeaderTask {
     pub(super) async fn run(mut self) {
         let (mut statuses, epoch) = (self.handle().watch(), self.leadership.epoch);
         let leadership = Arc::clone(&self.leadership);
+        let end_wait = || {
+            leadership
+                .handle
+                .notify_owner(RemoteEvent::Unavailable, epoch)
+        };
+        let mut is_first_step = true;
         loop {
             // The status changes with every append, so it is watched only while a step takes long.
             let has_ended = async {
@@ -104,11 +113,20 @@ impl LeaderTask {
                 });
                 drop(ended.await);
             };
+            let limit_wait = async {
+                tokio::time::sleep(MANIFEST_WAIT).await;
+                let _ = end_wait().await;
+                std::future::pending().await
+            };
             let result = tokio::select! {
                 biased;
                 result = Box::pin(self.step()) => result,
                 () = has_ended => break,
+                () = limit_wait, if is_first_step => continue,
             };
+            if std::mem::take(&mut is_first_step) && result.is_err() {
+                let _ = end_wait().await;
+            }
             let pause = self.pause_after(result);
             let woken = leadership.handle.remote().wake.notified();
             let _ = tokio::time::timeout(pause, woken).await;

@@ -205,6 +205,8 @@ pub(crate) enum RemoteEvent {
     /// The bucket has more than the log. Succeeds if the leader has appended nothing, and then it
     /// accepts no append for the rest of its epoch.
     Hold,
+    /// The manifest cannot be read now, so a leader whose log is probably complete serves without it.
+    Unavailable,
 }
 
 /// The leadership that an upload task belongs to has ended.

@@ -357,6 +357,7 @@ impl Replicas {
 
     /// Returns the name under which a damaged log is set aside. It is compared with the leader if that was elected
     /// without an ISR after the log's last record, because the damaged log had no part in that election (P-LOUD).
+    /// A log from before a salvage may have the records that the salvage has lost.
     fn quarantine_reason(
         &self,
         log_dir: &DataDir,
@@ -365,6 +366,13 @@ impl Replicas {
     ) -> RetireReason {
         let image = self.context.current_image();
         let history = image.partition(id).map(|state| &state.history);
+        if history.is_some_and(|it| {
+            !log_dir
+                .dir
+                .has_adopted(&topic.to_string(), &it.lost_offsets)
+        }) {
+            return RetireReason::UnmatchedDamaged;
+        }
         let history = history.filter(|history| history.unclean_epoch.is_none());
         let last = history
             .and_then(|history| history.empty_isr_epoch)

@@ -87,7 +87,8 @@ impl Replicas {
         match read.await.ok().flatten() {
             Some((id, records)) => {
                 let reason = self.compare_before(image, id, records, deadline).await;
-                self.keep_unsaved(reason, id, (directory, name)).await
+                self.keep_unadopted(reason, id, records, (directory, name.to_string()))
+                    .await
             }
             None => RetireReason::Stray,
         }
@@ -109,8 +110,13 @@ impl Replicas {
             let records = last_records(handle.reader(), status.high_watermark);
             let reason = self.compare_before(image, id, records, deadline).await;
             Some(
-                self.keep_unsaved(reason, id, (handle.directory_id(), handle.topic()))
-                    .await,
+                self.keep_unadopted(
+                    reason,
+                    id,
+                    records,
+                    (handle.directory_id(), handle.topic().to_string()),
+                )
+                .await,
             )
         };
         let comparisons: Vec<_> = partitions.iter().copied().map(classify).collect();
@@ -124,25 +130,27 @@ impl Replicas {
         classified
     }
 
-    /// Returns `reason`, unless that would delete a log which has not saved its records at the offsets that a salvage
-    /// has lost. The leader's log agrees with it in every epoch, although it lacks those records.
-    async fn keep_unsaved(
+    /// Returns `reason`, unless the log is from before a salvage. The leader's log agrees with it in every
+    /// epoch, although it lacks some of its records.
+    async fn keep_unadopted(
         self: &Arc<Self>,
         reason: RetireReason,
         id: TopicIdPartition,
-        (directory, name): (DirectoryId, &TopicPartition),
+        records: LastRecords,
+        (directory, name): (DirectoryId, String),
     ) -> RetireReason {
-        let lost = self.lost_offsets(id);
-        if reason != RetireReason::Delete || lost.is_empty() {
+        let mut lost = self.lost_offsets(id);
+        lost.retain(|offsets| records.last.is_some_and(|(last, _)| offsets.start <= last));
+        if reason == RetireReason::CommittedStray || lost.is_empty() {
             return reason;
         }
-        let (replicas, name) = (Arc::clone(self), name.clone());
-        let is_saved = trimaran_runtime::spawn_blocking(move || {
-            (replicas.dirs.get(directory)).is_some_and(|dir| dir.dir.has_saved(&name, &lost))
+        let replicas = Arc::clone(self);
+        let is_adopted = trimaran_runtime::spawn_blocking(move || {
+            (replicas.dirs.get(directory)).is_some_and(|dir| dir.dir.has_adopted(&name, &lost))
         });
-        match is_saved.await {
+        match is_adopted.await {
             Ok(true) => reason,
-            _ => RetireReason::Stray,
+            _ => RetireReason::UnmatchedDamaged,
         }
     }
 
@@ -181,12 +189,13 @@ impl Replicas {
                 true => self.compare_damaged(&image, &stray).await,
                 false => self.compare(&image, stray.id, stray.records).await,
             };
-            let is_salvaged = !self.lost_offsets(stray.id).is_empty();
-            let reason = match reason {
-                Some(RetireReason::Delete) if is_salvaged => Some(RetireReason::Stray),
-                reason => reason,
-            };
-            results.extend(reason.map(|reason| (stray, reason)));
+            if let Some(reason) = reason {
+                let log = (directory, stray.dir_name().to_owned());
+                let reason = self
+                    .keep_unadopted(reason, stray.id, stray.records, log)
+                    .await;
+                results.push((stray, reason));
+            }
         }
         if !results.is_empty() {
             let replicas = Arc::clone(self);
@@ -252,11 +261,19 @@ impl Replicas {
         // Two logs that have a record of the same epoch at an offset are equal up to there.
         let is_covered =
             |found, epoch| found == LeaderRecord::InEpoch(epoch) || found == LeaderRecord::Deleted;
-        if let Some((offset, epoch)) = records.last
-            && is_covered(self.query_leader(image, partition, offset).await?, epoch)
-        {
-            let minimum = image.min_insync_replicas(&partition.topic.name, partition.state);
-            return (partition.state.isr.len() >= minimum).then_some(RetireReason::Delete);
+        if let Some((offset, epoch)) = records.last {
+            let found = self.query_leader(image, partition, offset).await?;
+            // An outdated leader may have written the record at an offset that the elected log had already deleted.
+            let history = &partition.state.history;
+            if found == LeaderRecord::Deleted
+                && Some(epoch) < history.recovery_epoch.max(history.unclean_epoch)
+            {
+                return Some(RetireReason::Stray);
+            }
+            if is_covered(found, epoch) {
+                let minimum = image.min_insync_replicas(&partition.topic.name, partition.state);
+                return (partition.state.isr.len() >= minimum).then_some(RetireReason::Delete);
+            }
         }
         let Some((offset, epoch)) = records.committed else {
             return Some(RetireReason::Stray);

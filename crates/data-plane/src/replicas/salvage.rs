@@ -1,7 +1,7 @@
 //! Keeps the other copies of the records that a salvage gives up (ADR 0073).
 //!
 //! The bucket's copies return to the log before the salvage. The offsets that remain lost go to the metadata, so
-//! that the other replicas save theirs.
+//! that the other replicas set their logs aside.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -99,12 +99,13 @@ impl Replicas {
         let timed_out = |_| store_error(name, &"the store does not respond");
         let (storage, stored) =
             (tokio::time::timeout(MANIFEST_TIMEOUT, read).await).map_err(timed_out)?;
-        let manifest = match stored {
-            Err(error) if RemoteError::is_damage(&error) => None,
-            stored => stored.map_err(|error| store_error(name, &error))?,
+        // An unmounted directory looks like a bucket without the manifest.
+        let missing = || RemoteError::Missing {
+            object: storage.bucket.manifest_url(id),
         };
-        let own = manifest.filter(|it| it.value.cluster == *storage.bucket.cluster());
-        Ok(own.map(|stored| (storage, stored.value)))
+        let stored = stored.and_then(|stored| stored.ok_or_else(missing));
+        let manifest = stored.map_err(|error| store_error(name, &error))?.value;
+        Ok((manifest.cluster == *storage.bucket.cluster()).then_some((storage, manifest)))
     }
 
     /// Returns the salvaged replicas whose lost offsets `image` lacks.
@@ -114,7 +115,9 @@ impl Replicas {
         }
         let mut unrecorded: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for dir in self.dirs.set_aside_dirs().iter() {
-            let (Some(topic_id), Some(loss)) = (dir.topic_id, &dir.loss) else {
+            // A log that was salvaged below `metadata.version` 12 could not be told from the others.
+            let (Some(topic_id), Some(loss), true) = (dir.topic_id, &dir.loss, dir.is_loss_shared)
+            else {
                 continue;
             };
             let id = TopicIdPartition {

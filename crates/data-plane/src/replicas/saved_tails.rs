@@ -95,7 +95,7 @@ impl Replicas {
                 tracing::info!(tail = tail.dir_name(), cause, "deleting a saved tail");
                 dir.dir.delete_saved_tail(&tail)?;
                 self.remove_deleted_in(dir.id());
-            } else if !tail.is_emptied && self.starts_after(&tail) {
+            } else if !tail.is_emptied && !tail.is_newer && self.starts_after(&tail) {
                 // The client that has deleted these offsets may never have read the tail's records (P-LOUD).
                 tracing::warn!(
                     tail = tail.dir_name(),

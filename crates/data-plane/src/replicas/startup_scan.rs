@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use trimaran_commit_log::{LogDirError, RetireReason, SalvageParams, parked_name};
-use trimaran_metadata::{MetadataImage, PartitionState};
+use trimaran_metadata::{MetadataImage, MetadataVersion, PartitionState};
 use trimaran_types::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicName, TopicPartition};
 
 use super::create::LogOrigin;
@@ -169,6 +169,7 @@ impl Replicas {
                 topic_id: id.topic_id,
                 leader_epoch: state.leader_epoch,
                 is_compacted: settings.log.compacted,
+                shares_losses: image.metadata_version() >= MetadataVersion::V12,
             })
         } else if is_lost && (is_spare || has_marker) {
             LogOrigin::Suspect

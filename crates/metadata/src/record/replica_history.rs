@@ -55,7 +55,7 @@ pub struct ReplicaHistory {
     /// there are any. From `metadata.version` 12.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holders: Option<Box<Holders>>,
-    /// The offsets that salvages have lost. A replica saves its own records at them (ADR 0073). From
+    /// The offsets that salvages have lost. A follower with its own batches at them is set aside (ADR 0073). From
     /// `metadata.version` 12.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub lost_offsets: Box<[Range<Offset>]>,

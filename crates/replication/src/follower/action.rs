@@ -13,6 +13,8 @@ pub enum Action {
         from: Offset,
         /// Whether some of these records are known to have been committed.
         is_committed: bool,
+        /// Whether they were written after the records that the leader has, or had, at their offsets.
+        is_newer: bool,
     },
     /// Remove all records at or after offset `to`.
     TruncateTo {

@@ -47,7 +47,14 @@ impl Follower {
                 ));
             }
             LeaderResponse::Rejected { error, bounds } => {
-                actions.push(self.handle_fetch_error(*error, *bounds));
+                let action = self.handle_fetch_error(*error, *bounds);
+                // The recovered log may have deleted these offsets before an outdated leader used them again.
+                if self.evidence.is_recovering
+                    && matches!(action, Action::TruncateFullyAndStartAt { .. })
+                {
+                    actions.extend(self.save_tail(self.positions.log_start, true));
+                }
+                actions.push(action);
             }
         }
         self.debug_assert_valid();

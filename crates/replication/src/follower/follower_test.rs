@@ -346,6 +346,33 @@ fn committed_records_are_truncated_only_with_evidence() {
 }
 
 #[test]
+fn log_below_the_start_of_a_recovered_leader_is_saved_before_it_is_replaced() {
+    for is_recovering in [false, true] {
+        let mut follower = follower(0, 10, 6);
+        follower.set_evidence(TruncationEvidence {
+            empty_isr_epoch: Some(LeaderEpoch(5)),
+            is_recovering,
+            ..TruncationEvidence::default()
+        });
+        let response = LeaderResponse::Rejected {
+            error: KafkaError::OffsetOutOfRange,
+            bounds: LeaderBounds {
+                log_start: Offset(20),
+                high_watermark: Offset(30),
+            },
+        };
+        let saving = is_recovering.then_some(Action::SaveTail {
+            from: Offset::ZERO,
+            is_committed: true,
+            is_newer: true,
+        });
+        let restart = Action::TruncateFullyAndStartAt { at: Offset(20) };
+        let expected: Vec<Action> = saving.into_iter().chain([restart]).collect();
+        assert_eq!(apply_response(&mut follower, &response), expected);
+    }
+}
+
+#[test]
 fn tail_from_before_an_election_without_an_isr_is_saved_before_its_truncation() {
     let after_empty_isr = |epoch| TruncationEvidence {
         empty_isr_epoch: Some(LeaderEpoch(epoch)),
@@ -373,6 +400,7 @@ fn tail_from_before_an_election_without_an_isr_is_saved_before_its_truncation() 
         let saving = saved.map(|is_committed| Action::SaveTail {
             from: Offset(end),
             is_committed,
+            is_newer: false,
         });
         let truncation = Action::TruncateTo {
             to: Offset(end),

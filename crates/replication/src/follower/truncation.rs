@@ -68,17 +68,21 @@ impl Follower {
                 below_high_watermark: to < self.high_watermark,
             },
         };
-        let saving = self.save_tail(differs_from.max(self.positions.log_start));
+        let saving = self.save_tail(
+            differs_from.max(self.positions.log_start),
+            differs_from < end,
+        );
         saving.into_iter().chain([truncation]).collect()
     }
 
     /// Returns the action that saves the records from `from` on, if an election without an ISR may have
     /// omitted acknowledged ones. The high watermark cannot tell, because it lags after a crash.
-    fn save_tail(&self, from: Offset) -> Option<Action> {
+    pub(super) fn save_tail(&self, from: Offset, is_newer: bool) -> Option<Action> {
         let may_be_acknowledged = self.last_epoch < self.evidence.empty_isr_epoch;
         (may_be_acknowledged && from < self.positions.log_end).then_some(Action::SaveTail {
             from,
             is_committed: from < self.high_watermark,
+            is_newer,
         })
     }
 

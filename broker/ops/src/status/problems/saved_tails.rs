@@ -12,7 +12,6 @@ use super::storage::list;
 /// Why a partition lacks the records of a tail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Cause {
-    Salvage,
     AutomaticElection,
     /// An operator has given the records up.
     RequestedElection,
@@ -22,32 +21,23 @@ enum Cause {
 
 impl Cause {
     fn of(tail: &SavedTail, image: &MetadataImage) -> Self {
-        let Some(partition) = image.partition_ref(tail.id).filter(|_| tail.is_committed) else {
-            return match tail.is_committed {
-                true => Self::RequestedElection,
-                false => Self::EmptyIsr,
-            };
-        };
-        let mut lost = partition.state.history.lost_offsets.iter();
-        if lost.any(|it| it.start < tail.offsets.end && tail.offsets.start < it.end) {
-            Self::Salvage
-        } else if image.unclean_leader_election_enabled(&partition.topic.name) {
-            Self::AutomaticElection
-        } else {
-            Self::RequestedElection
+        let topic = image.topics.get(tail.id.topic_id);
+        match topic.is_some_and(|topic| image.unclean_leader_election_enabled(&topic.name)) {
+            _ if !tail.is_committed => Self::EmptyIsr,
+            true => Self::AutomaticElection,
+            false => Self::RequestedElection,
         }
     }
 
     const fn severity(self) -> Severity {
         match self {
-            Self::Salvage | Self::AutomaticElection => Severity::Degraded,
+            Self::AutomaticElection => Severity::Degraded,
             Self::RequestedElection | Self::EmptyIsr => Severity::Note,
         }
     }
 
     const fn description(self) -> &'static str {
         match self {
-            Self::Salvage => "the salvage of another replica has lost these records",
             Self::AutomaticElection | Self::RequestedElection => {
                 "an unclean election has chosen a leader that lacks these committed records"
             }
@@ -87,11 +77,7 @@ fn describe(replicas: &Replicas, cause: Cause, tails: &[SavedTail]) -> Option<Pr
             ),
         )
     } else {
-        let event = match cause {
-            Cause::Salvage => "are missing on another replica, and were",
-            _ => "were truncated, and",
-        };
-        let summary = format!("records of {partitions} {event} saved as logs/*-tail");
+        let summary = format!("records of {partitions} were truncated, and saved as logs/*-tail");
         (summary, super::set_aside::remedy(&path))
     };
     Some(Problem {

@@ -31,8 +31,8 @@ pub(super) fn problems(dirs: &[SetAsideDir]) -> Vec<Problem> {
     let unmatched = describe(dirs, "_unmatched-damaged").map(|(count, remedy)| Problem {
         kind: kinds::SET_ASIDE_LOGS.to_owned(),
         severity: Severity::Degraded,
-        summary: format!("damaged logs with records that their leaders lack were set aside as logs/*_unmatched-damaged: {count}"),
-        cause: "no replica was in sync, and these logs could not take part in the election; their records may have been acknowledged".to_owned(),
+        summary: format!("logs with records that their leaders may lack were set aside as logs/*_unmatched-damaged: {count}"),
+        cause: "they were damaged while a leader was elected without an ISR, or another replica has lost records in a salvage; their records may have been acknowledged".to_owned(),
         remedy,
         partitions: count,
     });
@@ -82,7 +82,7 @@ fn of_loss(dir: &SetAsideDir) -> Option<Problem> {
         cause: "its log was damaged, and an operator has created the file accept-data-loss"
             .to_owned(),
         remedy: format!(
-            "start the partition's other brokers, which save and report their copies of these records; tell the topic's \
+            "start the partition's other brokers, which set aside and report their logs if those may have these records; tell the topic's \
              owners; then, on this broker, delete the report and the damaged bytes: trimaran log compare {} --discard --yes",
             dir.path.display()
         ),

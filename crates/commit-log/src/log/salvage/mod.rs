@@ -7,6 +7,7 @@
 //! file `accept-data-loss` and the checkpoints remain until the end, so the next start completes an
 //! interrupted salvage.
 
+mod adopted_losses;
 mod evidence;
 mod patch;
 mod plan;
@@ -21,6 +22,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use trimaran_types::limits::LOST_RANGES_MAX;
+use trimaran_types::offset_ranges::merged;
 use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
 pub use patch::Patch;
@@ -56,6 +59,8 @@ pub struct SalvageParams {
     pub leader_epoch: LeaderEpoch,
     /// Whether the topic is compacted, so that missing offsets are no damage.
     pub is_compacted: bool,
+    /// Whether the metadata will record the lost offsets, which needs `metadata.version` 12.
+    pub shares_losses: bool,
 }
 
 /// Replaces the damaged and missing batches of a closed log, and keeps all others at their offsets. The
@@ -225,6 +230,10 @@ impl<'a> Salvage<'a> {
     ) -> Result<LossReport, ChangeError> {
         if !plan.loss.is_empty() {
             self.save_remains(&plan)?;
+            if self.params.shares_losses {
+                let lost = merged(plan.loss.unreadable(), LOST_RANGES_MAX).into_iter();
+                adopted_losses::add(self.log_dir.context().disk.as_ref(), &self.dir, lost)?;
+            }
         }
         if plan.leaves_gaps {
             mark_gaps(self.log_dir.context(), &self.dir)?;
@@ -247,9 +256,12 @@ impl<'a> Salvage<'a> {
     fn save_remains(&self, plan: &Plan) -> Result<(), ChangeError> {
         let (context, topic_id) = (self.log_dir.context(), self.params.topic_id);
         let disk = context.disk.as_ref();
-        let remains = self
-            .log_dir
-            .remains_dir(topic_id, self.partition, &plan.loss);
+        let remains = self.log_dir.remains_dir(
+            topic_id,
+            self.partition,
+            &plan.loss,
+            self.params.shares_losses,
+        );
         disk.create_dir(&remains)?;
         for (base, edits) in &plan.edits {
             for edit in edits.iter().filter(|edit| !edit.bytes.is_empty()) {

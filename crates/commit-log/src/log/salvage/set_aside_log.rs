@@ -81,6 +81,11 @@ pub struct SetAsideLog {
 }
 
 impl SetAsideLog {
+    /// Returns the offset from which the log had records before any compaction, or `None` if it has no segment.
+    pub fn start(&self) -> Option<Offset> {
+        self.segments.first().map(|segment| segment.base)
+    }
+
     /// Verifies every batch in `dir`, and determines the outcome of every transaction. Blocks.
     ///
     /// # Errors

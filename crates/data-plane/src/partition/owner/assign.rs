@@ -12,6 +12,7 @@ use trimaran_replication::{CommittedState, ReplicaBrokers};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset};
 
 use super::Owner;
+use super::remote::LogDoubt;
 use crate::partition::role::{AssignedRole, Assignment, Role};
 use crate::partition::topic_settings::TopicSettings;
 
@@ -48,7 +49,9 @@ impl Owner {
         if matches!(self.replication.role(), Role::Failed) {
             return;
         }
-        self.save_lost_records(&lost_offsets);
+        if !self.adopt_losses(&lost_offsets, role) {
+            return;
+        }
         let settings_before = Arc::clone(&self.settings);
         self.apply_settings(settings);
         let settings_unchanged = settings_before == self.settings;
@@ -99,33 +102,46 @@ impl Owner {
             (AssignedRole::Idle, _) => self.become_idle(state.leader_epoch),
         }
         self.replication.on_state_applied(state.partition_epoch);
-        let may_be_short = may_lack_records || self.log.log_end() == Offset::ZERO;
-        self.assign_remote(remote, cut, uncompared, is_new_epoch && may_be_short);
+        let doubt = self.doubt_about_log(may_lack_records, &state, evidence);
+        self.assign_remote(remote, cut, uncompared, doubt.filter(|_| is_new_epoch));
         self.execute_actions(actions);
         self.deferred_markers = deferred_markers;
         self.resume_in_role(settings_unchanged);
     }
 
-    /// Saves this log's records at the offsets that another replica's salvage has lost. After a failure, the next
-    /// assignment tries again, and a move keeps the log.
-    fn save_lost_records(&self, lost: &[Range<Offset>]) {
+    /// Takes a follower out of service if it has its own batches at the offsets that a salvage has lost, so that its log
+    /// is set aside and copied again. It would otherwise serve other records than its leader (ADR 0073).
+    ///
+    /// Returns whether the replica stays in service.
+    fn adopt_losses(&mut self, lost: &[Range<Offset>], role: AssignedRole) -> bool {
         if lost.is_empty() {
-            return;
+            return true;
         }
-        let (partition, now) = (&self.context.name, self.context.wall_time());
-        match self
-            .log
-            .save_lost_records(self.context.id.topic_id, lost, now)
-        {
-            Ok(tails) if tails.is_empty() => return,
-            Ok(_) => {
-                tracing::warn!(%partition, "saved records that the salvage of another replica has lost: see `trimaran health`");
+        match self.log.adopt_losses(lost) {
+            Ok(false) if matches!(role, AssignedRole::Follower { .. }) => {
+                self.fail("its log may have records that the salvage of another replica has lost, and will be set aside");
+                return false;
             }
+            Ok(_) => {}
             Err(error) => {
-                tracing::error!(%partition, %error, "cannot save the records that the salvage of another replica has lost; `trimaran log compare` finds them in this log");
+                tracing::warn!(partition = %self.context.name, %error, "cannot record the lost offsets of a salvage; the log may be copied again");
             }
         }
-        self.context.broker.alarms.tail_saved.notify_one();
+        true
+    }
+
+    fn doubt_about_log(
+        &self,
+        may_lack_records: bool,
+        state: &CommittedState,
+        evidence: TruncationEvidence,
+    ) -> Option<LogDoubt> {
+        if may_lack_records || self.log.log_end() == Offset::ZERO {
+            return Some(LogDoubt::Short);
+        }
+        let is_unconfirmed =
+            state.replicas.len() == 1 || evidence.empty_isr_epoch == Some(state.leader_epoch);
+        is_unconfirmed.then_some(LogDoubt::Unconfirmed)
     }
 
     /// Stops or resumes writes. Those that are waiting fail, because they reuse the offsets of committed records.

@@ -158,7 +158,11 @@ impl Owner {
                 self.on_truncated();
                 discarded?;
             }
-            Action::SaveTail { from, is_committed } => self.save_tail(from, is_committed)?,
+            Action::SaveTail {
+                from,
+                is_committed,
+                is_newer,
+            } => self.save_tail(from, is_committed, is_newer)?,
             Action::TruncateTo {
                 to,
                 below_high_watermark,
@@ -206,11 +210,11 @@ impl Owner {
         Ok(false)
     }
 
-    fn save_tail(&self, from: Offset, is_committed: bool) -> Result<(), Halt> {
+    fn save_tail(&self, from: Offset, is_committed: bool, is_newer: bool) -> Result<(), Halt> {
         let saved = self.log.save_tail(
             self.context.id.topic_id,
             from,
-            is_committed,
+            (is_committed, is_newer),
             self.context.wall_time(),
         );
         let saved = saved.map_err(|error| match &error {

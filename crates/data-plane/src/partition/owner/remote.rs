@@ -15,6 +15,15 @@ use super::Owner;
 use crate::partition::remote::{RemoteEvent, RemoteLink, RemoteRequest};
 use crate::partition::role::{Replication, Role};
 
+/// Why a new leader reads its manifest before it serves clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LogDoubt {
+    /// Its log is empty, or it was elected uncleanly.
+    Short,
+    /// No running replica has confirmed its log, so its disk may have been restored from an older copy.
+    Unconfirmed,
+}
+
 /// The owner's view of the bucket.
 #[derive(Debug)]
 pub(super) struct RemoteView {
@@ -25,6 +34,8 @@ pub(super) struct RemoteView {
     manifest: Option<Arc<Manifest>>,
     /// Whether the bucket may have records beyond this leader's log, which appends would overwrite.
     is_held: bool,
+    /// Whether the hold is a precaution, which ends if the store does not respond.
+    is_hold_optional: bool,
     /// The followers that may have other committed records than the bucket.
     uncompared: Vec<BrokerId>,
 }
@@ -36,6 +47,7 @@ impl RemoteView {
             state: None,
             manifest: None,
             is_held: false,
+            is_hold_optional: false,
             uncompared: Vec::new(),
         }
     }
@@ -154,14 +166,14 @@ impl Owner {
         true
     }
 
-    /// Applies the bucket's part of an assignment, after the role. `may_be_short` is set for a new
-    /// leader that may lack committed records.
+    /// Applies the bucket's part of an assignment, after the role. `doubt` is set for a new leader that
+    /// may lack committed records.
     pub(super) fn assign_remote(
         &mut self,
         state: Option<RemoteState>,
         cut: Option<MirrorCut>,
         uncompared: Vec<BrokerId>,
-        may_be_short: bool,
+        doubt: Option<LogDoubt>,
     ) {
         let (settings, link) = (self.settings.remote, &self.remote.link);
         {
@@ -173,7 +185,10 @@ impl Owner {
         let has_records = settings.mode != RemoteMode::Local && state.is_some();
         self.remote.is_held &= has_records;
         let leads = matches!(self.replication.role(), Role::Leader(_));
-        self.remote.is_held |= leads && has_records && may_be_short && link.shared.is_configured();
+        if let Some(doubt) = doubt.filter(|_| leads && has_records && link.shared.is_configured()) {
+            self.remote.is_held = true;
+            self.remote.is_hold_optional = doubt == LogDoubt::Unconfirmed;
+        }
     }
 
     /// Asks for an upload task if this replica needs one. Its role must be published.
@@ -196,7 +211,10 @@ impl Owner {
                 let _ = reply.send(false);
                 return;
             }
-            RemoteEvent::Hold => self.remote.is_held = true,
+            RemoteEvent::Hold => {
+                (self.remote.is_held, self.remote.is_hold_optional) = (true, false)
+            }
+            RemoteEvent::Unavailable => self.remote.is_held &= !self.remote.is_hold_optional,
             RemoteEvent::Written(manifest) => self.use_manifest(manifest),
         }
         self.publish();
