@@ -32,6 +32,8 @@ use crate::{broker, dev, features, reassign};
 const FEATURES_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long another broker may take to report the quorum.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a broker may take to collect the problems of all brokers.
+const PROBLEMS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout is short, because an unresponsive broker is diagnosed from its missing heartbeats.
 const DISK_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The note for a failure in which no server responded.
@@ -186,7 +188,7 @@ async fn gather_through(
     connection: &Connection,
     process_manager: ProcessManager,
 ) -> Result<ClusterFacts> {
-    let quorum: QuorumStatus = connection.get(paths::QUORUM, &[]).await?;
+    let quorum = crate::quorum::fetch_status(connection).await?;
     let brokers = broker::fetch_brokers(connection).await?.brokers;
     let image = Source::Now.image(connection).await?;
     // The active controller queries every node for this, so do not wait for one that hangs.
@@ -197,7 +199,7 @@ async fn gather_through(
     };
     let (disks, problems) = tokio::join!(
         fetch_disk_reports(connection, &image),
-        connection.get_optional::<ClusterProblemsResponse>(paths::BROKER_PROBLEMS, &[])
+        fetch_problems(connection, &image)
     );
     Ok(ClusterFacts {
         image,
@@ -205,10 +207,33 @@ async fn gather_through(
         quorum: Ok(quorum),
         features,
         disks,
-        problems: problems?.unwrap_or_default().brokers,
+        problems: problems?.brokers,
         now: now(),
         process_manager,
     })
+}
+
+/// Fetches the problems that the brokers report. A controller has no such route, so a broker is asked instead.
+async fn fetch_problems(
+    connection: &Connection,
+    image: &MetadataImage,
+) -> Result<ClusterProblemsResponse> {
+    if let Some(problems) = connection.get_optional(paths::BROKER_PROBLEMS, &[]).await? {
+        return Ok(problems);
+    }
+    for broker in image.brokers.iter().filter(|broker| broker.is_active()) {
+        let Ok(connection) = connection.to_broker(&broker.client_address) else {
+            continue;
+        };
+        let response = connection.try_once(|http, base| {
+            http.get(format!("{base}{}", paths::BROKER_PROBLEMS))
+                .timeout(PROBLEMS_TIMEOUT)
+        });
+        if let Ok(problems) = response.await {
+            return Ok(problems);
+        }
+    }
+    Ok(ClusterProblemsResponse::default())
 }
 
 /// Returns a connection to a broker that can reach an active controller, if there is one.

@@ -117,11 +117,31 @@ fn parse_voter(text: &str) -> Result<AddControllerRequest, String> {
     })
 }
 
+/// How long a standby controller may take to obtain the active controller's view.
+const ACTIVE_VIEW_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// Returns the active controller's view of the quorum, or another controller's if none is active.
+pub(crate) async fn fetch_status(connection: &Connection) -> Result<QuorumStatus> {
+    let status: QuorumStatus = connection.get(paths::QUORUM, &[]).await?;
+    if status
+        .leader_id
+        .is_none_or(|leader| leader == status.observed_by)
+    {
+        return Ok(status);
+    }
+    let (name, value) = paths::ACTIVE_VIEW;
+    let active = connection.try_once(|http, base| {
+        let url = format!("{base}{}?{name}={value}", paths::QUORUM);
+        http.get(url).timeout(ACTIVE_VIEW_TIMEOUT)
+    });
+    Ok(active.await.unwrap_or(status))
+}
+
 impl QuorumArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let changed: QuorumChange = match self.command {
             None | Some(QuorumCommand::Status) => {
-                let status: QuorumStatus = connection.get(paths::QUORUM, &[]).await?;
+                let status = fetch_status(connection).await?;
                 return printer.result(&status, format_status);
             }
             Some(QuorumCommand::Recover(recover)) => return recover.run(printer.format()),
@@ -223,6 +243,7 @@ fn verdict(status: &QuorumStatus) -> String {
         voters,
         majority,
         alive,
+        catching_up,
         tolerated_failures,
         ..
     } = QuorumHealth::from_status(status);
@@ -246,7 +267,7 @@ fn verdict(status: &QuorumStatus) -> String {
         ))
     });
     let disk_faults: String = disk_faults.collect();
-    let condition = if alive == voters && disk_faults.is_empty() {
+    let condition = if alive == voters && catching_up == 0 && disk_faults.is_empty() {
         "HEALTHY"
     } else {
         "DEGRADED"

@@ -19,6 +19,8 @@ use trimaran_api::rpc::{BufferedResponse, CallError, Connector, Request, Respons
 use trimaran_api::{headers, paths};
 use trimaran_types::{Backoff, ClusterId, KafkaError};
 
+use crate::known_controllers::KnownControllers;
+
 /// Delays after each round in which every controller failed.
 const ROUND_BACKOFF: Backoff = Backoff::from_millis(20, 200);
 /// How long a change is retried while no controller is active.
@@ -38,7 +40,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub struct ControllerClient {
     connector: Connector,
-    addresses: Vec<String>,
+    known: Arc<KnownControllers>,
     target: Mutex<Target>,
     follows_active: bool,
     /// Another client, which is told to prefer the active controller whenever that responds here.
@@ -55,13 +57,18 @@ pub struct ControllerClient {
 struct Target {
     /// The active controller's address, which takes precedence and need not be a configured one.
     active: Option<String>,
-    /// An index into the configured addresses.
+    /// An index into the known addresses.
     index: usize,
+    /// The number of failures since a response has named an active controller.
+    failures: usize,
 }
 
 impl Target {
     fn address<'a>(&'a self, addresses: &'a [String]) -> &'a str {
-        let address = self.active.as_ref().or(addresses.get(self.index));
+        let address = self
+            .active
+            .as_ref()
+            .or(addresses.get(self.index % addresses.len().max(1)));
         address.map_or("", String::as_str)
     }
 }
@@ -79,9 +86,14 @@ impl ControllerClient {
     /// stays with a controller for as long as that responds, so it keeps working if this broker
     /// cannot reach the active controller directly.
     pub fn new(connector: Connector, addresses: Vec<String>) -> Self {
+        Self::sharing(connector, KnownControllers::new(addresses))
+    }
+
+    /// Creates a client that shares the addresses, and those that it learns, with other clients.
+    pub fn sharing(connector: Connector, known: Arc<KnownControllers>) -> Self {
         Self {
             connector,
-            addresses,
+            known,
             target: Mutex::default(),
             follows_active: false,
             informed_client: None,
@@ -105,24 +117,30 @@ impl ControllerClient {
         self
     }
 
-    /// Returns the configured controller addresses.
-    pub fn addresses(&self) -> &[String] {
-        &self.addresses
+    /// Returns the configured controller addresses, and those of the voters.
+    pub fn addresses(&self) -> Vec<String> {
+        self.known.rotation().addresses.clone()
     }
 
     /// Returns the address for the next request.
     pub fn address(&self) -> String {
-        self.target.lock().address(&self.addresses).to_owned()
+        let rotation = self.known.rotation();
+        self.target.lock().address(&rotation.addresses).to_owned()
     }
 
     /// Switches to the next controller, unless the client has already moved on from `address`.
     pub(crate) fn mark_failed(&self, address: &str) {
-        let mut target = self.target.lock();
-        if target.address(&self.addresses) == address {
-            let index = (target.index + 1) % self.addresses.len().max(1);
+        let (rotation, mut target) = (self.known.rotation(), self.target.lock());
+        if target.address(&rotation.addresses) == address {
+            let failures = target.failures.saturating_add(1);
+            let candidates = match failures <= rotation.preferred {
+                true => rotation.preferred,
+                false => rotation.addresses.len(),
+            };
             *target = Target {
                 active: None,
-                index,
+                index: (target.index + 1) % candidates.max(1),
+                failures,
             };
         }
     }
@@ -292,7 +310,7 @@ impl ControllerClient {
             Err(error) => is_not_controller(error),
         };
         if lacks_quorum && let Some(address) = self.find_controller_with_quorum().await {
-            self.prefer(address);
+            self.prefer(&address);
             return self.first_view(request).await;
         }
         first_result
@@ -325,15 +343,15 @@ impl ControllerClient {
     }
 
     /// Probes all controllers at once, and returns the first that is in contact with a quorum.
-    async fn find_controller_with_quorum(&self) -> Option<&str> {
-        let mut probes = FuturesUnordered::new();
-        for address in &self.addresses {
+    async fn find_controller_with_quorum(&self) -> Option<String> {
+        let (rotation, mut probes) = (self.known.rotation(), FuturesUnordered::new());
+        for address in &rotation.addresses {
             let request = Request::get(paths::CLUSTER).timeout(PROBE_TIMEOUT);
             probes.push(async move { (address, self.send_to(address, request).await) });
         }
         while let Some((address, response)) = probes.next().await {
             if response.is_ok_and(|response| active_controller(response.headers()).is_some()) {
-                return Some(address);
+                return Some(address.clone());
             }
         }
         None
@@ -356,7 +374,8 @@ impl ControllerClient {
                 Err(error) => error,
             };
             attempts += 1;
-            let starts_round = attempts.is_multiple_of(self.addresses.len().max(1));
+            let starts_round =
+                attempts.is_multiple_of(self.known.rotation().addresses.len().max(1));
             let mut starts_at = Instant::now();
             if starts_round {
                 starts_at += backoff.next_delay();
@@ -376,27 +395,45 @@ impl ControllerClient {
         }
     }
 
-    /// Tries `address` first from now on, if it is a configured address.
+    /// Tries `address` first from now on, if it is a known address.
     fn prefer(&self, address: &str) {
-        if let Some(index) = self.addresses.iter().position(|it| it == address) {
+        if let Some(index) = self
+            .known
+            .rotation()
+            .addresses
+            .iter()
+            .position(|it| it == address)
+        {
             *self.target.lock() = Target {
-                active: None,
                 index,
+                ..Target::default()
             };
         }
     }
 
-    /// Takes note of the active controller that a response from `responder` names.
+    /// Takes note of the active controller and the voters that a response from `responder` names.
     fn track_active(&self, responder: &str, response_headers: &HeaderMap) {
         let Some(active) = active_address(responder, response_headers) else {
             return;
         };
-        if self.follows_active {
-            let mut target = self.target.lock();
-            if target.active.as_deref() != Some(active) {
-                target.active = Some(active.to_owned());
+        match response_headers.get(headers::VOTERS).map(|it| it.to_str()) {
+            Some(_) if response_headers.contains_key(headers::SOLE_VOTER) => {
+                self.known.learn(responder, std::iter::once(responder));
             }
+            Some(Ok(voters)) => {
+                let addresses = voters
+                    .split(',')
+                    .filter_map(|it| Some(it.split_once('@')?.1));
+                self.known.learn(responder, addresses);
+            }
+            _ => {}
         }
+        let mut target = self.target.lock();
+        target.failures = 0;
+        if self.follows_active && target.active.as_deref() != Some(active) {
+            target.active = Some(active.to_owned());
+        }
+        drop(target);
         if let Some(other) = &self.informed_client
             && active == responder
         {
@@ -404,12 +441,14 @@ impl ControllerClient {
         }
     }
 
-    /// Turns a cluster id mismatch into a retriable error if the broker has already joined.
+    /// Turns a cluster id mismatch into a retriable error if the broker has already joined, or if the
+    /// address is not in its file.
     fn classify_error(&self, error: CallError, address: &str) -> CallError {
         let cause = match error {
             CallError::Refused(rejection)
                 if rejection.body.kafka_error == Some(KafkaError::InconsistentClusterId)
-                    && self.has_joined.load(Ordering::Relaxed) =>
+                    && (self.has_joined.load(Ordering::Relaxed)
+                        || !self.known.is_configured(address)) =>
             {
                 rejection.body.message
             }
@@ -586,6 +625,25 @@ mod tests {
         assert!(client.classify_error(rejection, "a:1").is_retriable());
         let other = CallError::Refused(ApiError::kafka(KafkaError::InvalidRequest, "no"));
         assert_eq!(client.classify_error(other.clone(), "a:1"), other);
+    }
+
+    #[tokio::test]
+    async fn learned_voters_are_tried_before_the_configured_addresses_once_one_has_responded() {
+        let client = client();
+        let tried = |count| {
+            let next = |_| {
+                client.mark_failed(&client.address());
+                client.address()
+            };
+            (0..count).map(next).collect::<Vec<_>>()
+        };
+        let mut response_headers = naming_active("c:3");
+        response_headers.insert(headers::VOTERS, "3@c:3,4@d:4".parse().unwrap());
+        client.track_active("a:1", &response_headers);
+        assert_eq!(tried(6), ["b:2", "a:1", "b:2", "c:3", "d:4", "a:1"]);
+        client.track_active("c:3", &response_headers);
+        assert_eq!(tried(6), ["d:4", "c:3", "d:4", "a:1", "b:2", "c:3"]);
+        assert_eq!(client.known.changed_from(&[]).await, ["c:3", "d:4"]);
     }
 
     #[test]

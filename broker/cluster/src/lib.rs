@@ -8,6 +8,7 @@
 )]
 
 mod controller_client;
+mod known_controllers;
 pub mod metadata_follower;
 pub mod peer;
 pub mod producer_ids;
@@ -16,3 +17,4 @@ pub mod session;
 pub mod wall_clock;
 
 pub use controller_client::ControllerClient;
+pub use known_controllers::KnownControllers;

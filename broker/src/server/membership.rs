@@ -6,15 +6,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::rpc::Connector;
-use trimaran_broker_cluster::ControllerClient;
 use trimaran_broker_cluster::metadata_follower::{
     FeedStatus, FollowerStart, MetadataCheckpoint, MetadataFollower, RemovedTopics,
 };
 use trimaran_broker_cluster::peer::PeerClient;
 use trimaran_broker_cluster::session::{
-    BrokerIdentity, DamageReport, LeaderLease, Session, SessionIntent, SessionStart, SessionState,
-    register,
+    BrokerIdentity, DamageReport, LeaderLease, Session, SessionError, SessionIntent, SessionStart,
+    SessionState, register,
 };
+use trimaran_broker_cluster::{ControllerClient, KnownControllers};
 use trimaran_broker_ops::diagnosis::support::SupportConfig;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
 use trimaran_broker_rest::inter_node::NodeLinks;
@@ -67,7 +67,8 @@ pub(super) async fn join(
     stop: &CancellationToken,
 ) -> Result<RegisteredBroker, Fatal> {
     let shared = connector(links, NodeRole::Controller);
-    let controller_client = || ControllerClient::new(shared.clone(), config.controllers.clone());
+    let known = KnownControllers::new(config.controllers.clone());
+    let controller_client = || ControllerClient::sharing(shared.clone(), Arc::clone(&known));
     let feed_client = Arc::new(controller_client().following_active());
     let log_dirs = &config.logs.dirs;
     let stored_cluster = directory::stored_cluster_id(disk.as_ref(), log_dirs)?;
@@ -80,10 +81,16 @@ pub(super) async fn join(
         Some(cluster_id) => Some(lock_dirs(config, disk, cluster_id, &clock).await?),
         None => None,
     };
+    let checkpoint = MetadataCheckpoint::in_log_dir(Arc::clone(disk), &log_dirs[0]);
+    if let Some(message) = checkpoint.load_copy_rejection() {
+        return Err(SessionError::Copy { message }.into());
+    }
+    let stored_voters = checkpoint.load_voters();
+    known.restore(stored_voters.clone());
     let follower = MetadataFollower::open(FollowerStart {
         controllers: Arc::clone(&feed_client),
         cluster_id: stored_cluster,
-        checkpoint: MetadataCheckpoint::in_log_dir(Arc::clone(disk), &log_dirs[0]),
+        checkpoint: checkpoint.clone(),
         stop: stop.clone(),
     })
     .await;
@@ -98,19 +105,20 @@ pub(super) async fn join(
         Some(locked_dirs) => locked_dirs,
         None => lock_dirs(config, disk, cluster_id, &clock).await?,
     };
+    let storing = store_voters(Arc::clone(&known), checkpoint.clone(), stored_voters);
+    tasks.run_forever("voters", stop, storing);
     readiness.set_phase(Phase::Registering);
     let identity = identity(config, addresses, &locked_dirs);
-    let timeout = config.session.registration_timeout;
-    let registered = register(&feed_client, &identity, Some(cluster_id), timeout).await?;
-    tracing::info!(epoch = %registered.broker_epoch, "registered");
+    let broker_epoch =
+        register_unless_copy(config, &feed_client, &identity, cluster_id, &checkpoint).await?;
     let (offline_directories, reported) = watch::channel(Vec::new());
     let (damage, damage_reported) = watch::channel(Arc::default());
     let controllers = Arc::new(controller_client());
     let session = Session::new(SessionStart {
-        controllers: session_client(&controllers, links),
+        controllers: session_client(&controllers, Arc::clone(&known), links),
         identity,
         cluster_id,
-        state: SessionState::registered(registered.broker_epoch),
+        state: SessionState::registered(broker_epoch),
         image: image.clone(),
         feed: feed.clone(),
         offline_directories: reported,
@@ -141,6 +149,28 @@ pub(super) async fn join(
         offline_directories,
         damage,
     })
+}
+
+/// Registers the broker. A copy of a running broker records its rejection, so that it cannot take over when the
+/// original restarts.
+async fn register_unless_copy(
+    config: &BrokerConfig,
+    controllers: &ControllerClient,
+    identity: &BrokerIdentity,
+    cluster_id: ClusterId,
+    checkpoint: &MetadataCheckpoint,
+) -> Result<BrokerEpoch, SessionError> {
+    let timeout = config.session.registration_timeout;
+    let registered = register(controllers, identity, Some(cluster_id), timeout).await;
+    // Blocking is harmless here, because the broker does not serve.
+    if let Err(SessionError::Copy { message }) = &registered
+        && let Err(error) = checkpoint.save_copy_rejection(message)
+    {
+        tracing::error!(%error, "cannot record that these log directories are a copy; do not start this broker again");
+    }
+    let epoch = registered?.broker_epoch;
+    tracing::info!(%epoch, "registered");
+    Ok(epoch)
 }
 
 /// Locks the log directories, and limits their caches.
@@ -202,14 +232,37 @@ fn peer_connector(config: &BrokerConfig, links: &NodeLinks) -> Connector {
 /// Creates the session's controller client. It has its own connector, because a shared connection hangs if
 /// the thread that opened it is blocked. Heartbeats discover a new active controller first, so the client
 /// shares that address with `controllers`.
-fn session_client(controllers: &Arc<ControllerClient>, links: &NodeLinks) -> Arc<ControllerClient> {
-    let addresses = controllers.addresses().to_vec();
-    let client = ControllerClient::new(connector(links, NodeRole::Controller), addresses);
+fn session_client(
+    controllers: &Arc<ControllerClient>,
+    known: Arc<KnownControllers>,
+    links: &NodeLinks,
+) -> Arc<ControllerClient> {
+    let client = ControllerClient::sharing(connector(links, NodeRole::Controller), known);
     Arc::new(
         client
             .following_active()
             .share_active_controller_with(Arc::clone(controllers)),
     )
+}
+
+/// Stores the voters whenever they change, so that the next start finds a quorum that has replaced all of its controllers.
+async fn store_voters(
+    known: Arc<KnownControllers>,
+    checkpoint: MetadataCheckpoint,
+    mut stored: Vec<String>,
+) {
+    const RETRY_DELAY: Duration = Duration::from_secs(10);
+    loop {
+        let (voters, checkpoint) = (known.changed_from(&stored).await, checkpoint.clone());
+        let save = move || checkpoint.save_voters(&voters).map(|()| voters);
+        match trimaran_runtime::spawn_blocking(save).await {
+            Ok(Ok(voters)) => stored = voters,
+            failed => {
+                tracing::warn!(result = ?failed, "cannot store the addresses of the controllers; trying again");
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        }
+    }
 }
 
 /// Returns what a broker needs to serve a support bundle while it cannot join the cluster.

@@ -29,6 +29,14 @@ pub(crate) fn allocate_producer_ids(
     seed: u64,
 ) -> Result<Decision<ProducerIdBlock>, DecisionError> {
     registration_with_epoch(view, request.broker_id, request.broker_epoch)?;
+    if request.next_producer_id > view.producer_ids.next_producer_id {
+        let message = "the controllers have lost producer ids that this broker has seen, and would issue \
+                       them again; see `trimaran health`";
+        return Err(DecisionError::new(
+            KafkaError::CoordinatorLoadInProgress,
+            message.to_owned(),
+        ));
+    }
     let first = match view.producer_ids.next_producer_id {
         0 => FIRST_IDS.start + seed % (FIRST_IDS.end - FIRST_IDS.start),
         next => next,
@@ -62,6 +70,7 @@ mod tests {
         let mut next = (1 << 40) + 7;
         for broker in [1, 2, 1] {
             let request = ProducerIdsRequest {
+                next_producer_id: 0,
                 broker_id: BrokerId(broker),
                 broker_epoch: world.epoch(broker),
             };
@@ -70,7 +79,14 @@ mod tests {
             assert_eq!((block.first, block.end), (next, next + BLOCK_SIZE));
             next = block.end;
         }
+        let ahead = ProducerIdsRequest {
+            next_producer_id: next + 1,
+            broker_id: BrokerId(1),
+            broker_epoch: world.epoch(1),
+        };
+        assert!(allocate_producer_ids(&world.image, &ahead, 7).is_err());
         let stale = ProducerIdsRequest {
+            next_producer_id: 0,
             broker_id: BrokerId(1),
             broker_epoch: BrokerEpoch(0),
         };

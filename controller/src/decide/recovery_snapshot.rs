@@ -77,6 +77,7 @@ mod tests {
         world.create_topic("t", &[&[1, 2, 3], &[2, 3, 1]], &[("retention.ms", "5")]);
         world.fence(1);
         let request = ProducerIdsRequest {
+            next_producer_id: 0,
             broker_id: BrokerId(2),
             broker_epoch: world.epoch(2),
         };

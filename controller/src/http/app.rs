@@ -22,7 +22,7 @@ use crate::bootstrap::BootstrapState;
 use crate::config::ControllerConfig;
 use crate::proposer::{Proposer, UncleanElections};
 use crate::raft::{DiskTimes, RaftNode, quorum_status};
-use crate::sessions::{BrokerSessions, ReportedFiles, disk_problem, space_problem};
+use crate::sessions::{BrokerCopies, BrokerSessions, ReportedFiles, disk_problem, space_problem};
 
 /// The time that a peer's request waits for a starting node. Rejecting a vote request would cost
 /// the candidate a full election timeout.
@@ -129,12 +129,15 @@ pub(crate) struct Node {
     pub(crate) voter_disks: Mutex<DiskJudge<ControllerId>>,
     /// The clocks of all nodes, while this controller is active.
     pub(crate) clocks: Mutex<ClockCensus>,
+    pub(crate) broker_copies: Mutex<BrokerCopies>,
     pub(crate) reported_files: ReportedFiles,
     pub(crate) unclean_elections: UncleanElections,
     /// The metadata version with which the cluster was formed.
     pub(crate) initial_version: MetadataVersion,
     /// What this controller has found while it is active, for `trimaran health`.
     pub(crate) problems: Mutex<Vec<Problem>>,
+    /// The end of the entries that were committed a few seconds ago, while this controller is active.
+    pub(crate) settled_end: Mutex<Option<u64>>,
 }
 
 impl Node {
@@ -145,7 +148,10 @@ impl Node {
         status.disk = Some(self.disk_times.monitor.status());
         let now = self.raft.clock().now();
         let judge = self.voter_disks.lock();
+        let settled_end = *self.settled_end.lock();
         for voter in &mut status.voters {
+            voter.is_catching_up =
+                status.leader_id == Some(status.observed_by) && voter.log_end < settled_end;
             let noun = format!("controller {}'s metadata directory", voter.controller_id);
             let disk = judge.disks_of(voter.controller_id).first();
             let of_space = disk.and_then(|disk| space_problem(&noun, &disk.status));

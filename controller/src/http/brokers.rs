@@ -48,6 +48,7 @@ pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> H
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: RegisterBrokerRequest = call.message()?;
         let broker = request.broker_id;
+        reject_copy(&call.node, &request)?;
         let request = Arc::new(request);
         loop {
             let (node, request) = (Arc::clone(&call.node), Arc::clone(&request));
@@ -72,6 +73,27 @@ pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> H
         }
     })
     .await
+}
+
+/// Fails for good if the process has the log directories of a broker that keeps sending heartbeats.
+fn reject_copy(node: &Node, request: &RegisterBrokerRequest) -> Result<(), ApiError> {
+    let (image, broker) = (node.raft.published().image(), request.broker_id);
+    let last_heartbeat = node.sessions.lock().last_heartbeat_at(broker);
+    let now = node.raft.clock().now();
+    let is_copy = node
+        .broker_copies
+        .lock()
+        .is_copy(&image, request, last_heartbeat, now);
+    image
+        .brokers
+        .get(broker)
+        .filter(|_| is_copy)
+        .map_or(Ok(()), |original| {
+            let address = &original.inter_node_address;
+            let message =
+                format!("this process is a copy of broker {broker}, which runs at {address}");
+            Err(ApiError::kafka(KafkaError::DuplicateResource, message))
+        })
 }
 
 /// Unregisters a stopped broker without replicas, and responds after the commit.

@@ -4,17 +4,17 @@
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::{Query, Request, State};
 use axum::http::HeaderMap;
-use trimaran_api::ApiError;
 use trimaran_api::controller::{
     AddControllerRequest, BootstrapRequest, RemoveControllerRequest, TransferLeadershipRequest,
 };
+use trimaran_api::{ApiError, paths};
 use trimaran_types::KafkaError;
 
-use super::app::App;
+use super::app::{App, Node};
 use super::codec::{HandlerResult, decode_body, encode_response, read_body};
-use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
+use super::forward::{ADMIN_WAIT, ensure_active, on_leader, on_leader_or_locally};
 use crate::raft::{add_voter, current_quorum, remove_voter, transfer_leadership};
 
 /// Returns this controller's identity and bootstrap record.
@@ -27,7 +27,13 @@ pub(super) async fn bootstrap_status(
         let message = "this controller is founding a cluster";
         return Err(ApiError::kafka(KafkaError::NotController, message).into());
     }
-    encode_response(&headers, &app.bootstrap().status())
+    let mut response = encode_response(&headers, &app.bootstrap().status())?;
+    if let Ok(node) = app.node() {
+        node.raft
+            .identity()
+            .name_incarnation(response.headers_mut());
+    }
+    Ok(response)
 }
 
 /// Adopts the bootstrap record sent by the voter with the lowest id, and responds once it is
@@ -42,11 +48,22 @@ pub(super) async fn adopt_bootstrap_record(
     encode_response(&headers, &app.bootstrap().status())
 }
 
-/// Returns this controller's view of the quorum. Only the leader knows the log positions of the
-/// other controllers.
-pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
-    let node = app.node()?;
-    encode_response(&headers, &node.describe_quorum())
+/// Returns this controller's view of the quorum, or the active controller's if the query asks for that and there is
+/// one. Only the leader knows the log positions of the other controllers.
+pub(super) async fn status(
+    State(app): State<Arc<App>>,
+    Query(query): Query<Vec<(String, String)>>,
+    request: Request,
+) -> HandlerResult {
+    let describe =
+        |node: &Node, headers: &HeaderMap| encode_response(headers, &node.describe_quorum());
+    let mut parameters = query
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()));
+    match parameters.any(|it| it == paths::ACTIVE_VIEW) {
+        true => on_leader_or_locally(&app, request, describe).await,
+        false => describe(&*app.node()?, request.headers()),
+    }
 }
 
 /// Transfers leadership to another controller.

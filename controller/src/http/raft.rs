@@ -27,8 +27,8 @@ use crate::config::controller_name;
 use crate::raft::messages::{self, AppendResponse};
 use crate::raft::{
     APPEND_PATH, BoundsError, ImageSnapshot, PRE_VOTE_PATH, Raft, RaftNode, SNAPSHOT_PATH,
-    TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, is_heartbeat, read_image,
-    receive_snapshot,
+    TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, check_candidate, is_heartbeat,
+    read_image, receive_snapshot,
 };
 
 /// The size limit of an append. An append carries one log read of up to 4 MiB, or one entry of up
@@ -58,6 +58,16 @@ async fn checked_node(app: &App, headers: &HeaderMap) -> Result<Arc<RaftNode>, H
 fn require_own_vote(app: &App, peer: &Peer, path: &str, vote: &VoteOf<C>) -> Result<(), HttpError> {
     let sender = controller_name(vote.leader_id.voted_for);
     app.access().require_node(peer, path, sender)
+}
+
+async fn reject_copy(
+    node: &RaftNode,
+    peer: &Peer,
+    headers: &HeaderMap,
+    vote: &VoteOf<C>,
+) -> Result<(), ApiError> {
+    let host = peer.address().map(|address| address.ip());
+    check_candidate(node, vote.leader_id.voted_for, headers, host).await
 }
 
 async fn decode_request<T: DeserializeOwned + Send + 'static>(
@@ -151,6 +161,7 @@ pub(super) async fn vote(
     let node = checked_node(&app, &headers).await?;
     let rpc = decode_vote_request(&node, request).await?;
     require_own_vote(&app, &peer, VOTE_PATH, &rpc.vote)?;
+    reject_copy(&node, &peer, &headers, &rpc.vote).await?;
     node.message_bounds()
         .check_vote_request(&rpc)
         .map_err(bounds_error)?;
@@ -167,6 +178,7 @@ pub(super) async fn pre_vote(
     let node = checked_node(&app, &headers).await?;
     let rpc = decode_vote_request(&node, request).await?;
     require_own_vote(&app, &peer, PRE_VOTE_PATH, &rpc.vote)?;
+    reject_copy(&node, &peer, &headers, &rpc.vote).await?;
     node.message_bounds()
         .check_vote_request(&rpc)
         .map_err(bounds_error)?;

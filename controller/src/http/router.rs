@@ -13,6 +13,7 @@ use trimaran_api::controller::{
     RegisterBrokerRequest,
 };
 use trimaran_api::{ApiError, headers, paths};
+use trimaran_metadata::MetadataVersion;
 use trimaran_transport::{NodeName, Peer};
 
 use super::access::{self, Rule};
@@ -150,14 +151,15 @@ fn bootstrap_sender(headers: &HeaderMap, body: &[u8]) -> Result<NodeName, HttpEr
     Ok(controller_name(ids.min().unwrap_or(u64::MAX)))
 }
 
-/// Adds the active controller's address to every response to an authenticated caller, so that the
-/// caller can contact it directly.
+/// Adds the addresses of the active controller and of the voters to every response to an authenticated
+/// caller, so that the caller can contact them directly.
 async fn add_leader_header(
     State(app): State<Arc<App>>,
     peer: Peer,
     request: Request,
     next: Next,
 ) -> Response {
+    let is_raft_request = request.uri().path().starts_with("/raft/");
     let mut response = next.run(request).await;
     if !response.headers().contains_key(headers::CONTROLLER_LEADER)
         && app.access().is_authenticated(&peer)
@@ -169,6 +171,12 @@ async fn add_leader_header(
         response_headers.insert(HeaderName::from_static(headers::CONTROLLER_LEADER), value);
         if node.raft.is_sole_voter() {
             response_headers.insert(headers::SOLE_VOTER, HeaderValue::from_static("1"));
+        }
+        if !is_raft_request
+            && node.raft.published().image().metadata_version() >= MetadataVersion::V12
+            && let Ok(voters) = HeaderValue::try_from(node.raft.voter_list())
+        {
+            response_headers.insert(headers::VOTERS, voters);
         }
     }
     response

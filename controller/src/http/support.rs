@@ -16,7 +16,7 @@ use trimaran_api::{ApiError, headers};
 
 use super::app::{App, Node};
 use super::codec::{HandlerResult, encode_response};
-use super::{metadata, quorum, status};
+use super::{metadata, status};
 use crate::raft::quorum_status;
 
 /// Lists the voters and the registered brokers.
@@ -64,7 +64,7 @@ async fn local_report(app: Arc<App>, kind: ReportKind) -> HandlerResult {
             let report = json!({ "ready": reasons.is_empty(), "reasons": reasons });
             encode_response(&headers, &report)
         }
-        ReportKind::Quorum => quorum::status(State(app), headers).await,
+        ReportKind::Quorum => encode_response(&headers, &app.node()?.describe_quorum()),
         ReportKind::Metrics => status::metrics(State(app), headers).await,
         ReportKind::Metadata => {
             metadata::tree(

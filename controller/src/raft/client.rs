@@ -1,6 +1,5 @@
 //! [`Peers`] and [`RaftClient`]: send Raft requests to the other controllers.
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,12 +18,13 @@ use serde::de::DeserializeOwned;
 use trimaran_api::body::to_msgpack;
 use trimaran_api::rpc::{CallError, Connector, Request};
 use trimaran_transport::Body;
-use trimaran_types::DirectoryId;
 
+use super::addresses::AddressBook;
 use super::bounds::{BoundsError, MessageBounds};
+use super::candidates::CopyRejections;
 use super::envelope::{
     APPEND_PATH, Identity, PRE_VOTE_PATH, SNAPSHOT_PATH, TRANSFER_LEADER_PATH, VOTE_PATH,
-    mark_heartbeat,
+    mark_heartbeat, name_source_address,
 };
 use super::messages::{self, SnapshotHeader};
 use super::snapshot_frame::encode_snapshot;
@@ -53,23 +53,23 @@ type C = TypeConfig;
 pub(crate) struct Peers {
     connector: Connector,
     identity: Identity,
-    /// The configured addresses. They override those in the Raft membership, so that a voter can
-    /// change its address.
-    addresses: Arc<BTreeMap<u64, String>>,
+    addresses: Arc<AddressBook>,
+    rejections: Arc<CopyRejections>,
 }
 
 impl Peers {
-    /// Creates a factory whose clients identify as `identity`. Peers that are not in `addresses`
-    /// are reached at their address in the Raft membership.
-    pub(crate) fn new(
+    /// Creates a factory whose clients identify as `identity`.
+    pub(super) const fn new(
         connector: Connector,
         identity: Identity,
-        addresses: BTreeMap<u64, String>,
+        addresses: Arc<AddressBook>,
+        rejections: Arc<CopyRejections>,
     ) -> Self {
         Self {
             connector,
             identity,
-            addresses: Arc::new(addresses),
+            addresses,
+            rejections,
         }
     }
 }
@@ -88,13 +88,13 @@ impl RaftNetworkFactory<C> for Peers {
 
 impl Peers {
     fn client(&self, target: u64, node: &ControllerNode, purpose: Purpose) -> RaftClient {
-        let address = self.addresses.get(&target).unwrap_or(&node.address).clone();
         RaftClient {
             connector: self.connector.clone(),
             identity: self.identity,
             target,
-            address,
-            directory_id: node.directory_id,
+            member: node.clone(),
+            addresses: Arc::clone(&self.addresses),
+            rejections: Arc::clone(&self.rejections),
             purpose,
             last_failure_log: Mutex::new(None),
         }
@@ -115,13 +115,18 @@ pub(crate) struct RaftClient {
     connector: Connector,
     identity: Identity,
     target: u64,
-    address: String,
-    directory_id: DirectoryId,
+    member: ControllerNode,
+    addresses: Arc<AddressBook>,
+    rejections: Arc<CopyRejections>,
     purpose: Purpose,
     last_failure_log: Mutex<Option<Instant>>,
 }
 
 impl RaftClient {
+    fn address(&self) -> String {
+        self.addresses.address_of(self.target, &self.member)
+    }
+
     async fn post<Q: Serialize, A: DeserializeOwned>(
         &self,
         path: &str,
@@ -133,7 +138,7 @@ impl RaftClient {
         let timeout = timeout.saturating_add(extra_timeout(body.len()));
         let request = self.request(path, timeout).body(body);
         let call = async {
-            let response = request.send(&self.connector, &self.address).await?;
+            let response = request.send(&self.connector, &self.address()).await?;
             response.buffer().await?.msgpack()
         };
         call.await.map_err(|error| self.rpc_error(&error))
@@ -175,7 +180,16 @@ impl RaftClient {
     }
 
     fn request(&self, path: &str, timeout: Duration) -> Request {
-        let mut headers = self.identity.headers_to(self.target, self.directory_id);
+        let mut headers = self
+            .identity
+            .headers_to(self.target, self.member.directory_id);
+        let own_address = self
+            .addresses
+            .configured()
+            .get(&self.identity.controller_id.0);
+        if let (Some(address), VOTE_PATH | PRE_VOTE_PATH) = (own_address, path) {
+            name_source_address(&mut headers, address);
+        }
         if self.purpose == Purpose::Heartbeat {
             mark_heartbeat(&mut headers);
         }
@@ -190,7 +204,8 @@ impl RaftClient {
                 self.log_failure(error);
                 RPCError::Unreachable(Unreachable::from_string(error))
             }
-            CallError::Refused(_) => {
+            CallError::Refused(rejection) => {
+                self.rejections.record(self.target, rejection);
                 self.log_failure(error);
                 RPCError::Unreachable(Unreachable::from_string(error))
             }
@@ -295,8 +310,8 @@ impl RaftNetworkV2<C> for RaftClient {
             last = ?head.meta.last_log_id,
             "sending a snapshot"
         );
-        let response =
-            request.call_streaming(&self.connector, &self.address, Body::from_stream(stream));
+        let address = self.address();
+        let response = request.call_streaming(&self.connector, &address, Body::from_stream(stream));
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             response = response => {

@@ -7,7 +7,7 @@
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use trimaran_api::{ApiError, headers};
 use trimaran_transport::NodeName;
-use trimaran_types::{ClusterId, ControllerId, DirectoryId, KafkaError};
+use trimaran_types::{ClusterId, ControllerId, DirectoryId, IncarnationId, KafkaError};
 
 /// The route for appends and heartbeats.
 pub(crate) const APPEND_PATH: &str = "/raft/append";
@@ -23,6 +23,10 @@ pub(crate) const TRANSFER_LEADER_PATH: &str = "/raft/transfer-leader";
 pub(crate) const PRESENCE_PATH: &str = "/raft/presence";
 
 const SOURCE_NODE: &str = "trimaran-source-node";
+/// The sender's address in its own configuration.
+const SOURCE_ADDRESS: &str = "trimaran-source-address";
+/// The process that sends a Raft request, or that responds with its bootstrap status.
+const INCARNATION: &str = "trimaran-incarnation";
 const TARGET_DIRECTORY: &str = "trimaran-target-directory";
 const RAFT_FORMAT: &str = "trimaran-raft-format";
 /// The header that marks an append as a heartbeat. A peer that ignores it responds only after
@@ -51,6 +55,25 @@ pub(crate) fn source_node(map: &HeaderMap) -> Option<NodeName> {
     map.get(SOURCE_NODE)?.to_str().ok()?.parse().ok()
 }
 
+/// Returns the process that has sent a request or a response. Earlier releases name none.
+pub(super) fn incarnation_in(map: &HeaderMap) -> Option<IncarnationId> {
+    map.get(INCARNATION)?.to_str().ok()?.parse().ok()
+}
+
+/// Adds the sender's own address to a request.
+pub(super) fn name_source_address(map: &mut HeaderMap, address: &str) {
+    map.extend(
+        HeaderValue::try_from(address).map(|it| (HeaderName::from_static(SOURCE_ADDRESS), it)),
+    );
+}
+
+/// Returns the sender's own address, if it can be shown as part of a command.
+pub(super) fn source_address(map: &HeaderMap) -> Option<String> {
+    let address = map.get(SOURCE_ADDRESS)?.to_str().ok()?;
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || ".:-_[]".contains(it);
+    address.chars().all(is_plain).then(|| address.to_owned())
+}
+
 /// The identity of a controller, sent with its requests and checked against incoming ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Identity {
@@ -60,12 +83,21 @@ pub(crate) struct Identity {
     pub controller_id: ControllerId,
     /// The id of the metadata directory that stores the controller's votes.
     pub directory_id: DirectoryId,
+    /// Distinguishes this process from every other one with the same directory id.
+    pub incarnation: IncarnationId,
 }
 
 impl Identity {
+    /// Adds this process to the headers of a request or a response.
+    pub(crate) fn name_incarnation(&self, map: &mut HeaderMap) {
+        let value = HeaderValue::try_from(self.incarnation.to_string());
+        map.extend(value.map(|it| (HeaderName::from_static(INCARNATION), it)));
+    }
+
     /// Builds the headers for a request to controller `target` with the directory id `directory`.
     pub(crate) fn headers_to(&self, target: u64, directory: DirectoryId) -> HeaderMap {
-        let mut map = HeaderMap::with_capacity(6);
+        let mut map = HeaderMap::with_capacity(8);
+        self.name_incarnation(&mut map);
         let mut put = |name: &'static str, value: String| {
             // Ids and numbers are plain ASCII, so the conversion cannot fail.
             if let Ok(value) = HeaderValue::try_from(value) {
@@ -144,6 +176,7 @@ mod tests {
             cluster_id: ClusterId::from_uuid(Uuid::from_u128(cluster)),
             controller_id: ControllerId(node),
             directory_id: DirectoryId::from_uuid(Uuid::from_u128(directory)),
+            incarnation: IncarnationId::from_uuid(Uuid::from_u128(1)),
         }
     }
 

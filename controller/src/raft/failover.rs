@@ -50,8 +50,11 @@ async fn watch(node: &RaftNode) {
             }
             continue;
         };
-        let Some(address) = node.address_of(leader) else {
-            tokio::time::sleep(RETRY_DELAY).await;
+        // A follower of a new quorum learns its leader before the membership.
+        let mut metrics = node.handle().server_metrics();
+        metrics.borrow_and_update();
+        let Some(address) = node.directory_of(leader).and(node.address_of(leader)) else {
+            drop(tokio::time::timeout(RETRY_DELAY, metrics.changed()).await);
             continue;
         };
         let was_open = tokio::select! {
@@ -113,7 +116,7 @@ async fn stand_for_election(node: &RaftNode, dead_leader: u64) {
     for _ in 0..ROUNDS_MAX {
         let metrics = node.handle().metrics().borrow_watched().clone();
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
-        if !voters.contains(&metrics.id) {
+        if node.is_non_voter() {
             return;
         }
         let own = Candidate {

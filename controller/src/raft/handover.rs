@@ -5,17 +5,23 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
-use trimaran_api::ApiError;
+use trimaran_api::controller::QuorumStatus;
+use trimaran_api::rpc::Request;
+use trimaran_api::{ApiError, paths};
 use trimaran_types::KafkaError;
 
 use super::node::RaftNode;
 use super::probe::is_refused;
+use crate::config::{controller_name, pinning_headers};
 
 /// How long a leader waits for another to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Interval between checks for reachable voters.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Interval between queries of the voter that should take over.
+const SUCCESSOR_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The reason why a leadership transfer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -61,6 +67,7 @@ pub(crate) async fn transfer_leadership(
     requested: Option<u64>,
 ) -> Result<u64, LeadershipTransferError> {
     let target = choose_successor(node, requested)?;
+    let term = node.leadership().term;
     tracing::info!(target, "transferring leadership");
     if let Err(error) = node.handle().trigger().transfer_leader(target).await {
         return Err(LeadershipTransferError::Stopped(error.to_string()));
@@ -73,6 +80,7 @@ pub(crate) async fn transfer_leadership(
             Ok(_) => Ok(target),
             Err(_) => Err(LeadershipTransferError::TimedOut(target)),
         },
+        () = wait_until_leading(node, target, term) => Ok(target),
         () = wait_until_peers_have_stopped(node) => Err(LeadershipTransferError::NoReachableVoter),
     }
 }
@@ -113,6 +121,25 @@ fn choose_successor(
             .max_by_key(|(_, matching)| *matching)
             .map(|(id, _)| id)
             .ok_or(LeadershipTransferError::NoReachableVoter),
+    }
+}
+
+/// Returns once `target` reports that it leads in a term after `term`. Raft normally shows that before the first query.
+async fn wait_until_leading(node: &RaftNode, target: u64, term: u64) {
+    loop {
+        tokio::time::sleep(SUCCESSOR_POLL_INTERVAL).await;
+        let Some(address) = node.address_of(target) else {
+            continue;
+        };
+        let request = Request::get(paths::QUORUM)
+            .headers(pinning_headers(node.connector(), controller_name(target)))
+            .timeout(TRANSFER_TIMEOUT);
+        let status = request
+            .call::<QuorumStatus>(node.connector(), &address)
+            .await;
+        if status.is_ok_and(|status| node.note_successor(term, &status)) {
+            return;
+        }
     }
 }
 

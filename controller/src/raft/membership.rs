@@ -27,6 +27,7 @@ use trimaran_api::{ApiError, paths};
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{ControllerId, KafkaError};
 
+use super::addresses::find_member;
 use super::handover::transfer_leadership;
 use super::node::RaftNode;
 use super::probe::is_refused;
@@ -50,7 +51,7 @@ const VOTER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 type MembershipChange = ChangeMembers<u64, ControllerNode>;
 type Metrics = openraft::RaftMetrics<TypeConfig>;
 
-/// Adds a running controller of this cluster as a voter.
+/// Adds a running controller of this cluster as a voter, or records the new address of a voter.
 ///
 /// # Errors
 /// Fails if the controller is unreachable or has an unexpected identity, if its id is a member with
@@ -72,6 +73,9 @@ pub(crate) async fn add_voter(
             request.address, member.directory_id
         )));
     }
+    if let Some(known) = node.member(id.0).filter(|it| it.address != member.address) {
+        move_member(node, id, &known, &member).await?;
+    }
     let is_voter = current_quorum(node).voters.contains(&id);
     if !is_voter {
         let add_learner = node.handle().add_learner(id.0, member, true);
@@ -91,6 +95,52 @@ pub(crate) async fn add_voter(
     }
     leave_joint_membership(node).await?;
     Ok(current_quorum(node))
+}
+
+/// Replaces the address of a member that has moved with its directory.
+///
+/// # Errors
+/// Fails if another process still has that directory at the member's present address.
+async fn move_member(
+    node: &RaftNode,
+    id: ControllerId,
+    known: &ControllerNode,
+    moved: &ControllerNode,
+) -> Result<(), ApiError> {
+    let present = node.addresses().address_of(id.0, known);
+    let find = |address| {
+        find_member(
+            node,
+            (id.0, known.directory_id),
+            address,
+            IDENTITY_QUERY_TIMEOUT,
+        )
+    };
+    if let (Some(original), Some(new)) = tokio::join!(find(&present), find(&moved.address))
+        && original.incarnation != new.incarnation
+    {
+        return Err(invalid_request(format!(
+            "controller {id} still runs at {present}, so {} is a copy of it; stop one of them",
+            moved.address
+        )));
+    }
+    // Every request names its target's directory, so the new address cannot lead to another voter.
+    let nodes = ChangeMembers::SetNodes(BTreeMap::from([(id.0, moved.clone())]));
+    change_membership(node, nodes).await?;
+    tracing::info!(controller = %id, address = moved.address, "a controller has a new address");
+    Ok(())
+}
+
+/// Lets this controller stand for election once the membership has its directory. Otherwise a new voter that copies
+/// the log could take an old membership with its id for its own, and lead a second quorum.
+pub(crate) async fn campaign_once_member(node: Arc<RaftNode>) {
+    let mut metrics = node.handle().server_metrics();
+    while !node.is_member() {
+        if metrics.changed().await.is_err() {
+            return;
+        }
+    }
+    node.handle().runtime_config().elect(true);
 }
 
 /// Removes a voter from the quorum. To remove itself, the active controller transfers leadership
@@ -382,6 +432,7 @@ pub(crate) fn quorum_status(node: &RaftNode) -> QuorumStatus {
                     .map(|end| leader_end.saturating_sub(end)),
                 last_contact_ms: last_contact_ms(&metrics, id),
                 disk_fault: None,
+                is_catching_up: false,
             }
         })
         .collect();
@@ -408,7 +459,8 @@ fn log_end(metrics: &Metrics, id: u64) -> Option<u64> {
         metrics.last_log_index
     } else {
         let matching = metrics.replication.as_ref()?.get(&id)?;
-        matching.as_ref().map(|log_id| log_id.index)
+        // A leader knows nothing about a voter that has not acknowledged an entry in its term.
+        Some(matching.as_ref()?.index)
     };
     Some(last.map_or(0, |last| last.saturating_add(1)))
 }
@@ -494,8 +546,13 @@ pub(crate) async fn initialize_membership(
 /// its first tick, which would delay the start by 50 to 100 ms.
 pub(crate) async fn elect_if_sole_voter(node: &RaftNode) {
     let (raft, own) = (node.handle(), node.identity().controller_id.0);
+    let directory = Some(node.identity().directory_id);
     let is_sole_voter = raft
-        .with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([own]))
+        .with_raft_state(move |state| {
+            let membership = state.membership_state.effective();
+            membership.voter_ids().eq([own])
+                && membership.get_node(&own).map(|it| it.directory_id) == directory
+        })
         .await;
     // Both calls fail only if Raft has stopped, which the controller reports as a fatal error.
     if matches!(is_sole_voter, Ok(true)) {

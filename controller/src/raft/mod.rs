@@ -5,12 +5,15 @@
 //! - `state_machine` applies committed entries, `published` exposes the result, and `feed` reads
 //!   the committed log.
 //! - `membership`, `handover` and `failover` change the voters and the leader.
+//! - `addresses` finds the other members, and `candidates` rejects copies of them.
 //! - `downgrade` purges entries that an earlier release cannot read.
 //! - `client`, `envelope`, `bounds` and `snapshot_frame` send and validate the Raft `messages`. Their
 //!   HTTP handlers are in the `http` layer.
 //! - `clock` and `probe` provide the time and detect dead processes, for the higher layers too.
 
+mod addresses;
 mod bounds;
+mod candidates;
 mod client;
 mod clock;
 mod downgrade;
@@ -28,7 +31,9 @@ mod state_machine;
 mod store;
 mod types;
 
+pub(crate) use addresses::resolve_addresses;
 pub(crate) use bounds::BoundsError;
+pub(crate) use candidates::{COPY_REPORT_MS, Stranger, active_strangers, check_candidate};
 pub(crate) use clock::Clock;
 pub(crate) use downgrade::follow_downgrades;
 pub(crate) use envelope::{
@@ -39,8 +44,8 @@ pub(crate) use failover::watch_leader;
 pub(crate) use feed::{image_at, read_page, replay_to};
 pub(crate) use handover::transfer_leadership;
 pub(crate) use membership::{
-    add_voter, complete_membership_changes, current_quorum, elect_if_sole_voter,
-    initialize_membership, quorum_status, remove_voter,
+    add_voter, campaign_once_member, complete_membership_changes, current_quorum,
+    elect_if_sole_voter, initialize_membership, quorum_status, remove_voter,
 };
 pub(crate) use node::{Leadership, RaftNode, RaftStartError, VOTER_PROBE_TIMEOUT};
 pub(crate) use probe::is_refused;

@@ -11,22 +11,28 @@ use openraft::{Config, Instant as _, ServerState, SnapshotPolicy};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use trimaran_api::controller::QuorumStatus;
 use trimaran_api::rpc::Connector;
 use trimaran_raft_store::{LogReader, SnapshotStore};
 use trimaran_types::{DirectoryId, MonotonicTime};
 
+use super::addresses::AddressBook;
 use super::bounds::MessageBounds;
+use super::candidates::{Candidates, CopyRejections};
 use super::client::Peers;
 use super::clock::Clock;
 use super::envelope::Identity;
 use super::published::Published;
 use super::state_machine::{Raft, StateMachine};
 use super::store::{Store, StoredCodec};
-use super::types::TypeConfig;
+use super::types::{ControllerNode, TypeConfig};
 use crate::config::ControllerConfig;
 
 /// The connect timeout for probing whether a voter is reachable.
 pub(crate) const VOTER_PROBE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// How long a replaced leader whose Raft is blocked forwards requests to a successor that it no longer sees.
+const SUCCESSOR_KNOWN_MS: u64 = 5_000;
 
 /// The reason why Raft did not start.
 #[derive(Debug, thiserror::Error)]
@@ -43,8 +49,9 @@ pub(crate) enum RaftStartError {
 pub(crate) struct RaftNode {
     identity: Identity,
     election_timeout: Duration,
-    /// The addresses in `controller.quorum.voters`, by voter id.
-    addresses: BTreeMap<u64, String>,
+    addresses: Arc<AddressBook>,
+    candidates: Candidates,
+    rejections: Arc<CopyRejections>,
     /// Whether this controller is an initial voter, as opposed to one added later.
     is_initial_voter: bool,
     clock: Clock,
@@ -60,6 +67,17 @@ pub(crate) struct RaftNode {
     /// it.
     unacknowledged_since: Mutex<Option<(u64, MonotonicTime)>>,
     membership_lock: tokio::sync::Mutex<()>,
+    succession: Mutex<Option<Succession>>,
+}
+
+/// A leader's knowledge that another has replaced it. Raft reports that only after it has stored its new vote, which
+/// a hung disk prevents.
+#[derive(Debug, Clone, Copy)]
+struct Succession {
+    /// The term in which this controller led.
+    term: u64,
+    successor: u64,
+    seen_at: MonotonicTime,
 }
 
 impl RaftNode {
@@ -81,11 +99,18 @@ impl RaftNode {
             .iter()
             .map(|voter| (voter.controller_id.0, voter.address.clone()))
             .collect();
+        let addresses = Arc::new(AddressBook::new(addresses));
+        let rejections = Arc::new(CopyRejections::default());
         let published = Arc::new(Published::new(config.feed_cache_bytes_max));
         let raft = Raft::build(
             config.node_id.0,
             openraft_config(config)?,
-            Peers::new(connector.clone(), identity, addresses.clone()),
+            Peers::new(
+                connector.clone(),
+                identity,
+                Arc::clone(&addresses),
+                Arc::clone(&rejections),
+            ),
             store.log(),
             StateMachine::new(Arc::clone(&published), store.snapshots()),
         )
@@ -95,6 +120,8 @@ impl RaftNode {
             identity,
             election_timeout: config.election_timeout,
             addresses,
+            candidates: Candidates::default(),
+            rejections,
             is_initial_voter,
             clock: Clock::start(),
             raft: raft.clone(),
@@ -108,6 +135,7 @@ impl RaftNode {
             leader_contact: LeaderContact::new(config.election_timeout.saturating_mul(3)),
             unacknowledged_since: Mutex::new(None),
             membership_lock: tokio::sync::Mutex::new(()),
+            succession: Mutex::new(None),
         };
         raft.run();
         Ok((Arc::new(node), publish_leadership(raft, leadership)))
@@ -116,6 +144,19 @@ impl RaftNode {
     /// Returns the cluster, controller and directory ids.
     pub(crate) fn identity(&self) -> &Identity {
         &self.identity
+    }
+
+    pub(super) fn addresses(&self) -> &AddressBook {
+        &self.addresses
+    }
+
+    pub(super) const fn candidates(&self) -> &Candidates {
+        &self.candidates
+    }
+
+    /// Waits until the other voters have rejected this process as the copy of a running one, and returns their message.
+    pub(crate) async fn wait_until_known_as_copy(&self) -> String {
+        self.rejections.wait_for_verdict().await
     }
 
     pub(super) fn election_timeout(&self) -> Duration {
@@ -179,6 +220,11 @@ impl RaftNode {
     pub(crate) fn leader(&self) -> Option<(u64, String)> {
         let leadership = self.leadership();
         let id = leadership.leader?;
+        if let Some(succession) = self.succession_after(leadership) {
+            let is_recent = self.clock().now().ms_since(succession.seen_at) < SUCCESSOR_KNOWN_MS;
+            let address = self.address_of(succession.successor).filter(|_| is_recent);
+            return Some((succession.successor, address?));
+        }
         let is_live = if leadership.is_leader {
             !self.has_lost_quorum()
         } else {
@@ -190,17 +236,40 @@ impl RaftNode {
         Some((id, self.address_of(id)?))
     }
 
+    /// Returns whether `status` comes from the leader of a later term than `term`, in which this controller has led,
+    /// and records that.
+    pub(crate) fn note_successor(&self, term: u64, status: &QuorumStatus) -> bool {
+        let has_succeeded = status.cluster_id == self.identity.cluster_id
+            && status.leader_epoch > term
+            && status.leader_id == Some(status.observed_by);
+        if has_succeeded {
+            *self.succession.lock() = Some(Succession {
+                term,
+                successor: status.observed_by.0,
+                seen_at: self.clock().now(),
+            });
+        }
+        has_succeeded
+    }
+
+    fn succession_after(&self, leadership: Leadership) -> Option<Succession> {
+        (*self.succession.lock()).filter(|it| leadership.is_leader && it.term == leadership.term)
+    }
+
     /// Records that the leader sent entries or a heartbeat.
     pub(crate) fn record_leader_contact(&self) {
         self.leader_contact.record_contact(self.clock().now());
     }
 
     /// Returns whether this controller is the leader but has had no quorum acknowledgement for
-    /// longer than an election takes.
+    /// longer than an election takes, or has been replaced.
     pub(crate) fn has_lost_quorum(&self) -> bool {
         let leadership = self.leadership();
         if !leadership.is_leader {
             return false;
+        }
+        if self.succession_after(leadership).is_some() {
+            return true;
         }
         let timeout = self.election_timeout.saturating_mul(4);
         let metrics = self.raft.metrics();
@@ -248,17 +317,32 @@ impl RaftNode {
         Duration::from_millis(now.ms_since(start))
     }
 
-    /// Returns a voter's configured address, falling back to its address in the Raft membership.
+    /// Returns the address of a member, or of a configured controller that is none.
     pub(crate) fn address_of(&self, id: u64) -> Option<String> {
-        if let Some(address) = self.addresses.get(&id) {
-            return Some(address.clone());
+        match self.member(id) {
+            Some(member) => Some(self.addresses.address_of(id, &member)),
+            None => self.addresses.configured().get(&id).cloned(),
         }
+    }
+
+    /// Returns a controller's entry in the Raft membership.
+    pub(super) fn member(&self, id: u64) -> Option<ControllerNode> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
-        metrics
-            .membership_config
-            .get_node(&id)
-            .map(|node| node.address.clone())
+        metrics.membership_config.get_node(&id).cloned()
+    }
+
+    /// Returns whether the membership has this controller with its own directory. While a new voter copies the log,
+    /// the membership can have an earlier voter of the same id.
+    pub(super) fn is_member(&self) -> bool {
+        self.directory_of(self.identity.controller_id.0) == Some(self.identity.directory_id)
+    }
+
+    /// Returns the voters as `id@host:port`, separated by commas.
+    pub(crate) fn voter_list(&self) -> String {
+        let voters = self.voter_ids().into_iter();
+        let voters = voters.filter_map(|id| Some(format!("{id}@{}", self.address_of(id)?)));
+        voters.collect::<Vec<_>>().join(",")
     }
 
     /// Returns a voter's directory id from the Raft membership.
@@ -292,12 +376,13 @@ impl RaftNode {
 
     /// Returns whether this controller has not been added to the quorum yet, or was removed.
     pub(crate) fn is_non_voter(&self) -> bool {
+        let is_member = self.is_member();
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let own = self.identity.controller_id.0;
         let mut voters = metrics.membership_config.voter_ids().peekable();
         match voters.peek() {
-            Some(_) => voters.all(|id| id != own),
+            Some(_) => !is_member || voters.all(|id| id != own),
             // An initial voter has no membership until its log is initialised.
             None => !self.is_initial_voter,
         }
@@ -318,7 +403,7 @@ impl RaftNode {
         let metrics = metrics.borrow_watched();
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
         if voters.is_empty() {
-            return self.addresses.keys().copied().collect();
+            return self.addresses.configured().keys().copied().collect();
         }
         voters
     }
@@ -365,8 +450,11 @@ fn openraft_config(config: &ControllerConfig) -> Result<Arc<Config>, openraft::C
         enable_pre_vote: Some(true),
         // A restarted leader must win an election like any other voter.
         enable_leader_restore: Some(false),
-        // A voter whose log reverted has lost entries that it acknowledged.
-        allow_log_reversion: Some(false),
+        // `campaign_once_member` enables elections.
+        enable_elect: false,
+        // A voter whose volume was restored has lost entries that it acknowledged. Until it has them again,
+        // it could help to elect a leader that lacks them, so the leader sends them at once.
+        allow_log_reversion: Some(true),
         // A leader that has lost its quorum pauses its heartbeats, so that the followers that still
         // receive them can elect another leader. This is the shortest interval that openraft
         // permits: twice the maximum election timeout.

@@ -11,7 +11,7 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use openraft::{Entry, EntryPayload, LogId, Membership, Vote};
 use serde::Serialize;
 use trimaran_api::controller::BootstrapVoter;
-use trimaran_metadata::{History, MetadataImage, SnapshotError};
+use trimaran_metadata::{History, MetadataImage, RECOVERY_GAP, SnapshotError};
 use trimaran_raft_store::{
     OpenError, StoreOptions, StoredLogId, StoredMembership, StoredMeta, WriteError,
 };
@@ -27,9 +27,8 @@ use crate::raft::{ControllerNode, Store, TypeConfig, read_image, replay_to};
 /// in the log for a while.
 const BLANK_ENTRIES: u64 = 1_000;
 
-/// Added to the term of a copy of the metadata. Brokers adopt a diverged history only if its term is
-/// above their own, which may have risen since the copy was made.
-const TERM_GAP: u64 = 1_000_000;
+/// Added to the term. Brokers adopt a diverged history only if its term is far above their own, which no election does.
+const TERM_GAP: u64 = RECOVERY_GAP as u64;
 
 /// The state read from the directory.
 struct StoredState {
@@ -96,15 +95,17 @@ impl Recovery {
                 voters,
             });
         };
-        let is_resuming = voters.len() == 1;
-        if is_resuming && member.directory_id == directory.properties().directory_id {
+        let has_same_directory = member.directory_id == directory.properties().directory_id;
+        let is_resuming = voters.len() == 1 && !has_same_directory;
+        // With a broker's image, the recovery repairs an only voter that was restored from an older copy.
+        if voters.len() == 1 && has_same_directory && images.is_empty() {
             return Err(RecoveryError::AlreadyOnlyVoter(own_id));
         }
         let report = report(&stored, cluster_id, own_id.0);
         let term = stored
             .term
             .max(stored.image.position.term)
-            .saturating_add(1);
+            .saturating_add(TERM_GAP);
         // Use an index after all retained metadata, so that brokers at or below that position load
         // the result like any other snapshot.
         let index = stored.last.index.max(stored.image.position.index) + 1;
@@ -258,8 +259,8 @@ async fn read_stored_state(
     })
 }
 
-/// Uses a broker's image if it is newer by term and then index. A broker's image holds only
-/// committed entries.
+/// Uses a broker's image if it is newer by term and then index, or has more records than a log that has diverged
+/// from it in a later term. A broker's image holds only committed entries.
 fn use_broker_image_if_newer(
     stored: &mut StoredState,
     cluster_id: ClusterId,
@@ -282,7 +283,9 @@ fn use_broker_image_if_newer(
         return Err(RecoveryError::image(&path, cause));
     }
     let position = |image: &MetadataImage| (image.position.term, image.position.index);
-    if position(&image) > position(&stored.image) {
+    if position(&image) > position(&stored.image)
+        || image.position.next_offset > stored.image.position.next_offset
+    {
         stored.source = path.display().to_string();
         stored.last_change = None;
         stored.image = image;
@@ -347,7 +350,9 @@ pub enum RecoveryError {
         voters: String,
     },
     /// The controller is already the only voter, so there is nothing to recover.
-    #[error("controller {0} is already the only voter; start it")]
+    #[error(
+        "controller {0} is already the only voter; start it, or pass the newer metadata of a broker with --image"
+    )]
     AlreadyOnlyVoter(ControllerId),
     /// A broker's image file is unreadable or belongs to another cluster.
     #[error("cannot use {path} as a metadata image: {cause}")]

@@ -90,10 +90,12 @@ async fn query_disk(node: &Node, voter: &VoterStatus) -> Option<DiskStatus> {
     if id == node.raft.identity().controller_id {
         return Some(node.disk_times.monitor.status());
     }
+    let term = node.raft.leadership().term;
     let request = Request::get(paths::QUORUM)
         .headers(pinning_headers(&node.connector, controller_name(id.0)))
         .timeout(QUERY_INTERVAL);
     let status: QuorumStatus = request.call(&node.connector, &voter.address).await.ok()?;
+    node.raft.note_successor(term, &status);
     // A controller of an earlier release reports no disk, and counts as sound.
     (status.observed_by == id).then(|| status.disk.unwrap_or_default())
 }

@@ -12,6 +12,9 @@ use crate::recovery::RecoveryError;
 /// (`RestartPreventExitStatus=` in deploy/systemd).
 pub const EXIT_NEEDS_OPERATOR: u8 = 2;
 
+/// The file in the metadata directory that records why the quorum has rejected it as a copy.
+pub(super) const COPY_FILE: &str = "copied-node";
+
 /// Why a controller exited with an error.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
@@ -100,6 +103,12 @@ pub enum Fatal {
          \"What to do when\" in docs/operate/troubleshooting.md"
     )]
     Diverged(String),
+    /// Another process runs with this controller's directory, now or at an earlier start.
+    #[error(
+        "{0}. It will not start again: empty its metadata.log.dir, or delete the file {COPY_FILE} \
+         there if the original is gone for good"
+    )]
+    Copy(String),
     /// The raft core stopped.
     #[error("raft stopped: {0}")]
     Raft(String),
@@ -120,6 +129,7 @@ impl Fatal {
             | Self::Directory(_)
             | Self::Open(_)
             | Self::Config(_)
+            | Self::Copy(_)
             | Self::Diverged(_) => 2,
             Self::Store(_) | Self::Raft(_) | Self::TaskFailed(_) => 70,
         }

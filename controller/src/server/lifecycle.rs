@@ -16,12 +16,13 @@ use trimaran_api::limits::{Reporter, start_recording};
 use trimaran_api::paths;
 use trimaran_api::rpc::Connector;
 use trimaran_logging::AuditLog;
+use trimaran_metadata::MetadataVersion;
 use trimaran_transport::{
     AllowedHost, BindError, BrowserPolicy, Limits, Listener, NodeRole, NodeSecurity,
     RejectionObserver, Reserve,
 };
 
-use super::error::{Fatal, StartError};
+use super::error::{COPY_FILE, Fatal, StartError};
 use super::running::{RunningNode, open_store};
 use crate::bootstrap::{BootstrapState, MetadataDirectory, Storage, bootstrap_cluster};
 use crate::config::{ControllerConfig, controller_name};
@@ -347,7 +348,12 @@ async fn run_controller(
         listener_limits(&config, &app),
         listener_stop.clone(),
     ));
-    let result = async {
+    let result = Box::pin(async {
+        let (storage, directory) = (bootstrap.storage(), config.metadata_directory.clone());
+        // Blocking is harmless here and below, because the controller does not serve.
+        if let Some(message) = storage.read_file(&directory, COPY_FILE) {
+            return Err(Fatal::Copy(message));
+        }
         let disk_times = DiskTimes::new(&config.metadata_directory);
         // Open the store while querying the other voters, because creating one is slow on a slow
         // disk.
@@ -376,11 +382,15 @@ async fn run_controller(
                 running.stop(mode == StopMode::Graceful).await
             }
             Err(fatal) => {
+                let level = running.node().raft.published().image().metadata_version();
                 running.abandon();
+                if let (Fatal::Copy(message), true) = (&fatal, level >= MetadataVersion::V12) {
+                    storage.replace_file(&directory, COPY_FILE, message.clone())?;
+                }
                 Err(fatal)
             }
         }
-    }
+    })
     .await;
     listener_stop.cancel();
     if serving.await.is_err() {

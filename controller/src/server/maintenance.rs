@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use trimaran_api::controller::{BootstrapStatus, VoterStatus};
-use trimaran_api::paths;
-use trimaran_api::problems::{Problem, Severity, kinds};
-use trimaran_api::rpc::Request;
+use trimaran_api::problems::{Problem, kinds};
 use trimaran_clock::ClockCensus;
 use trimaran_disk_health::DiskJudge;
 use trimaran_metadata::settings::{HealingMode, MaintenanceSettings};
@@ -17,14 +14,12 @@ use trimaran_types::TopicIdPartition;
 use super::clocks::watch_clocks;
 use super::comparisons::compare_logs;
 use super::disks::judge_voter_disks;
-use crate::config::{controller_name, pinning_headers};
+use super::voters::watch_voters;
 use crate::decide::rebalance::{Healer, HealingMove, Observations, start_moves};
 use crate::http::{Node, fetch_loads};
 use crate::proposer::Confirm;
-use crate::raft::quorum_status;
 
 const TICK: Duration = Duration::from_secs(1);
-const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 const HEALING_KINDS: [&str; 2] = [kinds::SELF_HEALING, kinds::PLACEMENT];
 
 /// Runs the work during each term in which this controller is active, until it shuts down.
@@ -32,6 +27,7 @@ pub(super) async fn maintain(node: Arc<Node>) {
     let (mut active_term, stopping) = (node.proposer.watch_active_term(), node.raft.stopping());
     loop {
         node.problems.lock().clear();
+        *node.settled_end.lock() = None;
         *node.voter_disks.lock() = DiskJudge::default();
         *node.clocks.lock() = ClockCensus::default();
         node.raft.clock().cluster().reset();
@@ -129,68 +125,4 @@ async fn start(node: &Node, moves: Vec<HealingMove>) -> Vec<TopicIdPartition> {
             |error| tracing::warn!(%error, "cannot start the moves of self-healing; trying again"),
         )
         .unwrap_or_default()
-}
-
-/// Reports the configured controllers that are not voters, and the voters that run with an empty
-/// directory.
-async fn watch_voters(node: &Node) {
-    loop {
-        tokio::time::sleep(TICK).await;
-        let (quorum, mut problems) = (quorum_status(&node.raft), Vec::new());
-        let mut add = |severity, summary, cause: &str, remedy| {
-            problems.push(Problem {
-                kind: kinds::MISSING_VOTER.to_owned(),
-                severity,
-                summary,
-                cause: cause.to_owned(),
-                remedy,
-                partitions: 0,
-            })
-        };
-        for configured in &node.config.voters {
-            let (id, address) = (configured.controller_id, &configured.address);
-            let command = format!("trimaran quorum add {id}@{address}");
-            match quorum.voters.iter().find(|it| it.controller_id == id) {
-                None => add(
-                    Severity::Note,
-                    format!("controller {id} is configured, but is not in the quorum"),
-                    "controller.quorum.voters lists it, and it was removed or never added",
-                    command,
-                ),
-                Some(voter)
-                    if id != quorum.observed_by && has_other_directory(node, voter).await =>
-                {
-                    add(
-                        Severity::Degraded,
-                        format!("controller {id} cannot rejoin the quorum"),
-                        "its disk was replaced or emptied, so it has lost its votes",
-                        format!("trimaran quorum remove {id} && {command}"),
-                    )
-                }
-                Some(_) => {}
-            }
-        }
-        report(node, &[kinds::MISSING_VOTER], problems);
-    }
-}
-
-async fn has_other_directory(node: &Node, voter: &VoterStatus) -> bool {
-    if voter
-        .last_contact_ms
-        .is_some_and(|ms| Duration::from_millis(ms) < QUERY_TIMEOUT)
-    {
-        return false;
-    }
-    let request = Request::get(paths::BOOTSTRAP)
-        .headers(pinning_headers(
-            &node.connector,
-            controller_name(voter.controller_id.0),
-        ))
-        .timeout(QUERY_TIMEOUT);
-    let status = request
-        .call::<BootstrapStatus>(&node.connector, &voter.address)
-        .await;
-    status.is_ok_and(|it| {
-        it.controller_id == voter.controller_id && it.directory_id != voter.directory_id
-    })
 }

@@ -14,6 +14,7 @@ mod lifecycle;
 mod maintenance;
 mod process;
 mod running;
+mod voters;
 
 pub use embedded::{Environment, serve_embedded};
 pub use error::{EXIT_NEEDS_OPERATOR, Fatal, ServeError, StartError};

@@ -25,8 +25,9 @@ use crate::config::ControllerConfig;
 use crate::http::Node;
 use crate::proposer::{ProposerTask, UncleanElections};
 use crate::raft::{
-    DiskTimes, Identity, RaftNode, Store, complete_membership_changes, elect_if_sole_voter,
-    follow_downgrades, initialize_membership, transfer_leadership, watch_leader,
+    DiskTimes, Identity, RaftNode, Store, campaign_once_member, complete_membership_changes,
+    elect_if_sole_voter, follow_downgrades, initialize_membership, resolve_addresses,
+    transfer_leadership, watch_leader,
 };
 use crate::sessions::{BrokerSessions, ReportedFiles, restore_leaders, watch_sessions};
 
@@ -57,6 +58,7 @@ impl RunningNode {
             cluster_id,
             controller_id: bootstrap_status.controller_id,
             directory_id: bootstrap_status.directory_id,
+            incarnation: trimaran_types::IncarnationId::from_uuid(uuid::Uuid::new_v4()),
         };
         let stop = CancellationToken::new();
         let is_initial_voter = bootstrap_status.is_initial_voter();
@@ -95,6 +97,8 @@ impl RunningNode {
             clocks: Mutex::default(),
             reported_files: ReportedFiles::default(),
             problems: Mutex::default(),
+            broker_copies: Mutex::default(),
+            settled_end: Mutex::default(),
         });
         let tasks = TaskTracker::new();
         let critical_tasks = vec![
@@ -136,6 +140,10 @@ impl RunningNode {
         tasks.spawn(self.stop.clone().run_until_cancelled_owned(purging));
         let measuring = super::disks::measure_disk(self.node(), bootstrap.storage());
         tasks.spawn(self.stop.clone().run_until_cancelled_owned(measuring));
+        let resolving = resolve_addresses(Arc::clone(raft));
+        tasks.spawn(self.stop.clone().run_until_cancelled_owned(resolving));
+        let campaigning = campaign_once_member(Arc::clone(raft));
+        tasks.spawn(self.stop.clone().run_until_cancelled_owned(campaigning));
         tasks.spawn(watch_leader(Arc::clone(raft), self.stop.clone()));
         let node = self.node();
         tasks.spawn(self.stop.clone().run_until_cancelled_owned(async move {
@@ -179,6 +187,7 @@ impl RunningNode {
                 )
             }
             fatal = stopped => fatal,
+            message = self.node.raft.wait_until_known_as_copy() => Fatal::Copy(message),
             fatal = wait_for_task_exit(&mut self.critical_tasks) => fatal,
         }
     }

@@ -8,6 +8,7 @@
 //! The monitor also runs elections that did not fit into a decision or that a failed predecessor
 //! left unfinished, because the original caller may have disconnected.
 
+mod copies;
 mod disks;
 mod fencing;
 mod files;
@@ -15,6 +16,7 @@ mod monitor;
 mod shared;
 mod table;
 
+pub(crate) use copies::BrokerCopies;
 pub(crate) use disks::{disk_problem, log_disk_verdicts, space_problem};
 pub(crate) use fencing::{DELAY_AFTER_URGENT, SessionGuard};
 pub(crate) use files::ReportedFiles;

@@ -486,6 +486,12 @@ impl Sessions {
             .max()
     }
 
+    /// Returns when the broker's last heartbeat in this term has arrived.
+    pub(crate) fn last_heartbeat_at(&self, broker: BrokerId) -> Option<MonotonicTime> {
+        let session = self.by_broker.get(&broker)?;
+        session.metadata_end.map(|_| session.last_contact)
+    }
+
     /// Returns the time and contents of the broker's last heartbeat in this term.
     #[must_use]
     pub(crate) fn last_contact(&self, broker: BrokerId, now: MonotonicTime) -> Option<LastContact> {

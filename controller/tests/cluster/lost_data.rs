@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
-use trimaran_controller::Fatal;
+use trimaran_controller::{Controller, Fatal};
 
-use crate::support::{Cluster, broker_addresses};
+use crate::support::{Cluster, broker_addresses, config, eventually, listeners};
 
 /// A long session timeout, because the broker that hosts the test topics sends only one heartbeat.
 const LONG_SESSION_TIMEOUT: &str = "broker.session.timeout.ms = 60000";
@@ -148,4 +148,59 @@ async fn controller_exits_if_leader_log_contradicts_applied_entries() {
         json!(cluster.applied_topics(active).await),
         json!(["after", "base"])
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn controller_from_an_old_backup_catches_up_under_the_same_leader() {
+    let mut cluster = Cluster::start_with_stable_leader(LONG_SESSION_TIMEOUT).await;
+    let (leader, restored) = (cluster.leader().await, cluster.follower().await);
+    cluster.join(leader, 1, broker_addresses(1).await[0]).await;
+    let directory = cluster.directory(restored);
+    let backup = directory.with_extension("backup");
+    cluster.kill(restored).await;
+    copy_directory(&directory, &backup);
+    cluster.restart(restored).await;
+    assert_eq!(cluster.create_topic(leader, "late").await.0, 200);
+    for is_restored in [false, true] {
+        if is_restored {
+            cluster.kill(restored).await;
+            fs::remove_dir_all(&directory).unwrap();
+            fs::rename(&backup, &directory).unwrap();
+            cluster.restart(restored).await;
+        }
+        let has_topic = || async {
+            let (status, topics) = cluster.get(restored, "/v1/metadata/get/topics").await;
+            (status == 200 && topics.to_string().contains("late")).then_some(())
+        };
+        eventually("the controller has the topic", has_topic).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_of_a_running_controller_stops_and_does_not_start_after_its_original_has() {
+    let mut cluster = Cluster::start(3, "").await;
+    let original = cluster.follower().await;
+    let copy = cluster.directory(original).with_extension("copy");
+    cluster.stop(original).await;
+    copy_directory(&cluster.directory(original), &copy);
+    cluster.restart(original).await;
+    cluster.leader().await;
+    for is_original_running in [true, false] {
+        let (config, listener) = (
+            config(original, &cluster.addresses, &copy, ""),
+            listeners(1).await.remove(0),
+        );
+        let mut controller = Controller::start_on(config, listener).await.unwrap();
+        let exit = tokio::time::timeout(Duration::from_secs(60), controller.wait_for_exit());
+        let fatal = exit.await.unwrap().unwrap_err();
+        assert!(matches!(fatal, Fatal::Copy(_)), "{fatal}");
+        if is_original_running {
+            cluster.stop(original).await;
+        }
+        // The rejected process ends without closing its store, so the second start needs another directory.
+        let again = copy.with_extension("again");
+        copy_directory(&copy, &again);
+        fs::remove_dir_all(&copy).unwrap();
+        fs::rename(again, &copy).unwrap();
+    }
 }

@@ -317,3 +317,42 @@ async fn snapshot_at_an_earlier_index_shows_historical_metadata() {
         "{rejection}"
     );
 }
+
+/// The other controllers' files keep the old address.
+#[tokio::test(flavor = "multi_thread")]
+async fn controller_moves_or_is_replaced_at_a_new_address() {
+    for keeps_disk in [true, false] {
+        let mut cluster = Cluster::start_with_stable_leader("").await;
+        let (leader, moved) = (cluster.leader().await, cluster.follower().await);
+        cluster.stop(moved).await;
+        // The old port stays taken, so that no other test's controller responds there.
+        let bind = || async { TcpListener::bind(cluster.addresses[moved]).await.ok() };
+        let _old = eventually("the port is free", bind).await;
+        cluster.addresses[moved] = addresses(&listeners(1).await)[0];
+        let (id, address) = (moved + 1, cluster.addresses[moved].to_string());
+        if !keeps_disk {
+            std::fs::remove_dir_all(cluster.directory(moved)).unwrap();
+            let remove = json!({ "controller_id": id });
+            assert_eq!(
+                cluster.post(leader, "/v1/quorum/remove", &remove).await.0,
+                200
+            );
+        }
+        cluster.restart(moved).await;
+        let add = json!({ "controller_id": id, "address": address });
+        let is_added = || async {
+            (cluster.post(leader, "/v1/quorum/add", &add).await.0 == 200).then_some(())
+        };
+        eventually("the controller is added", is_added).await;
+
+        // Only the leader knows the lag, which a standby reports on request.
+        let is_current = || async {
+            let (_, quorum) = cluster
+                .get(3 - leader - moved, "/v1/quorum?view=active")
+                .await;
+            let voter = &quorum["voters"][moved];
+            (voter["address"] == address.as_str() && voter["lag"] == 0).then_some(())
+        };
+        eventually("the controller replicates at its new address", is_current).await;
+    }
+}

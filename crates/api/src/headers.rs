@@ -18,6 +18,10 @@ pub const CONTROLLER_LEADER: &str = "trimaran-controller-leader";
 /// The value is ignored.
 pub const SOLE_VOTER: &str = "trimaran-sole-voter";
 
+/// In the response of a controller that is in contact with its quorum: the voters as `id@host:port`, separated by
+/// commas. From `metadata.version` 12.
+pub const VOTERS: &str = "trimaran-voters";
+
 /// Marks a coordinator's response to a forwarded read whose body holds records. The value is the
 /// consumer's format for the JSON array of a poll, or `stream` for the frames of a stream.
 pub const CONSUMED_RECORDS: &str = "trimaran-consumed-records";

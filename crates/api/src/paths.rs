@@ -4,6 +4,8 @@
 
 /// `GET` describes the quorum, its voters and their lag.
 pub const QUORUM: &str = "/v1/quorum";
+/// The query parameter with which a standby controller returns the active controller's view of [`QUORUM`].
+pub const ACTIVE_VIEW: (&str, &str) = ("view", "active");
 /// `POST` transfers the quorum's leadership to another controller.
 pub const QUORUM_TRANSFER: &str = "/v1/quorum/transfer";
 /// `POST` adds a controller to the voters.

@@ -32,6 +32,8 @@ pub mod kinds {
     pub const SELF_HEALING: &str = "self-healing";
     /// A configured controller does not take part in the quorum.
     pub const MISSING_VOTER: &str = "missing-voter";
+    /// A copy of a running node was started, and rejected.
+    pub const COPIED_NODE: &str = "copied-node";
     /// The broker does not follow the metadata log.
     pub const METADATA_FEED: &str = "metadata-feed";
     /// A group or transaction coordinator does not finish loading.

@@ -24,6 +24,8 @@ pub struct QuorumHealth {
     pub majority: usize,
     /// The number of reachable voters.
     pub alive: usize,
+    /// The number of reachable voters that lack committed entries.
+    pub catching_up: usize,
     /// The number of further failures that the quorum tolerates.
     pub tolerated_failures: usize,
     /// Whether hung, failing or full disks leave too few voters to commit, although a majority responds.
@@ -40,16 +42,20 @@ impl QuorumHealth {
             voters,
             majority,
             alive: 0,
+            catching_up: 0,
             tolerated_failures: 0,
             lacks_working_disks: false,
         };
         let alive = Vec::from_iter(status.voters.iter().filter(|voter| health.is_alive(voter)));
-        let reliable = alive
-            .iter()
-            .filter(|voter| voter.disk_fault.is_none())
+        let reliable = alive.iter().filter(|voter| voter.disk_fault.is_none());
+        let current = reliable
+            .clone()
+            .filter(|voter| !voter.is_catching_up)
             .count();
+        let reliable = reliable.count();
         health.alive = alive.len();
-        health.tolerated_failures = reliable.saturating_sub(majority);
+        health.catching_up = alive.iter().filter(|voter| voter.is_catching_up).count();
+        health.tolerated_failures = current.saturating_sub(majority);
         health.lacks_working_disks = reliable < majority && majority <= health.alive;
         health
     }
@@ -117,6 +123,21 @@ fn explain_status(facts: &ClusterFacts, status: &QuorumStatus) -> Explanation {
         "controller {leader} leads, {} of {voters} controllers are reachable",
         health.alive
     ));
+    explain_voters(facts, status, &mut explanation);
+    explanation.add_effect(match health.tolerated_failures {
+        0 if voters == 1 => {
+            "there is only one controller: if it fails, metadata cannot change".to_owned()
+        }
+        0 => "with one more failure, metadata could no longer change".to_owned(),
+        1 => "one more controller may fail".to_owned(),
+        spare => format!("{spare} more controllers may fail"),
+    });
+    explanation
+}
+
+/// Adds the voters on which the quorum cannot rely.
+fn explain_voters(facts: &ClusterFacts, status: &QuorumStatus, explanation: &mut Explanation) {
+    let health = QuorumHealth::from_status(status);
     for voter in &status.voters {
         if let Some(fault) = &voter.disk_fault {
             let id = voter.controller_id;
@@ -125,6 +146,16 @@ fn explain_status(facts: &ClusterFacts, status: &QuorumStatus) -> Explanation {
             ));
             explanation.add_command(format!("repair or replace the disk of controller {id}"));
         }
+    }
+    let catching_up = status
+        .voters
+        .iter()
+        .filter(|it| it.is_catching_up && health.is_alive(it));
+    for id in catching_up.map(|voter| voter.controller_id) {
+        explanation.add_cause(format!(
+            "controller {id} lacks committed entries, and does not count until it has copied them"
+        ));
+        explanation.add_command("trimaran health --wait");
     }
     for voter in status.voters.iter().filter(|voter| !health.is_alive(voter)) {
         let id = voter.controller_id;
@@ -135,13 +166,4 @@ fn explain_status(facts: &ClusterFacts, status: &QuorumStatus) -> Explanation {
         ));
         explanation.add_command(facts.start_command("controller", &id));
     }
-    explanation.add_effect(match health.tolerated_failures {
-        0 if voters == 1 => {
-            "there is only one controller: if it fails, metadata cannot change".to_owned()
-        }
-        0 => "with one more failure, metadata could no longer change".to_owned(),
-        1 => "one more controller may fail".to_owned(),
-        spare => format!("{spare} more controllers may fail"),
-    });
-    explanation
 }

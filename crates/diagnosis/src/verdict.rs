@@ -94,7 +94,7 @@ impl Verdict {
         let explain_reported = |(id, problem): &(BrokerId, &Problem)| explain_problem(*id, problem);
 
         let mut problems = Vec::new();
-        if quorum.is_none_or(|quorum| quorum.alive < quorum.voters) {
+        if quorum.is_none_or(|quorum| quorum.alive < quorum.voters || quorum.catching_up > 0) {
             problems.push(explain_quorum(facts));
         }
         let faulty = brokers.missing.iter().chain(&brokers.stale_metadata);

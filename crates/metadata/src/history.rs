@@ -22,7 +22,7 @@ pub enum History {
     Since(ChangeOrigin),
 }
 
-/// The amount that a recovery of the quorum adds to offsets, epochs and ids: far more than the lost
+/// The amount that a recovery of the quorum adds to the term, offsets, epochs and ids: far more than the lost
 /// part of the log can have used, but small compared with the range of an epoch.
 pub const RECOVERY_GAP: u32 = 1_000_000;
 

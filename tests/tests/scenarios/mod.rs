@@ -17,6 +17,7 @@ mod controller_behind;
 mod controller_isolated;
 mod controller_missed_entries;
 mod controllers_replaced;
+mod copied_machines;
 mod copied_topic;
 mod damaged_replica;
 mod deploy_files;

@@ -138,6 +138,22 @@ async fn run(cluster: &mut Cluster, disk: &SlowDisk, cell: Cell) -> Result<()> {
         NodeName::Controller(id) => {
             admin.active_controller_other_than(id, TIMEOUT).await?;
             change_metadata(&admin).await?;
+            if !must_exit {
+                // Its Raft may be blocked while it stores its vote, but its callers must find the successor.
+                let url = cluster.url(cluster.node(sick)?.address(), "/v1/quorum");
+                until(
+                    "the sick controller to name its successor",
+                    TIMEOUT,
+                    async || {
+                        let status: serde_json::Value =
+                            cluster.http().get(&url).send().await?.json().await?;
+                        Ok(status["leader_id"]
+                            .as_u64()
+                            .filter(|leader| *leader != u64::from(id)))
+                    },
+                )
+                .await?;
+            }
             // A controller exits at its first failed write, which leaves clients unaffected.
             let stopped = format!("controller {id} at");
             let expected = if must_exit { &stopped } else { &diagnosis };

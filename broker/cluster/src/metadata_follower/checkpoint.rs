@@ -24,6 +24,12 @@ use trimaran_types::ClusterId;
 /// larger file.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 
+const IMAGE_FILE: &str = "image-checkpoint";
+/// The file with the addresses of the voters, one on each line.
+const VOTERS_FILE: &str = "voters";
+/// The file that records why the controllers have rejected these log directories as a copy.
+const COPY_FILE: &str = "copied-node";
+
 /// The bounds of the time from a change to its checkpoint. A restart replays the entries after the
 /// last checkpoint.
 const DELAY_MIN: Duration = Duration::from_secs(5);
@@ -102,7 +108,7 @@ impl MetadataCheckpoint {
     }
 
     fn file(&self) -> PathBuf {
-        self.directory.join("image-checkpoint")
+        self.directory.join(IMAGE_FILE)
     }
 
     /// Loads the checkpointed image of `cluster_id`, or returns `None` if there is no checkpoint.
@@ -110,7 +116,7 @@ impl MetadataCheckpoint {
     /// # Errors
     /// Fails if the file exists but is unusable.
     pub fn load(&self, cluster_id: ClusterId) -> Result<Option<MetadataImage>, CheckpointError> {
-        let bytes = match self.read() {
+        let bytes = match self.read(&self.file()) {
             Ok(Some(bytes)) => bytes,
             Ok(None) => {
                 return Err(CheckpointError::Damaged {
@@ -138,9 +144,40 @@ impl MetadataCheckpoint {
         Ok(Some(image))
     }
 
-    /// Returns the file's content, or `None` if it exceeds [`FILE_BYTES_MAX`].
-    fn read(&self) -> io::Result<Option<Vec<u8>>> {
-        let file = self.disk.open_read_only(&self.file())?;
+    /// Returns the stored addresses of the voters. A wrong one only costs a failed request, so they have no checksum.
+    pub fn load_voters(&self) -> Vec<String> {
+        let text = self.read_text(VOTERS_FILE).unwrap_or_default();
+        text.lines().map(str::to_owned).collect()
+    }
+
+    /// Returns the message with which the controllers have rejected these log directories as a copy, if they have.
+    pub fn load_copy_rejection(&self) -> Option<String> {
+        self.read_text(COPY_FILE)
+    }
+
+    /// Stores that message durably.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn save_copy_rejection(&self, message: &str) -> io::Result<()> {
+        self.replace(COPY_FILE, message.as_bytes())
+    }
+
+    fn read_text(&self, name: &str) -> Option<String> {
+        String::from_utf8(self.read(&self.directory.join(name)).ok()??).ok()
+    }
+
+    /// Stores the addresses of the voters durably.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, which leaves the previous addresses intact.
+    pub fn save_voters(&self, voters: &[String]) -> io::Result<()> {
+        self.replace(VOTERS_FILE, voters.join("\n").as_bytes())
+    }
+
+    /// Returns a file's content, or `None` if it exceeds [`FILE_BYTES_MAX`].
+    fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>> {
+        let file = self.disk.open_read_only(path)?;
         let length = file.bytes()?;
         if length > FILE_BYTES_MAX {
             return Ok(None);
@@ -165,7 +202,9 @@ impl MetadataCheckpoint {
         let appendable = self.appendable.lock().take();
         if image.metadata_version() < MetadataVersion::V9 || image.schemas.schema_count() == 0 {
             let content = ImageFile::encode(cluster_id, image)?;
-            return self.replace(&content).map_err(|cause| self.io_error(cause));
+            return self
+                .replace(IMAGE_FILE, &content)
+                .map_err(|cause| self.io_error(cause));
         }
         if let Some((length, written)) = appendable
             && length <= 2 * image.schemas.bytes() as u64
@@ -178,7 +217,7 @@ impl MetadataCheckpoint {
             }
         }
         let content = ImageFile::encode_section(cluster_id, image, None)?;
-        self.replace(&content)
+        self.replace(IMAGE_FILE, &content)
             .map_err(|cause| self.io_error(cause))?;
         *self.appendable.lock() = Some((content.len() as u64, image.schemas.clone()));
         Ok(())
@@ -193,12 +232,12 @@ impl MetadataCheckpoint {
         file.sync_data()
     }
 
-    fn replace(&self, content: &[u8]) -> io::Result<()> {
+    fn replace(&self, name: &str, content: &[u8]) -> io::Result<()> {
         self.disk.create_dir(&self.directory)?;
         if let Some(log_dir) = self.directory.parent() {
             self.disk.sync_dir(log_dir)?;
         }
-        let temp_path = self.directory.join("image-checkpoint.tmp");
+        let temp_path = self.directory.join(format!("{name}.tmp"));
         // The mode applies only to a new file, so a leftover of an interrupted write is not reused.
         match self.disk.remove_file(&temp_path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -208,7 +247,7 @@ impl MetadataCheckpoint {
         file.write_all_at(0, content)?;
         file.sync_data()?;
         drop(file);
-        self.disk.rename(&temp_path, &self.file())?;
+        self.disk.rename(&temp_path, &self.directory.join(name))?;
         self.disk.sync_dir(&self.directory)
     }
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::SnapshotPointer;
 use trimaran_api::rpc::CallError;
-use trimaran_metadata::{History, MetadataImage};
+use trimaran_metadata::{History, MetadataImage, MetadataVersion};
 use trimaran_types::{Backoff, ClusterId, KafkaError};
 
 use super::checkpoint::Schedule;
@@ -34,6 +34,10 @@ const LAGGING_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The number of consecutive responses from lagging controllers after which an error is logged. One
 /// controller may still be starting, but some controller must have every committed entry.
 const LAGGING_RESPONSES_MAX: usize = 60;
+
+/// The remedy for a quorum that has lost metadata which this broker has.
+const RECOVERY_ADVICE: &str = "this broker keeps its own metadata and all its logs. Start the controllers \
+     with their latest disks, or stop all nodes and run: trimaran quorum recover CONTROLLER_DIR --image BROKER_LOG_DIR";
 
 /// The inputs of a metadata follower.
 #[derive(Debug)]
@@ -343,7 +347,7 @@ impl MetadataFollower {
             let problem = format!(
                 "the controllers have less metadata than this broker: this broker is at entry \
                  {index}, but the controller at {address} is at {applied_end}; a controller may \
-                 have lost synced data"
+                 have lost synced data; {RECOVERY_ADVICE}"
             );
             tracing::error!("{problem}");
             self.status
@@ -375,7 +379,10 @@ impl MetadataFollower {
     /// broker that has not opened its logs reloads its metadata from the start. A serving broker
     /// must not, because it would treat partitions that the new history lacks as deleted.
     async fn on_fork(&mut self, address: &str, fork: Fork) {
-        let is_controller_newer = fork.is_controller_history_newer();
+        // From `metadata.version` 12, only a recovery counts. Any other history would issue some ids again.
+        let needs_recovery =
+            self.current().metadata_version() >= MetadataVersion::V12 && !fork.is_recovery();
+        let is_controller_newer = fork.is_controller_history_newer() && !needs_recovery;
         let resets_image = is_controller_newer && !self.status.borrow().is_caught_up;
         let remedy = match (resets_image, is_controller_newer) {
             (true, _) => "this broker discards its own metadata and loads the controller's",
@@ -383,6 +390,7 @@ impl MetadataFollower {
                 "restart this broker to load the controller's metadata; logs that it does not \
                  list are kept as strays"
             }
+            (false, false) if needs_recovery => RECOVERY_ADVICE,
             (false, false) => "trying another controller; restart or repair that one",
         };
         let problem = format!(
@@ -435,10 +443,17 @@ impl MetadataFollower {
             }
         };
         self.check_cluster(address, loaded.cluster_id)?;
-        if self.check_history(address, loaded.image.history()).await?
-            && loaded.image.position.index > self.current().position.index
+        let (loaded, current) = (loaded.image, self.current().position);
+        if !self.check_history(address, loaded.history()).await?
+            || loaded.position.index <= current.index
         {
-            self.on_success(address, applied_end, Some(loaded.image));
+            return Ok(());
+        }
+        if loaded.position.next_offset < current.next_offset {
+            let index = loaded.position.index;
+            self.on_fork(address, Fork::Snapshot { index }).await;
+        } else {
+            self.on_success(address, applied_end, Some(loaded));
         }
         Ok(())
     }

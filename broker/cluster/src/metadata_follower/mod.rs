@@ -12,7 +12,7 @@
 //!   yet, this is a fatal error instead.
 //!
 //! The follower does not replay entries from a controller whose history has diverged from its own.
-//! If the quorum has adopted that history, a broker that has not opened its logs yet reloads its
+//! If a recovery has begun that history, a broker that has not opened its logs yet reloads its
 //! metadata from the start, and a serving broker reports that it must be restarted.
 
 mod checkpoint;

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 
 use trimaran_api::controller::{FeedEntry, MetadataLogPage, SnapshotPointer};
-use trimaran_metadata::{ApplyOutcome, ImagePosition, MetadataEntry, MetadataImage};
+use trimaran_metadata::{ApplyOutcome, ImagePosition, MetadataEntry, MetadataImage, RECOVERY_GAP};
 
 /// The result of replaying a page.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,6 +35,12 @@ pub(super) enum Fork {
         /// The entry's term on this broker.
         local_term: u64,
     },
+    /// The controller's snapshot ends after this broker's last entry, but has fewer records.
+    #[error("the snapshot at entry {index} has fewer records than this broker has replayed")]
+    Snapshot {
+        /// The snapshot's last entry.
+        index: u64,
+    },
     /// An entry that the controller applied does not apply to this broker's image.
     #[error(
         "entry {index} was applied on the controller, but cannot be applied on this broker: \
@@ -58,8 +64,14 @@ impl Fork {
                 local_term,
                 ..
             } => controller_term > local_term,
-            Self::Rejected { .. } => true,
+            Self::Snapshot { .. } | Self::Rejected { .. } => true,
         }
+    }
+
+    /// Returns whether `trimaran quorum recover` has begun the controller's history after all that this broker has seen.
+    pub(super) const fn is_recovery(&self) -> bool {
+        matches!(self, Self::Term { controller_term, local_term, .. }
+            if controller_term.saturating_sub(*local_term) >= RECOVERY_GAP as u64 / 2)
     }
 }
 

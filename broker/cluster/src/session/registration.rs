@@ -140,6 +140,7 @@ fn check_retriable(
     } = &*rejection.body;
     let message = message.clone();
     match kafka_error {
+        Some(KafkaError::DuplicateResource) => Err(SessionError::Copy { message }),
         Some(KafkaError::DuplicateBrokerRegistration) if waited >= timeout => {
             Err(SessionError::DuplicateRegistration { waited, message })
         }

@@ -81,6 +81,15 @@ pub enum SessionError {
         /// The controllers' error message.
         message: String,
     },
+    /// Another process runs with this broker's log directories, now or at an earlier start.
+    #[error(
+        "{message}. It will not start again: empty its log.dirs, or delete the file metadata/copied-node \
+         in the first of them if the original is gone for good"
+    )]
+    Copy {
+        /// The controllers' error message.
+        message: String,
+    },
     /// The controllers belong to a different cluster than the log directory.
     #[error(
         "the controllers registered this broker in cluster {theirs}, but its log directory \

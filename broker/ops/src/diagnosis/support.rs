@@ -226,8 +226,8 @@ async fn discover_controllers(
     client: &ControllerClient,
     target: Option<ControllerId>,
 ) -> Discovery {
-    let mut queries = FuturesUnordered::new();
-    for address in client.addresses() {
+    let (known, mut queries) = (client.addresses(), FuturesUnordered::new());
+    for address in &known {
         queries.push(async move { (address, controllers_known_at(client, address).await) });
     }
     let mut discovery = Discovery::default();

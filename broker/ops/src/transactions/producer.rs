@@ -342,6 +342,7 @@ impl TransactionOps {
         ProducerIdsRequest {
             broker_id,
             broker_epoch: image.brokers.get(broker_id).map_or(BrokerEpoch(0), epoch),
+            next_producer_id: image.producer_ids.next_producer_id,
         }
     }
 }

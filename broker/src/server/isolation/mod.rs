@@ -105,7 +105,7 @@ impl IsolationWatch {
         for address in self.controllers.addresses() {
             controllers.push(async move {
                 let request = Request::get(paths::CLUSTER).timeout(self.round);
-                let response = self.controllers.send_to(address, request).await;
+                let response = self.controllers.send_to(&address, request).await;
                 classify(
                     response.map(|response| {
                         response.headers().contains_key(headers::CONTROLLER_LEADER)

@@ -34,6 +34,7 @@ impl TestNode {
         );
         let config = ControllerConfig::from_settings(Settings::parse(&text, &[]).unwrap()).unwrap();
         let identity = Identity {
+            incarnation: trimaran_types::IncarnationId::from_uuid(uuid::Uuid::from_u128(1)),
             cluster_id: ClusterId::from_uuid(Uuid::from_u128(1)),
             controller_id: config.node_id,
             directory_id: DirectoryId::from_uuid(Uuid::from_u128(2)),

@@ -10,6 +10,9 @@ pub struct ProducerIdsRequest {
     pub broker_id: BrokerId,
     /// The epoch of the broker's registration.
     pub broker_epoch: BrokerEpoch,
+    /// The first id that no block includes, according to the broker's metadata.
+    #[serde(default)]
+    pub next_producer_id: u64,
 }
 
 /// A range of producer ids that is allocated to one broker, and never again to any other.

@@ -64,7 +64,7 @@ pub struct VoterStatus {
     /// The voter's role.
     pub role: VoterRole,
     /// The index after the last entry in the voter's log. Only the leader knows it for other
-    /// voters.
+    /// voters, and only after they have responded to it.
     pub log_end: Option<u64>,
     /// The number of entries by which the voter is behind the leader.
     pub lag: Option<u64>,
@@ -73,6 +73,9 @@ pub struct VoterStatus {
     /// The fault of the voter's disk, if the quorum cannot rely on it. Only the leader knows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_fault: Option<String>,
+    /// Whether the voter lacks entries that were committed seconds ago. Only the leader knows it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_catching_up: bool,
 }
 
 /// Body of `POST /v1/quorum/transfer`.

@@ -1,0 +1,132 @@
+//! [`AddressBook`]: where this controller reaches the other members of the quorum.
+//!
+//! The Raft log has each member's address, and `controller.quorum.voters` may have another. Either can be
+//! outdated, so the controller uses the one at which the member responds (ADR 0075).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft::async_runtime::WatchReceiver as _;
+use parking_lot::Mutex;
+use trimaran_api::controller::BootstrapStatus;
+use trimaran_api::paths;
+use trimaran_api::rpc::Request;
+use trimaran_types::{DirectoryId, IncarnationId};
+
+use super::envelope::incarnation_in;
+use super::node::RaftNode;
+use super::types::ControllerNode;
+use crate::config::{controller_name, pinning_headers};
+
+/// The interval between the checks of a member that has two addresses, and the timeout of each query.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The addresses of the members, by controller id.
+#[derive(Debug)]
+pub(crate) struct AddressBook {
+    configured: BTreeMap<u64, String>,
+    chosen: Mutex<BTreeMap<u64, ControllerNode>>,
+}
+
+impl AddressBook {
+    pub(super) fn new(configured: BTreeMap<u64, String>) -> Self {
+        Self {
+            configured,
+            chosen: Mutex::default(),
+        }
+    }
+
+    /// Returns the addresses in `controller.quorum.voters`.
+    pub(super) const fn configured(&self) -> &BTreeMap<u64, String> {
+        &self.configured
+    }
+
+    /// Returns the address of controller `id`, which the Raft log describes as `member`.
+    pub(super) fn address_of(&self, id: u64, member: &ControllerNode) -> String {
+        let chosen = self.chosen.lock();
+        let chosen = chosen
+            .get(&id)
+            .filter(|it| it.directory_id == member.directory_id);
+        let address = chosen.map(|it| &it.address).or(self.configured.get(&id));
+        address.unwrap_or(&member.address).clone()
+    }
+}
+
+/// A controller process that has responded at an address.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Responder {
+    /// `None` if the process has not started Raft yet, or belongs to an earlier release.
+    pub incarnation: Option<IncarnationId>,
+}
+
+/// Returns the process at `address`, if it responds in time as controller `id` with this directory.
+pub(super) async fn find_member(
+    node: &RaftNode,
+    (id, directory): (u64, DirectoryId),
+    address: &str,
+    timeout: Duration,
+) -> Option<Responder> {
+    let request = Request::get(paths::BOOTSTRAP)
+        .headers(pinning_headers(node.connector(), controller_name(id)))
+        .timeout(timeout);
+    let response = request.send(node.connector(), address).await.ok()?;
+    let incarnation = incarnation_in(response.headers());
+    let status: BootstrapStatus = response.buffer().await.ok()?.json().ok()?;
+    let is_member = status.controller_id.0 == id && status.directory_id == directory;
+    is_member.then_some(Responder { incarnation })
+}
+
+/// Keeps the address book up to date, until Raft stops or the future is dropped.
+pub(crate) async fn resolve_addresses(node: Arc<RaftNode>) {
+    let mut metrics = node.handle().server_metrics();
+    loop {
+        let membership = Arc::clone(&metrics.borrow_watched().membership_config);
+        let book = node.addresses();
+        let resolutions = membership
+            .nodes()
+            .map(|(id, member)| resolve(&node, *id, member));
+        let has_alternatives = join_all(resolutions).await.contains(&true);
+        book.chosen
+            .lock()
+            .retain(|id, _| membership.get_node(id).is_some());
+        tokio::select! {
+            changed = metrics.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(CHECK_INTERVAL), if has_alternatives => {}
+        }
+    }
+}
+
+/// Chooses the address of one member, and returns whether it has two. A choice stays while the member responds there.
+async fn resolve(node: &RaftNode, id: u64, member: &ControllerNode) -> bool {
+    let book = node.addresses();
+    let choose = |address: &String| {
+        let chosen = ControllerNode {
+            address: address.clone(),
+            directory_id: member.directory_id,
+        };
+        book.chosen.lock().insert(id, chosen);
+    };
+    let configured = book.configured.get(&id).unwrap_or(&member.address);
+    // This controller's own file is the best source of its own address.
+    if *configured == member.address || id == node.identity().controller_id.0 {
+        choose(configured);
+        return false;
+    }
+    let (current, other) = match book.address_of(id, member) == *configured {
+        true => (configured, &member.address),
+        false => (&member.address, configured),
+    };
+    choose(current);
+    let find = |address| find_member(node, (id, member.directory_id), address, CHECK_INTERVAL);
+    if find(current).await.is_none() && find(other).await.is_some() {
+        tracing::info!(
+            controller = id,
+            address = other,
+            "a controller responds at its other address"
+        );
+        choose(other);
+    }
+    true
+}

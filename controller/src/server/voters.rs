@@ -1,0 +1,148 @@
+//! The active controller's checks of the voters, for `trimaran health`.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use trimaran_api::controller::{BootstrapStatus, QuorumStatus, VoterStatus};
+use trimaran_api::paths;
+use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_api::rpc::Request;
+use trimaran_diagnosis::QuorumHealth;
+
+use super::maintenance::report;
+use crate::config::{controller_name, pinning_headers};
+use crate::http::Node;
+use crate::raft::{COPY_REPORT_MS, Stranger, active_strangers, quorum_status};
+
+const TICK: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The number of ticks after which a voter must have an entry that was committed.
+const CATCH_UP_TICKS: usize = 3;
+
+/// Reports the controllers that cannot take part in the quorum, until the future is dropped.
+pub(super) async fn watch_voters(node: &Node) {
+    let mut committed_ends = VecDeque::new();
+    loop {
+        tokio::time::sleep(TICK).await;
+        let quorum = quorum_status(&node.raft);
+        committed_ends.push_back(quorum.high_watermark);
+        if committed_ends.len() > CATCH_UP_TICKS {
+            *node.settled_end.lock() = committed_ends.pop_front();
+        }
+        let mut problems = unlisted_controllers(node, &quorum);
+        for voter in &quorum.voters {
+            let id = voter.controller_id;
+            if id != quorum.observed_by && has_other_directory(node, voter).await {
+                problems.push(problem(
+                    Severity::Degraded,
+                    format!("controller {id} cannot rejoin the quorum"),
+                    "its disk was replaced or emptied, so it has lost its votes",
+                    format!(
+                        "trimaran quorum remove {id} && trimaran quorum add {id}@{}",
+                        voter.address
+                    ),
+                ));
+            }
+        }
+        let strangers = active_strangers(&node.raft);
+        problems.extend(strangers.iter().filter_map(|it| of_stranger(it, &quorum)));
+        problems.extend(of_broker_copies(node));
+        report(node, &[kinds::MISSING_VOTER, kinds::COPIED_NODE], problems);
+    }
+}
+
+fn problem(severity: Severity, summary: String, cause: &str, remedy: String) -> Problem {
+    Problem {
+        kind: kinds::MISSING_VOTER.to_owned(),
+        severity,
+        summary,
+        cause: cause.to_owned(),
+        remedy,
+        partitions: 0,
+    }
+}
+
+/// Describes the configured controllers that are not voters, unless others have taken their places.
+fn unlisted_controllers(node: &Node, quorum: &QuorumStatus) -> Vec<Problem> {
+    let configured = &node.config.voters;
+    let is_voter = |id| quorum.voters.iter().any(|it| it.controller_id == id);
+    let has_vacancy = quorum.voters.len() < configured.len();
+    let unlisted = configured
+        .iter()
+        .filter(|it| has_vacancy && !is_voter(it.controller_id));
+    let problems = unlisted.map(|it| {
+        let (id, address) = (it.controller_id, &it.address);
+        problem(
+            Severity::Note,
+            format!("controller {id} is configured, but is not in the quorum"),
+            "controller.quorum.voters lists it, and it was removed or never added",
+            format!("trimaran quorum add {id}@{address}"),
+        )
+    });
+    problems.collect()
+}
+
+/// Describes a copy that was rejected. It has stopped by itself, so the cluster is healthy.
+fn of_copy(node: &str, place: &str) -> Problem {
+    Problem {
+        kind: kinds::COPIED_NODE.to_owned(),
+        ..problem(
+            Severity::Note,
+            format!("a copy of {node} was started on {place}, and was rejected"),
+            "it has the same directory as the running node",
+            "empty the copy's directories before you use that machine again".to_owned(),
+        )
+    }
+}
+
+fn of_broker_copies(node: &Node) -> Vec<Problem> {
+    let (now, copies) = (node.raft.clock().now(), node.broker_copies.lock());
+    let recent = copies
+        .rejected()
+        .filter(|(_, it)| now.ms_since(it.since) <= COPY_REPORT_MS);
+    recent
+        .map(|(id, it)| of_copy(&format!("broker {id}"), &it.address))
+        .collect()
+}
+
+/// Describes a copy of a voter, or a voter that has moved.
+fn of_stranger(stranger: &Stranger, quorum: &QuorumStatus) -> Option<Problem> {
+    let id = stranger.controller_id;
+    let voter = quorum.voters.iter().find(|it| it.controller_id == id)?;
+    if stranger.is_copy {
+        let host = stranger
+            .host
+            .map_or_else(|| "another machine".to_owned(), |it| it.to_string());
+        return Some(of_copy(&format!("controller {id}"), &host));
+    }
+    let address = stranger.address.as_ref()?;
+    (!QuorumHealth::from_status(quorum).is_alive(voter)).then(|| {
+        problem(
+            Severity::Degraded,
+            format!("controller {id} has moved to {address}"),
+            &format!("the quorum still looks for it at {}", voter.address),
+            format!("trimaran quorum add {id}@{address}"),
+        )
+    })
+}
+
+async fn has_other_directory(node: &Node, voter: &VoterStatus) -> bool {
+    if voter
+        .last_contact_ms
+        .is_some_and(|ms| Duration::from_millis(ms) < QUERY_TIMEOUT)
+    {
+        return false;
+    }
+    let request = Request::get(paths::BOOTSTRAP)
+        .headers(pinning_headers(
+            &node.connector,
+            controller_name(voter.controller_id.0),
+        ))
+        .timeout(QUERY_TIMEOUT);
+    let status = request
+        .call::<BootstrapStatus>(&node.connector, &voter.address)
+        .await;
+    status.is_ok_and(|it| {
+        it.controller_id == voter.controller_id && it.directory_id != voter.directory_id
+    })
+}
