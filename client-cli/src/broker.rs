@@ -71,20 +71,12 @@ impl BrokerCommand {
             }
             Self::Drain { broker, .. } => {
                 let moved = drain::drain(connection, BrokerId(broker)).await?;
-                let kept = drain::kept_logs(connection, BrokerId(broker)).await?;
-                let drained = json!({ "drained": broker, "moved": moved, "kept_logs": kept });
+                drain::check_kept_logs(connection, BrokerId(broker)).await?;
+                let drained = json!({ "drained": broker, "moved": moved });
                 printer.result(&drained, |_| {
-                    let next = match kept.is_empty() {
-                        true => "Stop it".to_owned(),
-                        false => format!(
-                            "Its disk may have the only copy of some records: {}\nRestore or discard those as \
-                             `trimaran health` says. After that, stop it",
-                            kept.join("; ")
-                        ),
-                    };
                     format!(
                         "broker {broker} has no replicas any more ({moved} partitions have moved), and \
-                         gets no new ones\n{next}, then: trimaran broker remove {broker}"
+                         gets no new ones\nStop it, then: trimaran broker remove {broker}"
                     )
                 })
             }

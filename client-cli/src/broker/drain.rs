@@ -2,7 +2,7 @@
 
 use trimaran_api::controller::ConfigEntry;
 use trimaran_api::paths;
-use trimaran_api::problems::{ClusterProblemsResponse, kinds};
+use trimaran_api::problems::{ClusterProblemsResponse, Severity, kinds};
 use trimaran_api::rest::ReassignmentData;
 use trimaran_metadata::settings::CORDONED;
 use trimaran_types::{BrokerId, KafkaError, TopicPartition};
@@ -125,17 +125,29 @@ async fn set_cordon(connection: &Connection, broker: BrokerId, value: Option<&st
     owner.alter(connection, &[entry], false).await
 }
 
-/// Returns the summaries of a broker's problems about logs and tails that it has set aside.
-pub(crate) async fn kept_logs(connection: &Connection, broker: BrokerId) -> Result<Vec<String>> {
+/// Fails if the broker has set aside committed records that their partitions lack, because `health` stops reporting them
+/// once it is removed. Other logs that it has set aside cause a notice.
+pub(crate) async fn check_kept_logs(connection: &Connection, broker: BrokerId) -> Result {
     let response: Option<ClusterProblemsResponse> =
         connection.get_optional(paths::BROKER_PROBLEMS, &[]).await?;
     let brokers = response.unwrap_or_default().brokers.into_iter();
     let problems = brokers
         .filter(|it| it.broker_id == broker)
         .flat_map(|it| it.problems);
-    let kept = problems
-        .filter(|it| [kinds::SET_ASIDE_LOGS, kinds::COMMITTED_RECORDS].contains(&it.kind.as_str()));
-    Ok(kept.map(|problem| problem.summary).collect())
+    let kept_kinds = [kinds::SET_ASIDE_LOGS, kinds::COMMITTED_RECORDS];
+    for problem in problems.filter(|it| kept_kinds.contains(&it.kind.as_str())) {
+        let message = format!(
+            "broker {broker} has no replicas any more, but its disk may have the only copy of some records: {}",
+            problem.summary
+        );
+        if problem.severity > Severity::Note {
+            return Err(Failure::failed(message).try_next(problem.remedy));
+        }
+        notice(&format!(
+            "{message}; see `trimaran health` before you remove it"
+        ));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -189,11 +189,9 @@ fn follower_from_before_a_salvage_sets_its_log_aside_and_copies_the_salvaged_one
             only_set_aside_dir(cluster, TWO).map(Some)
         })
         .await?;
-        let drained = cluster.trimaran(&["broker", "drain", "2"]).await?;
-        ensure!(
-            drained.contains("the only copy of some records"),
-            "{drained}"
-        );
+        let drained = cluster.trimaran(&["broker", "drain", "2"]).await;
+        let error = format!("{:#}", drained.err().context("the drain has succeeded")?);
+        ensure!(error.contains("the only copy of some records"), "{error}");
 
         let output = compare(cluster, &original, &["--restore", "--discard"]).await?;
         ensure!(output.contains("restored 1 record "), "{output}");

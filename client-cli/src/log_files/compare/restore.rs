@@ -1,5 +1,6 @@
 //! Appends the missing records of a log to their partition, in their original order.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -88,8 +89,10 @@ impl Request {
             return Ok(());
         };
         // The next run cannot see a request that is still in flight, but repeats it with the same key.
-        let key = format!("restore:{}-{last}:{}", self.origin, self.records.len());
+        // Another history of a restored disk can have other records at the same offsets.
         let body = format!("{{\"records\":[{}]}}", self.records.join(","));
+        let content = BuildHasherDefault::<DefaultHasher>::new().hash_one(&body);
+        let key = format!("restore:{}-{last}:{content:x}", self.origin);
         let TopicPartition { topic, partition } = partition;
         let post = |http: &reqwest::Client, base: &str| {
             http.post(format!("{base}/topics/{topic}/partitions/{partition}"))
