@@ -26,6 +26,9 @@ const GAP_READ_BYTES: usize = 1024 * 1024;
 pub(super) const DECODED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The most reads that follow a gap beyond the leased offsets.
 const GAP_READS_MAX: usize = 16;
+/// How long a read continues once it has a record. Many small objects in a bucket could otherwise take longer than the
+/// worker waits, so that its leases expire at every delivery.
+const READ_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// A smaller batch is sent whole, even if most of it is not leased.
 const TRIMMED_BYTES_MIN: usize = 64 * 1024;
@@ -303,7 +306,9 @@ impl QueueOps {
     ) -> OpResult<()> {
         let partition = scan.result.partition;
         let (mut bytes_per_record, mut gap_reads) = (FIRST_BYTES_PER_RECORD, 0);
-        while bytes_left > 0 {
+        let started = tokio::time::Instant::now();
+        while bytes_left > 0 && (scan.result.leases.is_empty() || started.elapsed() < READ_TIME_MAX)
+        {
             let bytes_max = if let Some(next) = scan.pending.front().map(|it| it.range) {
                 if next.first != scan.position {
                     scan.close_gap();
