@@ -11,7 +11,7 @@ from chaos.loopback import LoopbackCluster
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 from launcher import PortBlock
 
-LATEST_RELEASE = "c30b194940636dac35387bd190c8eb7c57649622"
+LATEST_RELEASE = "15b301d898fa47b2e07bebc1c418f9e2da9e3aa4"
 # The names of the mirrors in the guide.
 MIRROR = "move"
 RECOVERY = "recovery"

@@ -90,7 +90,7 @@ pub struct UncomparedStray {
     /// Whether it was set aside because it is damaged.
     pub is_damaged: bool,
     /// Its former name, which may be shortened.
-    name: TopicPartition,
+    pub name: TopicPartition,
     dir_name: String,
 }
 

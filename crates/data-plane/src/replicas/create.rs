@@ -350,13 +350,14 @@ impl Replicas {
         assigned: DirectoryId,
         is_damaged: bool,
     ) -> Result<(), CreateError> {
+        let has_live_leader = is_damaged && self.has_live_leader(image, id).await;
         let replicas = Arc::clone(self);
         let name = topic.clone();
         let found = trimaran_runtime::spawn_blocking(move || {
             if is_damaged {
                 // The corrupt log may be in a different directory from its replacement.
                 for dir in replicas.dirs.working() {
-                    replicas.quarantine(dir, id, &name)?;
+                    replicas.quarantine(dir, id, &name, has_live_leader)?;
                 }
                 // Remove the entry now, so that a retry does not quarantine the remains of a failed
                 // attempt.
@@ -439,7 +440,7 @@ impl Replicas {
                 if is_spare && damage_of(&cause) == Some(DamageCause::Missing) =>
             {
                 tracing::warn!(partition = %topic, %cause, "a log is missing");
-                self.quarantine(log_dir, id, topic)?;
+                self.quarantine(log_dir, id, topic, false)?;
                 open_log(dir, topic, id, settings, LogOrigin::New)
             }
             opened => opened,

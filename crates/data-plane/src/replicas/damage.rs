@@ -325,6 +325,7 @@ impl Replicas {
         log_dir: &DataDir,
         id: TopicIdPartition,
         topic: &TopicPartition,
+        has_live_leader: bool,
     ) -> Result<(), CreateError> {
         let failed = |cause| CreateError::SetAside {
             partition: topic.clone(),
@@ -337,7 +338,7 @@ impl Replicas {
             let partition = topic.clone();
             return Err(CreateError::TooManyDamaged { partition, kept });
         }
-        let reason = self.quarantine_reason(log_dir, id, topic);
+        let reason = self.quarantine_reason(log_dir, id, topic, has_live_leader);
         let moved = log_dir
             .dir
             .retire_damaged_as(id.topic_id, topic, reason)
@@ -357,12 +358,14 @@ impl Replicas {
 
     /// Returns the name under which a damaged log is set aside. It is compared with the leader if that was elected
     /// without an ISR after the log's last record, because the damaged log had no part in that election (P-LOUD).
+    /// Without a live leader, that election may be yet to come.
     /// A log from before a salvage may have the records that the salvage has lost.
     fn quarantine_reason(
         &self,
         log_dir: &DataDir,
         id: TopicIdPartition,
         topic: &TopicPartition,
+        has_live_leader: bool,
     ) -> RetireReason {
         let image = self.context.current_image();
         let history = image.partition(id).map(|state| &state.history);
@@ -374,17 +377,19 @@ impl Replicas {
             return RetireReason::UnmatchedDamaged;
         }
         let history = history.filter(|history| history.unclean_epoch.is_none());
-        let last = history
-            .and_then(|history| history.empty_isr_epoch)
-            .and_then(|election| {
-                let (disk, dir) = (
-                    log_dir.dir.context().disk.as_ref(),
-                    log_dir.dir.partition_dir(topic),
-                );
-                last_intact_record(disk, &dir)
-                    .ok()?
-                    .filter(|(_, epoch)| *epoch < election)
-            });
+        let election = history.and_then(|history| match has_live_leader {
+            true => history.empty_isr_epoch,
+            false => Some(LeaderEpoch(i32::MAX)),
+        });
+        let last = election.and_then(|election| {
+            let (disk, dir) = (
+                log_dir.dir.context().disk.as_ref(),
+                log_dir.dir.partition_dir(topic),
+            );
+            last_intact_record(disk, &dir)
+                .ok()?
+                .filter(|(_, epoch)| *epoch < election)
+        });
         match last {
             Some(_) => RetireReason::UncomparedDamaged(LastRecords {
                 last,

@@ -293,8 +293,15 @@ impl Replicas {
         image: &MetadataImage,
         log: &UncomparedStray,
     ) -> Option<RetireReason> {
-        let (Some(partition), Some((offset, epoch))) =
-            (image.partition_ref(log.id), log.records.last)
+        let mut id = log.id;
+        // The damage may be the loss of the file with the topic id.
+        if let (true, Some(topic)) = (
+            id.topic_id.as_uuid().is_nil(),
+            image.topics.by_name(&log.name.topic),
+        ) {
+            id.topic_id = topic.topic_id;
+        }
+        let (Some(partition), Some((offset, epoch))) = (image.partition_ref(id), log.records.last)
         else {
             let is_restorable = image.deleted_topics.get(log.id.topic_id).is_some();
             return (!is_restorable).then_some(RetireReason::Damaged);
@@ -302,6 +309,8 @@ impl Replicas {
         Some(match self.query_leader(image, partition, offset).await? {
             LeaderRecord::InEpoch(found) if found == epoch => RetireReason::Damaged,
             LeaderRecord::Deleted | LeaderRecord::Compacted => RetireReason::Damaged,
+            // A leader that has taken over from a running ISR lacks only records that were never committed.
+            _ if partition.state.history.empty_isr_epoch <= Some(epoch) => RetireReason::Damaged,
             LeaderRecord::InEpoch(_) | LeaderRecord::Missing | LeaderRecord::LostStart => {
                 RetireReason::UnmatchedDamaged
             }
@@ -324,6 +333,20 @@ impl Replicas {
             .query_leader(image, partition, Offset(i64::MAX))
             .await
             .is_some_and(|found| found != LeaderRecord::LostStart)
+    }
+
+    /// Returns whether the leader that `image` names responds in its epoch.
+    pub(super) async fn has_live_leader(
+        &self,
+        image: &MetadataImage,
+        id: TopicIdPartition,
+    ) -> bool {
+        match image.partition_ref(id) {
+            Some(partition) => {
+                (self.query_leader(image, partition, Offset(i64::MAX)).await).is_some()
+            }
+            None => false,
+        }
     }
 
     /// Queries the leader that `image` names for a record. Returns `None` without a response.
