@@ -1,4 +1,4 @@
-"""A quorum whose controllers belong to two releases, with different versions of openraft."""
+"""A quorum whose controllers belong to two releases."""
 
 import uuid
 from collections.abc import Iterator
@@ -9,7 +9,7 @@ from chaos import rest
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 from launcher import Node, PortBlock, bin_directory
 
-from migration.trimaran import LATEST_RELEASE, TrimaranCluster, build_previous
+from migration.trimaran import TrimaranCluster, build_latest_release
 
 SHORT_LOG = "metadata.log.entries.between.snapshots=10\nmetadata.log.entries.kept=5\n"
 
@@ -17,7 +17,7 @@ SHORT_LOG = "metadata.log.entries.between.snapshots=10\nmetadata.log.entries.kep
 @pytest.fixture(params=[[1], [2, 3]], ids=["one-upgraded", "two-upgraded"])
 def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[TrimaranCluster]:
     """A cluster in which controller 1 has another release than the other two."""
-    previous = build_previous(LATEST_RELEASE, "trimaran-controller")
+    previous = build_latest_release()
     with PortBlock() as ports:
         cluster = TrimaranCluster(tmp_path, ports, controllers=3, brokers=1, secured=False)
         for node in cluster.controllers:

@@ -18,7 +18,7 @@ from chaos.workloads import Workloads, running
 from launcher import CommandError, Node, bin_directory
 
 from migration.kafka import KafkaCluster
-from migration.trimaran import LATEST_RELEASE, MIRROR, TrimaranCluster, build_previous, run_trimaran
+from migration.trimaran import MIRROR, TrimaranCluster, build_latest_release, build_previous, run_trimaran
 
 RELEASE_WITHOUT_MIRRORS = "128e2f41fcfbc030f7b4c3b1cfe2881fabebb9d6"
 MIRRORED = "mirrored"
@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 
 
 def test_rolling_upgrade_and_rollback_under_load_lose_nothing(tmp_path: Path) -> None:
-    previous = build_previous(LATEST_RELEASE, "trimaran-broker", "trimaran-controller")
+    previous = build_latest_release()
     history = History(tmp_path / "history.jsonl")
     rng = random.Random(1)
     with run_trimaran(tmp_path / "trimaran", controllers=3, brokers=3, programs=previous) as trimaran:
@@ -37,13 +37,11 @@ def test_rolling_upgrade_and_rollback_under_load_lose_nothing(tmp_path: Path) ->
         workloads = Workloads(trimaran.endpoints, history, rng)
         with running(workloads):
             workloads.wait_for_progress()
-            upgrade_nodes(trimaran, workloads, metadata_version=11)
+            upgrade_nodes(trimaran, workloads, metadata_version=12)
             for node in trimaran.nodes:
                 replace_program(trimaran, workloads, node, previous)
-            upgrade_nodes(trimaran, workloads, metadata_version=11)
-            trimaran.cli("features", "upgrade")
-            # Earlier versions reject this setting.
-            trimaran.cli("config", "set", "log.cleaner.threads=2")
+            upgrade_nodes(trimaran, workloads, metadata_version=12)
+            trimaran.cli("features", "upgrade", "--metadata-version", "12")
             workloads.wait_for_progress()
         read_back(trimaran, client)
     assert anomalies(history) == []

@@ -56,6 +56,11 @@ def build_previous(commit: str, *programs: str) -> Path:
     return Path(subprocess.check_output([script, commit, *programs], text=True).strip())
 
 
+def build_latest_release() -> Path:
+    """Returns the directory with the programs of the latest release, whose servers are aliases of `trimaran`."""
+    return build_previous(LATEST_RELEASE, "trimaran", "trimaran-broker", "trimaran-controller")
+
+
 @contextlib.contextmanager
 def run_trimaran(
     directory: Path, controllers: int = 1, brokers: int = 1, secured: bool = False, programs: Path | None = None
