@@ -297,22 +297,27 @@ fn loss_stays_reported_if_the_replica_with_the_committed_records_is_emptied_or_r
 
 #[test]
 fn damaged_log_that_was_set_aside_before_an_election_is_compared_with_its_winner() {
-    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+    // A replica sets its log aside only while the metadata names a leader, so the paused one must keep its session.
+    let spec = ClusterSpec::new(1, 2)
+        .controller_setting("broker.session.timeout.ms", 120_000)
+        .broker_setting("broker.session.timeout.ms", 120_000);
+    scenario(&spec, async |cluster| {
         let (_, admin) = cluster.clients()?;
         outdate_the_copy(cluster, &admin).await?;
         cluster.kill(TWO)?;
         admin.wait_for_isr_without(TOPIC, 2, TIMEOUT).await?;
-        cluster.node_mut(ONE)?.terminate(TIMEOUT).await?;
+        cluster.node_mut(ONE)?.pause()?;
         let segment = cluster.replica_dir(TWO, TOPIC, 0)?.join(FIRST_SEGMENT);
         let mut bytes = std::fs::read(&segment)?;
         bytes[30] ^= 1;
         std::fs::write(segment, bytes)?;
-        cluster.restart(TWO).await?;
+        cluster.node_mut(TWO)?.start()?;
         until("the quarantine", TIMEOUT, async || {
             only_set_aside_dir(cluster, TWO).map(Some)
         })
         .await?;
 
+        cluster.kill(ONE)?;
         start_from_the_copy(cluster).await?;
         let report = ["logs/*_unmatched-damaged: 1"];
         cluster
