@@ -213,7 +213,7 @@ async fn gather_through(
     })
 }
 
-/// Fetches the problems that the brokers report. A controller has no such route, so a broker is asked instead.
+/// Fetches the problems that the brokers report. A controller has no such route, so this queries a broker.
 async fn fetch_problems(
     connection: &Connection,
     image: &MetadataImage,

@@ -48,7 +48,7 @@ pub(super) async fn adopt_bootstrap_record(
     encode_response(&headers, &app.bootstrap().status())
 }
 
-/// Returns this controller's view of the quorum, or the active controller's if the query asks for that and there is
+/// Returns this controller's view of the quorum, or the active controller's if the query requests that and there is
 /// one. Only the leader knows the log positions of the other controllers.
 pub(super) async fn status(
     State(app): State<Arc<App>>,

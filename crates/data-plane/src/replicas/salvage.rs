@@ -115,7 +115,7 @@ impl Replicas {
         }
         let mut unrecorded: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for dir in self.dirs.set_aside_dirs().iter() {
-            // A log that was salvaged below `metadata.version` 12 could not be told from the others.
+            // A log that was salvaged below `metadata.version` 12 would look like the others.
             let (Some(topic_id), Some(loss), true) = (dir.topic_id, &dir.loss, dir.is_loss_shared)
             else {
                 continue;
