@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use trimaran_api::controller::QuorumStatus;
 use trimaran_api::paths;
-use trimaran_api::problems::ClusterProblemsResponse;
+use trimaran_api::problems::{BrokerProblems, ClusterProblemsResponse, ProblemsResponse};
 use trimaran_config::Deployment;
 use trimaran_diagnosis::{
     ClusterFacts, CopyProgress, Diagnosis, DiskReport, Explanation, ProcessManager, Subject,
@@ -197,9 +197,10 @@ async fn gather_through(
         Some(_) => request.await.ok().and_then(Result::ok),
         None => None,
     };
-    let (disks, problems) = tokio::join!(
+    let (disks, problems, of_inactive) = tokio::join!(
         fetch_disk_reports(connection, &image),
-        fetch_problems(connection, &image)
+        fetch_problems(connection, &image),
+        fetch_problems_of_inactive(connection, &image)
     );
     Ok(ClusterFacts {
         image,
@@ -207,7 +208,7 @@ async fn gather_through(
         quorum: Ok(quorum),
         features,
         disks,
-        problems: problems?.brokers,
+        problems: [problems?.brokers, of_inactive].concat(),
         now: now(),
         process_manager,
     })
@@ -234,6 +235,27 @@ async fn fetch_problems(
         }
     }
     Ok(ClusterProblemsResponse::default())
+}
+
+/// Fetches the problems of the brokers that are out of service, but respond.
+async fn fetch_problems_of_inactive(
+    connection: &Connection,
+    image: &MetadataImage,
+) -> Vec<BrokerProblems> {
+    let inactive = image.brokers.iter().filter(|broker| !broker.is_active());
+    let requests = inactive.map(|broker| async {
+        let connection = connection.to_broker(&broker.client_address).ok()?;
+        let response = connection.try_once(|http, base| {
+            let url = format!("{base}{}", paths::PROBLEMS);
+            http.get(url).timeout(DISK_REPORT_TIMEOUT)
+        });
+        let ProblemsResponse { problems } = response.await.ok()?;
+        Some(BrokerProblems {
+            broker_id: broker.broker_id,
+            problems,
+        })
+    });
+    join_all(requests).await.into_iter().flatten().collect()
 }
 
 /// Returns a connection to a broker that can reach an active controller, if there is one.

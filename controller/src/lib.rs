@@ -36,7 +36,7 @@ pub use bootstrap::{DirectoryError, Storage};
 pub use config::{
     ControllerConfig, DynamicQuorum, InvalidVoterAddress, SecurityConfig, VoterAddress,
 };
-pub use recovery::{RecoverArguments, RecoveryError, recover};
+pub use recovery::{RecoverArguments, RecoveryError, recover, recover_embedded};
 pub use server::{
     Controller, EXIT_NEEDS_OPERATOR, Environment, Fatal, ReadinessProbe, ServeError, StartError,
     check_certificates, check_directory, run, serve_embedded,

@@ -105,6 +105,31 @@ impl MemoryDisk {
         state.contents = Contents::default();
     }
 
+    /// Returns a new disk with what this one has synced.
+    #[must_use]
+    pub fn snapshot(&self) -> Self {
+        let copy = Self::default();
+        copy.restore(self);
+        copy
+    }
+
+    /// Disconnects the open store, and replaces all data with what `snapshot` has synced.
+    pub fn restore(&self, snapshot: &Self) {
+        let contents = {
+            let source = &snapshot.0.lock().contents;
+            Contents {
+                durable: source.durable.clone(),
+                unsynced: Vec::new(),
+                visible: source.durable.clone(),
+                synced_end: source.synced_end,
+                files: source.files.clone(),
+            }
+        };
+        let mut state = self.0.lock();
+        state.generation += 1;
+        state.contents = contents;
+    }
+
     /// Returns whether a store has been created on this disk.
     pub fn has_store(&self) -> bool {
         self.0.lock().contents.synced_end.is_some()

@@ -139,6 +139,7 @@ async fn serve(
         authorizer,
     ));
     app.status.problems.watch_log(host.recurring_logs);
+    app.status.problems.watch_start(Arc::clone(&readiness));
     let (stop_listening, stop_membership) = (CancellationToken::new(), CancellationToken::new());
 
     guards.maintain(&app, &tasks, &stop_listening);

@@ -18,6 +18,7 @@ use trimaran_api::controller::{
     HeartbeatRequest, HeartbeatResponse, ProducerIdsRequest, RegisterBrokerRequest,
     RemoveBrokerRequest, RemoveBrokerResponse, SessionLease,
 };
+use trimaran_api::problems::RECOVER_FROM_BROKERS;
 use trimaran_clock::local_time;
 use trimaran_metadata::{BrokerRegistration, MetadataImage, MetadataVersion};
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError};
@@ -384,6 +385,26 @@ fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration
     }
 }
 
+/// Fails while a broker reports metadata that the controllers have lost, because they would issue its ids again.
+pub(super) fn require_complete_metadata(node: &Node) -> Result<(), ApiError> {
+    let (image, now) = (node.raft.published().image(), node.raft.clock().now());
+    let sessions = node.sessions.lock();
+    let witness = image.brokers.iter().find(|broker| {
+        let contact = sessions.last_contact(broker.broker_id, now);
+        let is_live = |ms| Duration::from_millis(ms) < node.config.broker_session_timeout;
+        let problem = contact.filter(|it| is_live(it.ms));
+        let problem = problem.and_then(|it| it.metadata_problem);
+        problem.is_some_and(|it| it.contains(RECOVER_FROM_BROKERS))
+    });
+    witness.map_or(Ok(()), |broker| {
+        let message = format!(
+            "broker {} has metadata that the controllers have lost, so they issue no ids; {RECOVER_FROM_BROKERS}",
+            broker.broker_id
+        );
+        Err(ApiError::kafka(KafkaError::CoordinatorLoadInProgress, message))
+    })
+}
+
 /// Parses a broker id from a path segment.
 fn parse_broker_id(text: &str) -> Result<BrokerId, ApiError> {
     text.parse().map(BrokerId).map_err(|_| {
@@ -502,6 +523,7 @@ pub(super) async fn wait_for_reported_files(node: &Node) {
 pub(super) async fn producer_ids(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: ProducerIdsRequest = call.message()?;
+        require_complete_metadata(&call.node)?;
         let seed: u64 = rand::random();
         let proposal = call.propose(Confirm::Quorum, move |view| {
             allocate_producer_ids(view, &request, seed)

@@ -28,7 +28,7 @@ use crate::raft::messages::{self, AppendResponse};
 use crate::raft::{
     APPEND_PATH, BoundsError, ImageSnapshot, PRE_VOTE_PATH, Raft, RaftNode, SNAPSHOT_PATH,
     TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, check_candidate, is_heartbeat,
-    read_image, receive_snapshot,
+    read_image, receive_snapshot, record_leader_address,
 };
 
 /// The size limit of an append. An append carries one log read of up to 4 MiB, or one entry of up
@@ -61,7 +61,7 @@ fn require_own_vote(app: &App, peer: &Peer, path: &str, vote: &VoteOf<C>) -> Res
 }
 
 async fn reject_copy(
-    node: &RaftNode,
+    node: &Arc<RaftNode>,
     peer: &Peer,
     headers: &HeaderMap,
     vote: &VoteOf<C>,
@@ -138,7 +138,7 @@ pub(super) async fn append(
         .check_history(&rpc.vote, rpc.prev_log_id.into_iter().chain(log_ids))
         .await
         .map_err(raft_stopped_error)?;
-    let commit_end = rollout::commit_end(&rpc);
+    let (commit_end, leader) = (rollout::commit_end(&rpc), rpc.vote.leader_id.voted_for);
     let response = if rpc.entries.is_empty() && is_heartbeat(&headers) {
         handle_heartbeat(node.handle(), rpc).await
     } else {
@@ -147,6 +147,7 @@ pub(super) async fn append(
     let response = response.map_err(raft_stopped_error)?;
     if !matches!(response, AppendResponse::HigherVote(_)) {
         node.record_leader_contact();
+        record_leader_address(&node, leader, &headers);
         app.catch_up().record_leader_commit(commit_end);
     }
     msgpack_response(&response)

@@ -7,6 +7,7 @@ use trimaran_api::controller::{SchemaChange, SchemaChanged, SchemaRejectionKind}
 use trimaran_api::limits::Limit;
 
 use super::app::App;
+use super::brokers::require_complete_metadata;
 use super::codec::HandlerResult;
 use super::forward::{ADMIN_WAIT, on_leader};
 use crate::decide::change_schemas;
@@ -16,6 +17,9 @@ use crate::proposer::Confirm;
 pub(super) async fn change(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let change: SchemaChange = call.message()?;
+        if change.issues_ids() {
+            require_complete_metadata(&call.node)?;
+        }
         let proposal = call.propose(Confirm::Quorum, move |view| {
             Ok(change_schemas(view, &change))
         });

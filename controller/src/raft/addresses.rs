@@ -1,32 +1,36 @@
 //! [`AddressBook`]: where this controller reaches the other members of the quorum.
 //!
-//! The Raft log has each member's address, and `controller.quorum.voters` may have another. Either can be
-//! outdated, so the controller uses the one at which the member responds (ADR 0075).
+//! The Raft log has each member's address, and `controller.quorum.voters` may have another. A leader also
+//! announces its own, because it may have moved. The controller uses the one at which the member responds (ADR 0075).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::HeaderMap;
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use trimaran_api::controller::BootstrapStatus;
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
 use trimaran_types::{DirectoryId, IncarnationId};
 
-use super::envelope::incarnation_in;
+use super::envelope::{incarnation_in, source_address};
 use super::node::RaftNode;
 use super::types::ControllerNode;
 use crate::config::{controller_name, pinning_headers};
 
-/// The interval between the checks of a member that has two addresses, and the timeout of each query.
+/// The interval between the checks of a member that has several addresses, and the timeout of each query.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The addresses of the members, by controller id.
 #[derive(Debug)]
 pub(crate) struct AddressBook {
     configured: BTreeMap<u64, String>,
+    /// The last leader that has sent a heartbeat, and the address in its own configuration.
+    announced: watch::Sender<Option<(u64, String)>>,
     chosen: Mutex<BTreeMap<u64, ControllerNode>>,
 }
 
@@ -34,6 +38,7 @@ impl AddressBook {
     pub(super) fn new(configured: BTreeMap<u64, String>) -> Self {
         Self {
             configured,
+            announced: watch::Sender::default(),
             chosen: Mutex::default(),
         }
     }
@@ -78,9 +83,19 @@ pub(super) async fn find_member(
     is_member.then_some(Responder { incarnation })
 }
 
+/// Records the address that the accepted heartbeat of `leader` names.
+pub(crate) fn record_leader_address(node: &RaftNode, leader: u64, headers: &HeaderMap) {
+    if let Some(address) = source_address(headers) {
+        let latest = Some((leader, address));
+        let announced = &node.addresses().announced;
+        announced.send_if_modified(|known| std::mem::replace(known, latest.clone()) != latest);
+    }
+}
+
 /// Keeps the address book up to date, until Raft stops or the future is dropped.
 pub(crate) async fn resolve_addresses(node: Arc<RaftNode>) {
     let mut metrics = node.handle().server_metrics();
+    let mut announcements = node.addresses().announced.subscribe();
     loop {
         let membership = Arc::clone(&metrics.borrow_watched().membership_config);
         let book = node.addresses();
@@ -93,12 +108,13 @@ pub(crate) async fn resolve_addresses(node: Arc<RaftNode>) {
             .retain(|id, _| membership.get_node(id).is_some());
         tokio::select! {
             changed = metrics.changed() => if changed.is_err() { return },
+            _ = announcements.changed() => {}
             () = tokio::time::sleep(CHECK_INTERVAL), if has_alternatives => {}
         }
     }
 }
 
-/// Chooses the address of one member, and returns whether it has two. A choice stays while the member responds there.
+/// Chooses the address of one member, and returns whether it has several. A choice stays while the member responds there.
 async fn resolve(node: &RaftNode, id: u64, member: &ControllerNode) -> bool {
     let book = node.addresses();
     let choose = |address: &String| {
@@ -110,23 +126,32 @@ async fn resolve(node: &RaftNode, id: u64, member: &ControllerNode) -> bool {
     };
     let configured = book.configured.get(&id).unwrap_or(&member.address);
     // This controller's own file is the best source of its own address.
-    if *configured == member.address || id == node.identity().controller_id.0 {
+    if id == node.identity().controller_id.0 {
         choose(configured);
         return false;
     }
-    let (current, other) = match book.address_of(id, member) == *configured {
-        true => (configured, &member.address),
-        false => (&member.address, configured),
-    };
-    choose(current);
+    let announced = book.announced.borrow().clone();
+    let announced = announced.filter(|it| it.0 == id).map(|it| it.1);
+    let current = book.address_of(id, member);
+    let mut others = vec![configured, &member.address];
+    others.extend(&announced);
+    others.retain(|it| **it != current);
+    others.dedup();
+    choose(&current);
     let find = |address| find_member(node, (id, member.directory_id), address, CHECK_INTERVAL);
-    if find(current).await.is_none() && find(other).await.is_some() {
-        tracing::info!(
-            controller = id,
-            address = other,
-            "a controller responds at its other address"
-        );
-        choose(other);
+    if others.is_empty() || find(&current).await.is_some() {
+        return !others.is_empty();
+    }
+    for other in others {
+        if find(other).await.is_some() {
+            tracing::info!(
+                controller = id,
+                address = other,
+                "a controller responds at another address"
+            );
+            choose(other);
+            break;
+        }
     }
     true
 }

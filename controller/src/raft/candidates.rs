@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::HeaderMap;
 use parking_lot::Mutex;
@@ -17,6 +19,8 @@ use super::addresses::find_member;
 use super::envelope::{incarnation_in, source_address};
 use super::node::{RaftNode, VOTER_PROBE_TIMEOUT};
 
+/// The timeout for querying a voter's address. It allows for a TLS handshake between distant sites.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of strangers that are remembered. The one that has been silent for longest is dropped first.
 const STRANGERS_MAX: usize = 64;
 /// A stranger is reported after this many requests. Fewer may be the last ones of a process that has restarted.
@@ -48,6 +52,26 @@ pub(super) struct Candidates {
     /// The last process that has responded at each voter's address.
     confirmed: Mutex<BTreeMap<u64, IncarnationId>>,
     strangers: Mutex<BTreeMap<IncarnationId, Stranger>>,
+}
+
+impl Candidates {
+    /// Records a request of `sender`, and the process that was `found` at its voter's address.
+    fn record(&self, sender: IncarnationId, mut stranger: Stranger, found: Option<IncarnationId>) {
+        let id = stranger.controller_id.0;
+        self.confirmed.lock().extend(found.map(|it| (id, it)));
+        let mut strangers = self.strangers.lock();
+        let earlier = strangers.remove(&sender);
+        if found == Some(sender) {
+            return;
+        }
+        let oldest = strangers.iter().min_by_key(|(_, it)| it.seen_at);
+        if let Some((&oldest, _)) = oldest.filter(|_| strangers.len() >= STRANGERS_MAX) {
+            strangers.remove(&oldest);
+        }
+        stranger.is_copy = found.is_some() || earlier.as_ref().is_some_and(|it| it.is_copy);
+        stranger.requests = earlier.map_or(1, |it| it.requests.saturating_add(1));
+        strangers.insert(sender, stranger);
+    }
 }
 
 /// How often each voter has rejected this process as a copy, with the last message.
@@ -92,7 +116,7 @@ impl CopyRejections {
 /// # Errors
 /// Fails if another process responds at that address, or did so at an earlier request of this sender.
 pub(crate) async fn check_candidate(
-    node: &RaftNode,
+    node: &Arc<RaftNode>,
     id: u64,
     headers: &HeaderMap,
     host: Option<IpAddr>,
@@ -108,32 +132,27 @@ pub(crate) async fn check_candidate(
     if candidates.confirmed.lock().get(&id) == Some(&sender) {
         return Ok(());
     }
-    let found = find_member(node, (id, directory), &address, VOTER_PROBE_TIMEOUT).await;
-    let found = found.and_then(|responder| responder.incarnation);
-    candidates.confirmed.lock().extend(found.map(|it| (id, it)));
-    let mut strangers = candidates.strangers.lock();
-    let earlier = strangers.remove(&sender);
-    if found == Some(sender) {
-        return Ok(());
-    }
-    let is_copy = found.is_some() || earlier.as_ref().is_some_and(|it| it.is_copy);
-    let oldest = strangers.iter().min_by_key(|(_, it)| it.seen_at);
-    if let Some((&oldest, _)) = oldest.filter(|_| strangers.len() >= STRANGERS_MAX) {
-        strangers.remove(&oldest);
-    }
     let stranger = Stranger {
         controller_id: ControllerId(id),
-        is_copy,
+        is_copy: false,
         host,
         address: source_address(headers).filter(|own| *own != address),
-        requests: earlier.map_or(1, |it| it.requests.saturating_add(1)),
+        requests: 1,
         seen_at: node.clock().now(),
     };
-    strangers.insert(sender, stranger);
-    if !is_copy {
+    let message = format!("this process is a copy of controller {id}, which runs at {address}");
+    // A vote must not wait long. If the response is late, it decides about the sender's next request.
+    let probing = Arc::clone(node);
+    let probe = tokio::spawn(async move {
+        let found = find_member(&probing, (id, directory), &address, PROBE_TIMEOUT).await;
+        let found = found.and_then(|responder| responder.incarnation);
+        probing.candidates().record(sender, stranger, found);
+    });
+    drop(tokio::time::timeout(VOTER_PROBE_TIMEOUT, probe).await);
+    let strangers = candidates.strangers.lock();
+    if !strangers.get(&sender).is_some_and(|it| it.is_copy) {
         return Ok(());
     }
-    let message = format!("this process is a copy of controller {id}, which runs at {address}");
     Err(ApiError::kafka(KafkaError::DuplicateVoter, message).with_code(409))
 }
 

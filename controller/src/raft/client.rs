@@ -187,7 +187,9 @@ impl RaftClient {
             .addresses
             .configured()
             .get(&self.identity.controller_id.0);
-        if let (Some(address), VOTE_PATH | PRE_VOTE_PATH) = (own_address, path) {
+        let announces =
+            self.purpose == Purpose::Heartbeat || [VOTE_PATH, PRE_VOTE_PATH].contains(&path);
+        if let Some(address) = own_address.filter(|_| announces) {
             name_source_address(&mut headers, address);
         }
         if self.purpose == Purpose::Heartbeat {

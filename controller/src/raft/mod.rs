@@ -6,6 +6,7 @@
 //!   the committed log.
 //! - `membership`, `handover` and `failover` change the voters and the leader.
 //! - `addresses` finds the other members, and `candidates` rejects copies of them.
+//! - `superseded` stops a controller whose quorum was recovered without it.
 //! - `downgrade` purges entries that an earlier release cannot read.
 //! - `client`, `envelope`, `bounds` and `snapshot_frame` send and validate the Raft `messages`. Their
 //!   HTTP handlers are in the `http` layer.
@@ -29,9 +30,10 @@ mod published;
 mod snapshot_frame;
 mod state_machine;
 mod store;
+mod superseded;
 mod types;
 
-pub(crate) use addresses::resolve_addresses;
+pub(crate) use addresses::{record_leader_address, resolve_addresses};
 pub(crate) use bounds::BoundsError;
 pub(crate) use candidates::{COPY_REPORT_MS, Stranger, active_strangers, check_candidate};
 pub(crate) use clock::Clock;
@@ -53,4 +55,5 @@ pub(crate) use published::Published;
 pub(crate) use snapshot_frame::{TransferError, receive_snapshot};
 pub(crate) use state_machine::{ImageSnapshot, Raft, read_image};
 pub(crate) use store::{DiskTimes, Store};
+pub(crate) use superseded::wait_until_superseded;
 pub(crate) use types::{ControllerNode, EntryOutcome, LogData, TypeConfig};

@@ -10,9 +10,11 @@
 //! the old voters cannot reach it if they return.
 
 mod command;
+mod embedded;
 mod offline;
 mod restore;
 
 pub use command::{RecoverArguments, recover};
+pub use embedded::recover_embedded;
 pub use offline::RecoveryError;
 pub(crate) use restore::restore_staged;

@@ -19,7 +19,7 @@ use trimaran_types::{ClusterId, ControllerId, DirectoryId, Timestamp};
 use uuid::Uuid;
 
 use super::restore::MetadataCopy;
-use crate::bootstrap::{DirectoryError, MetadataDirectory};
+use crate::bootstrap::{DirectoryError, MetadataDirectory, Storage};
 use crate::decide::build_recovery_snapshot;
 use crate::raft::{ControllerNode, Store, TypeConfig, read_image, replay_to};
 
@@ -63,8 +63,19 @@ impl Recovery {
         path: PathBuf,
         images: &[PathBuf],
     ) -> Result<(Self, RecoveryReport), RecoveryError> {
+        let directory = move || MetadataDirectory::open_existing(&path);
+        let copies = images.iter().map(|it| MetadataCopy::read(it));
+        Self::open_directory(directory, copies).await
+    }
+
+    /// Inspects the directory that the blocking function `open` returns, and then the `copies`.
+    pub(super) async fn open_directory(
+        open: impl FnOnce() -> Result<MetadataDirectory, DirectoryError> + Send + 'static,
+        copies: impl ExactSizeIterator<Item = Result<MetadataCopy, RecoveryError>>,
+    ) -> Result<(Self, RecoveryReport), RecoveryError> {
+        let has_copies = copies.len() > 0;
         let opening = trimaran_runtime::spawn_blocking(move || {
-            let directory = MetadataDirectory::open_existing(&path)?;
+            let directory = open()?;
             let properties = directory.properties();
             let Some(cluster_id) = properties
                 .cluster_id
@@ -72,14 +83,17 @@ impl Recovery {
             else {
                 return Err(RecoveryError::NeverInitialised(properties.node_id));
             };
-            let store = Store::open(&directory.raft_path(), StoreOptions::default())?;
+            let store = match directory.storage() {
+                Storage::FileSystem => Store::open(&directory.raft_path(), StoreOptions::default()),
+                Storage::Memory(disk) => Store::open_in_memory(disk, StoreOptions::default()),
+            }?;
             Ok((directory, store, cluster_id))
         });
         let opened = opening.await.map_err(|_| RecoveryError::Interrupted)?;
         let (directory, store, cluster_id) = opened?;
         let mut stored = read_stored_state(&store, &directory).await?;
-        for log_dir in images {
-            use_broker_image_if_newer(&mut stored, cluster_id, log_dir)?;
+        for copy in copies {
+            use_broker_image_if_newer(&mut stored, cluster_id, copy?)?;
         }
         let own_id = directory.properties().node_id;
         let voters: BTreeSet<u64> = stored.voters.voter_ids().collect();
@@ -98,7 +112,7 @@ impl Recovery {
         let has_same_directory = member.directory_id == directory.properties().directory_id;
         let is_resuming = voters.len() == 1 && !has_same_directory;
         // With a broker's image, the recovery repairs an only voter that was restored from an older copy.
-        if voters.len() == 1 && has_same_directory && images.is_empty() {
+        if voters.len() == 1 && has_same_directory && !has_copies {
             return Err(RecoveryError::AlreadyOnlyVoter(own_id));
         }
         let report = report(&stored, cluster_id, own_id.0);
@@ -264,9 +278,8 @@ async fn read_stored_state(
 fn use_broker_image_if_newer(
     stored: &mut StoredState,
     cluster_id: ClusterId,
-    log_dir: &Path,
+    copy: MetadataCopy,
 ) -> Result<(), RecoveryError> {
-    let copy = MetadataCopy::read(log_dir)?;
     let history = stored.image.history();
     let is_new_log = history == History::Empty || copy.image.is_foreign(history);
     let topics = stored.image.topics.len();

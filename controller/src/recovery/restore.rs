@@ -38,7 +38,12 @@ impl MetadataCopy {
             path.to_owned()
         };
         let bytes = fs::read(&path).map_err(|cause| RecoveryError::image(&path, cause))?;
-        let file = ImageFile::open(&bytes).map_err(|cause| RecoveryError::image(&path, cause))?;
+        Self::parse(path, &bytes)
+    }
+
+    /// Parses the content of the image file `path`.
+    pub(super) fn parse(path: PathBuf, bytes: &[u8]) -> Result<Self, RecoveryError> {
+        let file = ImageFile::open(bytes).map_err(|cause| RecoveryError::image(&path, cause))?;
         Ok(Self {
             cluster_id: file.cluster_id,
             image: file.image()?,

@@ -109,6 +109,12 @@ pub enum Fatal {
          there if the original is gone for good"
     )]
     Copy(String),
+    /// A recovery has continued the cluster without this controller.
+    #[error(
+        "{0}. Its log would continue the old quorum: move the content of its metadata.log.dir away, \
+         start it again, and add it with `trimaran quorum add`"
+    )]
+    Superseded(String),
     /// The raft core stopped.
     #[error("raft stopped: {0}")]
     Raft(String),
@@ -130,6 +136,7 @@ impl Fatal {
             | Self::Open(_)
             | Self::Config(_)
             | Self::Copy(_)
+            | Self::Superseded(_)
             | Self::Diverged(_) => 2,
             Self::Store(_) | Self::Raft(_) | Self::TaskFailed(_) => 70,
         }

@@ -27,7 +27,7 @@ use crate::proposer::{ProposerTask, UncleanElections};
 use crate::raft::{
     DiskTimes, Identity, RaftNode, Store, campaign_once_member, complete_membership_changes,
     elect_if_sole_voter, follow_downgrades, initialize_membership, resolve_addresses,
-    transfer_leadership, watch_leader,
+    transfer_leadership, wait_until_superseded, watch_leader,
 };
 use crate::sessions::{BrokerSessions, ReportedFiles, restore_leaders, watch_sessions};
 
@@ -188,6 +188,7 @@ impl RunningNode {
             }
             fatal = stopped => fatal,
             message = self.node.raft.wait_until_known_as_copy() => Fatal::Copy(message),
+            message = wait_until_superseded(&self.node.raft) => Fatal::Superseded(message),
             fatal = wait_for_task_exit(&mut self.critical_tasks) => fatal,
         }
     }

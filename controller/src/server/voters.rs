@@ -3,11 +3,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use trimaran_api::controller::{BootstrapStatus, QuorumStatus, VoterStatus};
 use trimaran_api::paths;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_api::rpc::Request;
 use trimaran_diagnosis::QuorumHealth;
+use trimaran_types::ControllerId;
 
 use super::maintenance::report;
 use crate::config::{controller_name, pinning_headers};
@@ -29,7 +31,7 @@ pub(super) async fn watch_voters(node: &Node) {
         if committed_ends.len() > CATCH_UP_TICKS {
             *node.settled_end.lock() = committed_ends.pop_front();
         }
-        let mut problems = unlisted_controllers(node, &quorum);
+        let mut problems = unlisted_controllers(node, &quorum).await;
         for voter in &quorum.voters {
             let id = voter.controller_id;
             if id != quorum.observed_by && has_other_directory(node, voter).await {
@@ -63,23 +65,31 @@ fn problem(severity: Severity, summary: String, cause: &str, remedy: String) -> 
 }
 
 /// Describes the configured controllers that are not voters, unless others have taken their places.
-fn unlisted_controllers(node: &Node, quorum: &QuorumStatus) -> Vec<Problem> {
+async fn unlisted_controllers(node: &Node, quorum: &QuorumStatus) -> Vec<Problem> {
     let configured = &node.config.voters;
     let is_voter = |id| quorum.voters.iter().any(|it| it.controller_id == id);
     let has_vacancy = quorum.voters.len() < configured.len();
     let unlisted = configured
         .iter()
         .filter(|it| has_vacancy && !is_voter(it.controller_id));
-    let problems = unlisted.map(|it| {
+    let problems = unlisted.map(|it| async move {
         let (id, address) = (it.controller_id, &it.address);
+        let status = bootstrap_status(node, id, address).await;
+        let add = format!("trimaran quorum add {id}@{address}");
+        let remedy = match status.is_some_and(|it| it.cluster_id == Some(quorum.cluster_id)) {
+            true => add,
+            false => format!(
+                "start controller {id} with an empty metadata.log.dir, then: {add}   (or with its new address)"
+            ),
+        };
         problem(
             Severity::Note,
             format!("controller {id} is configured, but is not in the quorum"),
             "controller.quorum.voters lists it, and it was removed or never added",
-            format!("trimaran quorum add {id}@{address}"),
+            remedy,
         )
     });
-    problems.collect()
+    join_all(problems).await
 }
 
 /// Describes a copy that was rejected. It has stopped by itself, so the cluster is healthy.
@@ -133,16 +143,15 @@ async fn has_other_directory(node: &Node, voter: &VoterStatus) -> bool {
     {
         return false;
     }
+    let status = bootstrap_status(node, voter.controller_id, &voter.address).await;
+    status.is_some_and(|it| it.directory_id != voter.directory_id)
+}
+
+/// Returns the status of controller `id`, if it responds at `address`.
+async fn bootstrap_status(node: &Node, id: ControllerId, address: &str) -> Option<BootstrapStatus> {
     let request = Request::get(paths::BOOTSTRAP)
-        .headers(pinning_headers(
-            &node.connector,
-            controller_name(voter.controller_id.0),
-        ))
+        .headers(pinning_headers(&node.connector, controller_name(id.0)))
         .timeout(QUERY_TIMEOUT);
-    let status = request
-        .call::<BootstrapStatus>(&node.connector, &voter.address)
-        .await;
-    status.is_ok_and(|it| {
-        it.controller_id == voter.controller_id && it.directory_id != voter.directory_id
-    })
+    let status: BootstrapStatus = request.call(&node.connector, address).await.ok()?;
+    (status.controller_id == id).then_some(status)
 }

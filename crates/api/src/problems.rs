@@ -6,6 +6,11 @@ use trimaran_disk_health::{DiskCall, DiskStatus};
 use trimaran_limits::{Reached, Reporter};
 use trimaran_types::BrokerId;
 
+/// The remedy for controllers that have lost metadata which a broker has. A broker's heartbeat carries its problem as
+/// text, so the other nodes recognise this one by its remedy.
+pub const RECOVER_FROM_BROKERS: &str =
+    "stop all nodes and run: trimaran quorum recover CONTROLLER_DIR --image BROKER_LOG_DIR";
+
 /// The values of [`Problem::kind`]. Later releases may add more.
 pub mod kinds {
     /// The process has used up, or nearly used up, its file descriptors.
@@ -36,6 +41,8 @@ pub mod kinds {
     pub const COPIED_NODE: &str = "copied-node";
     /// The broker does not follow the metadata log.
     pub const METADATA_FEED: &str = "metadata-feed";
+    /// The broker has not finished starting.
+    pub const STARTING: &str = "starting";
     /// A group or transaction coordinator does not finish loading.
     pub const COORDINATOR_LOADING: &str = "coordinator-loading";
     /// An internal topic has fewer replicas than its replication factor.

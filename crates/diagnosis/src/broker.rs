@@ -1,5 +1,6 @@
 //! Explains why a broker is or is not in service.
 
+use trimaran_api::problems::{Problem, RECOVER_FROM_BROKERS, kinds};
 use trimaran_metadata::{BrokerRegistration, FenceReason};
 use trimaran_types::BrokerId;
 
@@ -22,10 +23,10 @@ pub(crate) fn explain_broker(facts: &ClusterFacts, id: BrokerId) -> Option<Expla
             counted(hosted, "replica")
         ));
         if let Some(problem) = metadata_problem(facts, id) {
+            explanation.add_command(feed_remedy(facts, id, &problem));
             explanation.add_cause(problem);
             explanation
                 .add_effect("it serves stale metadata: new topics and leaders have not reached it");
-            explanation.add_command(facts.restart_broker_command(id));
         }
         add_reported_problems(facts, id, &mut explanation);
         if in_sync < hosted {
@@ -65,16 +66,68 @@ pub(crate) fn explain_broker(facts: &ClusterFacts, id: BrokerId) -> Option<Expla
             grouped(unwritable)
         ),
     });
-    if registration.fenced && registration.last_change.reason != FenceReason::Requested {
-        explanation.add_command(facts.start_broker_command(id));
-    }
     if registration.fenced {
-        let command = if hosted > 0 { "drain" } else { "remove" };
-        explanation.add_command(format!(
-            "trimaran broker {command} {id}   (if it is permanently lost)"
-        ));
+        explanation.add_commands(return_command(facts, id));
+    }
+    if registration.fenced && facts.problems_while_inactive(id).is_none() {
+        let command = match hosted {
+            0 => format!("trimaran broker remove {id}"),
+            _ if can_drain(facts, id) => format!("trimaran broker drain {id}"),
+            _ => format!("start a new broker with node.id={id} and empty log.dirs"),
+        };
+        explanation.add_command(format!("{command}   (if it is permanently lost)"));
     }
     Some(explanation)
+}
+
+/// Returns the command that returns a broker to service, unless it is running and needs only time.
+pub(crate) fn return_command(facts: &ClusterFacts, id: BrokerId) -> Option<String> {
+    match facts.problems_while_inactive(id) {
+        None => Some(facts.start_broker_command(id)),
+        Some(problems) => {
+            let obstacle = obstacle(problems)?;
+            (obstacle.kind == kinds::METADATA_FEED || obstacle.cause.contains(RECOVER_FROM_BROKERS))
+                .then(|| feed_remedy(facts, id, &obstacle.cause))
+        }
+    }
+}
+
+/// Returns the problem that keeps a running broker out of service.
+fn obstacle(problems: &[Problem]) -> Option<&Problem> {
+    let mut problems = problems.iter();
+    problems.find(|it| it.kind == kinds::STARTING || it.kind == kinds::METADATA_FEED)
+}
+
+/// Returns the remedy for a broker that does not follow the controllers because of `problem`.
+fn feed_remedy(facts: &ClusterFacts, id: BrokerId, problem: &str) -> String {
+    if problem.contains(RECOVER_FROM_BROKERS) {
+        format!("{RECOVER_FROM_BROKERS}   (with one --image for each broker)")
+    } else {
+        facts.restart_broker_command(id)
+    }
+}
+
+/// Returns whether the broker has metadata that the controllers have lost.
+pub(crate) fn has_lost_metadata(facts: &ClusterFacts, id: BrokerId) -> bool {
+    let of_inactive = facts.problems_while_inactive(id).and_then(obstacle);
+    let problem = of_inactive.map(|it| it.cause.clone());
+    let problem = problem.or_else(|| metadata_problem(facts, id));
+    problem.is_some_and(|it| it.contains(RECOVER_FROM_BROKERS))
+}
+
+/// Returns whether each replica of a stopped broker has a leader to be copied from, and a broker to move to.
+fn can_drain(facts: &ClusterFacts, id: BrokerId) -> bool {
+    let image = &facts.image;
+    let brokers = image.brokers.iter().filter(|broker| broker.is_active());
+    let mut targets: Vec<BrokerId> = brokers.map(|broker| broker.broker_id).collect();
+    targets.retain(|target| !image.is_cordoned(*target));
+    image.partitions_hosted_on(id).all(|partition| {
+        let replicas = &partition.state.replicas;
+        let mut others = replicas.iter().filter(|replica| **replica != id);
+        partition.state.leader.is_some()
+            && others.all(|replica| image.brokers.is_active(*replica))
+            && targets.iter().any(|target| !replicas.contains(target))
+    })
 }
 
 /// Adds what broker `id` reports about its disks and its other problems.
@@ -113,6 +166,9 @@ pub(crate) fn metadata_problem(facts: &ClusterFacts, id: BrokerId) -> Option<Str
 /// Returns the reason why a broker is out of service.
 pub(crate) fn inactive_reason(facts: &ClusterFacts, broker: &BrokerRegistration) -> String {
     let id = broker.broker_id;
+    if let Some(problem) = facts.problems_while_inactive(id).and_then(obstacle) {
+        return format!("it is running, but is not ready: {}", problem.cause);
+    }
     let last_contact = facts.broker_status(id);
     let last_contact = age(last_contact.and_then(|status| status.last_contact_ms));
     match broker.last_change.reason {

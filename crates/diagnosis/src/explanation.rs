@@ -108,6 +108,10 @@ impl Explanation {
         }
     }
 
+    pub(crate) fn add_commands(&mut self, commands: impl IntoIterator<Item = String>) {
+        commands.into_iter().for_each(|it| self.add_command(it));
+    }
+
     /// Formats the explanation as text.
     pub fn text(&self) -> String {
         let mut text = self.state.clone();

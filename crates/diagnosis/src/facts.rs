@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use trimaran_api::controller::{BrokerStatus, FeaturesStatus, QuorumStatus};
-use trimaran_api::problems::BrokerProblems;
+use trimaran_api::problems::{BrokerProblems, Problem};
 use trimaran_metadata::{MetadataImage, PartitionRef};
 use trimaran_types::{BrokerId, Timestamp, TopicPartition};
 
@@ -59,7 +59,7 @@ pub struct ClusterFacts {
     pub features: Option<FeaturesStatus>,
     /// The disk reports of the active brokers that responded.
     pub disks: BTreeMap<BrokerId, DiskReport>,
-    /// The problems that the brokers in service report.
+    /// The problems that the brokers report. One that is out of service is listed only if it has responded.
     pub problems: Vec<BrokerProblems>,
     /// When the facts were gathered.
     pub now: Timestamp,
@@ -97,6 +97,12 @@ impl ClusterFacts {
     /// Returns the active controller's status of a broker.
     pub(crate) fn broker_status(&self, id: BrokerId) -> Option<&BrokerStatus> {
         self.brokers.iter().find(|status| status.broker_id == id)
+    }
+
+    /// Returns what a broker that is out of service reports, if its process is running.
+    pub(crate) fn problems_while_inactive(&self, id: BrokerId) -> Option<&[Problem]> {
+        let report = self.problems.iter().find(|it| it.broker_id == id)?;
+        (!self.image.brokers.is_active(id)).then_some(&report.problems[..])
     }
 
     /// Returns the command that restarts a broker.

@@ -1,9 +1,9 @@
 //! Explains why a partition is leaderless or under-replicated.
 
 use trimaran_metadata::{ChangeReason, PartitionRef, PartitionState};
-use trimaran_types::BrokerId;
+use trimaran_types::{BrokerId, DirectoryId};
 
-use crate::broker::{inactive_reason, readiness_url};
+use crate::broker::{inactive_reason, readiness_url, return_command};
 use crate::text::list;
 use crate::{ClusterFacts, Explanation};
 
@@ -69,9 +69,10 @@ fn explain_kept_records(
         .iter()
         .filter(|it| !facts.image.brokers.is_active(**it))
     {
-        explanation.add_command(facts.start_broker_command(*holder));
+        explanation.add_commands(return_command(facts, *holder));
     }
-    if !state.history.is_recovering && !holders.is_empty() {
+    let has_running_holder = holders.iter().any(|it| facts.image.brokers.is_active(*it));
+    if !state.history.is_recovering && has_running_holder {
         explanation.add_command(format!("trimaran elect --recover {name}"));
     }
     explanation.add_command(format!(
@@ -101,7 +102,7 @@ fn explain_out_of_sync(
             inactive_reason(facts, registration)
         ));
         if registration.fenced {
-            explanation.add_command(facts.start_broker_command(broker));
+            explanation.add_commands(return_command(facts, broker));
         }
         return;
     }
@@ -182,13 +183,19 @@ fn explain_leaderless(
     }
     let missing = holders.into_iter().chain(last);
     for holder in missing.filter(|replica| !facts.image.brokers.is_active(*replica)) {
-        explanation.add_command(facts.start_broker_command(holder));
+        explanation.add_commands(return_command(facts, holder));
     }
-    explanation.add_command(format!(
-        "trimaran elect {}-{} --unclean --dry-run   (shows which other replica could lead, and \
-         what would be LOST)",
-        partition.topic.name, partition.partition
-    ));
+    let could_lead = |replica: &BrokerId| {
+        facts.image.brokers.is_active(*replica)
+            && state.directory_of(*replica) != Some(DirectoryId::LOST)
+    };
+    if state.replicas.iter().any(could_lead) {
+        explanation.add_command(format!(
+            "trimaran elect {}-{} --unclean --dry-run   (shows which other replica could lead, and \
+             what would be LOST)",
+            partition.topic.name, partition.partition
+        ));
+    }
 }
 
 /// Adds the eligible leader replicas, which are outside the ISR but have every acknowledged record

@@ -89,6 +89,7 @@ pub(crate) fn reported_problems(
         .filter(|(id, problem)| match problem.kind.as_str() {
             kinds::LOG_DIRECTORY => !has_disk_trouble(facts, *id),
             kinds::METADATA_FEED => metadata_problem(facts, *id).is_none(),
+            kinds::STARTING => false,
             _ => true,
         })
 }

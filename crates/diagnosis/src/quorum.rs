@@ -1,6 +1,7 @@
 //! Explains whether the controllers have a quorum, and how many more of them may fail.
 
 use trimaran_api::controller::{QuorumStatus, VoterStatus};
+use trimaran_api::problems::RECOVER_FROM_BROKERS;
 use trimaran_types::ControllerId;
 
 use crate::text::age;
@@ -82,6 +83,9 @@ pub(crate) fn explain_quorum(facts: &ClusterFacts) -> Explanation {
             explanation.add_cause(cause);
             explanation.add_effect(NO_QUORUM_EFFECT);
             explanation.add_command(facts.start_command("controller", &"N"));
+            explanation.add_command(format!(
+                "{RECOVER_FROM_BROKERS}   (only if the disks of all controllers are permanently lost)"
+            ));
             explanation
         }
     }
@@ -115,7 +119,9 @@ fn explain_status(facts: &ClusterFacts, status: &QuorumStatus) -> Explanation {
             }
         };
         explanation.add_command(format!(
-            "trimaran quorum recover DIR --dry-run   (only if their disks are permanently lost{place})"
+            "trimaran quorum recover DIR --dry-run   (only if their disks are permanently lost; stop \
+             controller {} first, whose metadata.log.dir is DIR{place})",
+            status.observed_by
         ));
         return explanation;
     };
@@ -165,5 +171,10 @@ fn explain_voters(facts: &ClusterFacts, status: &QuorumStatus, explanation: &mut
             age(voter.last_contact_ms)
         ));
         explanation.add_command(facts.start_command("controller", &id));
+        if health.alive >= health.majority {
+            explanation.add_command(format!(
+                "trimaran quorum remove {id}   (if its disk is lost, or it cannot start; then add a new one)"
+            ));
+        }
     }
 }

@@ -3,7 +3,7 @@
 use trimaran_metadata::PartitionState;
 use trimaran_types::TopicPartition;
 
-use crate::broker::inactive_reason;
+use crate::broker::{inactive_reason, return_command};
 use crate::text::list;
 use crate::{ClusterFacts, Explanation};
 
@@ -51,7 +51,7 @@ pub(crate) fn explain_reassignment(
                 explanation.add_cause(format!(
                     "it is STUCK: broker {broker} is out of service: {cause}"
                 ));
-                explanation.add_command(facts.start_broker_command(*broker));
+                explanation.add_commands(return_command(facts, *broker));
             }
             None => {
                 explanation.add_cause(format!("it is STUCK: broker {broker} has left the cluster"))

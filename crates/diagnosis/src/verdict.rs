@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_types::BrokerId;
 
-use crate::broker::{explain_broker, metadata_problem};
+use crate::broker::{explain_broker, has_lost_metadata, metadata_problem};
 use crate::certificates::controller_problems;
 use crate::clocks::clock_problems;
 use crate::features::release_notes;
@@ -120,7 +120,8 @@ impl Verdict {
         }
         // If no broker follows the controllers, no metadata change takes effect.
         let is_frozen = quorum.is_none_or(|quorum| quorum.lacks_working_disks)
-            || brokers.in_service == brokers.stale_metadata.len();
+            || brokers.in_service == brokers.stale_metadata.len()
+            || brokers.have_lost_metadata;
         let state = if is_frozen || is_critical || partitions.unusable() > 0 {
             HealthState::Critical
         } else if problems.is_empty() && partitions.under_replicated == 0 {
@@ -146,24 +147,29 @@ impl Verdict {
             HealthState::Critical => "CRITICAL",
         };
         let mut text = format!("{label}  {}", self.summary);
+        let mut shown = BTreeSet::new();
         for problem in &self.problems {
-            text.push_str(&format!("\n\n{}", format_brief(problem)));
+            text.push_str(&format!("\n\n{}", format_brief(problem, &mut shown)));
         }
         for note in &self.notes {
-            text.push_str(&format!("\n\nnote: {}", format_brief(note)));
+            text.push_str(&format!("\n\nnote: {}", format_brief(note, &mut shown)));
         }
         text
     }
 }
 
-/// Formats the state, the causes and the first suggested command.
-fn format_brief(explanation: &Explanation) -> String {
+/// Formats the state, the causes and the first suggested command. It adds the further commands that can change
+/// the cluster, unless they are already `shown`.
+fn format_brief<'a>(explanation: &'a Explanation, shown: &mut BTreeSet<&'a str>) -> String {
     let mut text = explanation.state.clone();
     for cause in &explanation.causes {
         text.push_str(&format!("\n  why: {cause}"));
     }
-    if let Some(command) = explanation.commands.first() {
-        text.push_str(&format!("\n  try: {command}"));
+    for (position, command) in explanation.commands.iter().enumerate() {
+        let is_new = shown.insert(command) && !command.starts_with("curl ");
+        if position == 0 || is_new {
+            text.push_str(&format!("\n  try: {command}"));
+        }
     }
     text
 }
@@ -184,6 +190,8 @@ struct BrokerStates {
     stale_metadata: Vec<BrokerId>,
     /// In service, with a full or failed disk.
     with_disk_trouble: Vec<BrokerId>,
+    /// Whether any broker has metadata that the controllers have lost.
+    have_lost_metadata: bool,
 }
 
 impl BrokerStates {
@@ -191,7 +199,11 @@ impl BrokerStates {
         let ids = facts.image.brokers.iter().map(|broker| broker.broker_id);
         let (active, mut missing): (Vec<_>, Vec<_>) =
             ids.partition(|id| facts.image.brokers.is_active(*id));
-        missing.retain(|id| facts.image.partitions_hosted_on(*id).next().is_some());
+        missing.retain(|id| {
+            facts.image.partitions_hosted_on(*id).next().is_some() || has_lost_metadata(facts, *id)
+        });
+        let mut all = active.iter().chain(&missing);
+        let have_lost_metadata = all.any(|id| has_lost_metadata(facts, *id));
         let in_service = active.len();
         let (stale_metadata, mut with_disk_trouble): (Vec<_>, Vec<_>) = active
             .into_iter()
@@ -202,6 +214,7 @@ impl BrokerStates {
             missing,
             stale_metadata,
             with_disk_trouble,
+            have_lost_metadata,
         }
     }
 }

@@ -26,6 +26,11 @@ pub enum History {
 /// part of the log can have used, but small compared with the range of an epoch.
 pub const RECOVERY_GAP: u32 = 1_000_000;
 
+/// Returns whether a recovery of the quorum lies between two Raft terms. No series of elections adds as much.
+pub const fn is_recovered_term(term: u64, earlier_term: u64) -> bool {
+    term.saturating_sub(earlier_term) >= RECOVERY_GAP as u64 / 2
+}
+
 impl MetadataImage {
     /// Returns whether the quorum may have been recovered since `earlier`. If so, a replica that
     /// this image lacks was not necessarily removed: its creation may have been lost.

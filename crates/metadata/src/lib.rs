@@ -32,7 +32,7 @@ mod snapshot_replay;
 pub use delta::{BrokerDelta, ImageDelta, PartitionDelta};
 pub use directory_choice::directory_for;
 pub use entry::{EntryError, MetadataEntry};
-pub use history::{History, RECOVERY_GAP};
+pub use history::{History, RECOVERY_GAP, is_recovered_term};
 pub use image::{
     BrokerRegistration, BrokersImage, ConfigsImage, DeletedTopic, DeletedTopicsImage,
     FeaturesImage, ImagePosition, InvalidImage, InvalidPartition, MIN_INSYNC_REPLICAS_DEFAULT,

@@ -47,8 +47,9 @@ def run_trial(settings: options.Options) -> Counter[str]:
     shutil.rmtree(directory, ignore_errors=True)
     (directory / "logs").mkdir(parents=True)
     log = directory / "logs/trial.log"
-    print(f"seed {settings.seed}: injecting faults for {settings.seconds} s, in {directory}", flush=True)
-    module = "chaos.soak" if settings.soak else "chaos.trial"
+    activity = "disasters" if settings.remedies else f"faults for {settings.seconds} s"
+    print(f"seed {settings.seed}: injecting {activity}, in {directory}", flush=True)
+    module = "chaos.soak" if settings.soak else "chaos.remedies" if settings.remedies else "chaos.trial"
     patience = SOAK_PATIENCE if settings.soak else 1
     environment = {**os.environ, PATIENCE_VARIABLE: str(patience * PATIENCE)}
     command = network.isolated(sys.executable, "-m", module, f"--output={settings.output}", *settings.replay_arguments())

@@ -23,9 +23,9 @@ SLOW_DISK_SOURCE = Path(__file__).resolve().parents[2] / "src/cluster/slow-disk.
 class Node(launcher.Node):
     """A controller or a broker on a new host, with a disk that can be slowed down."""
 
-    def __init__(self, role: str, node_id: int, directory: Path) -> None:
+    def __init__(self, role: str, node_id: int, directory: Path, host: network.Host | None = None) -> None:
         name, is_broker = f"{role}-{node_id}", role == "broker"
-        self.host = network.add_host(name, node_id + (20 if is_broker else 10))
+        self.host: network.Host = host or network.add_host(name, node_id + (20 if is_broker else 10))
         self._sync_delay = directory / "config" / f"{name}.sync-delay"
         prefix = self.host.command("env", f"LD_PRELOAD={directory / 'slow-disk.so'}", f"SLOW_DISK={self._sync_delay}")
         super().__init__(role, node_id, directory, f"{self.host.address}:{HTTP_PORT if is_broker else CONTROLLER_PORT}", prefix)
@@ -42,13 +42,13 @@ class Node(launcher.Node):
 class Cluster(ClusterAdmin[Node]):
     """The nodes of one trial. `rng` draws their timeouts and sizes, unless `broker_settings` has them."""
 
-    def __init__(self, directory: Path, rng: random.Random, broker_settings: Mapping[str, object]) -> None:
+    def __init__(self, directory: Path, rng: random.Random, broker_settings: Mapping[str, object], brokers: int = BROKERS) -> None:
         subprocess.run(
             ["cc", "-O2", "-shared", "-fPIC", "-o", directory / "slow-disk.so", SLOW_DISK_SOURCE, "-ldl"], check=True
         )
         controllers = [Node("controller", number + 1, directory) for number in range(CONTROLLERS)]
-        brokers = [Node("broker", number + 1, directory) for number in range(BROKERS)]
-        super().__init__(directory, controllers, brokers, ",".join(f"{it.host.address}:{KAFKA_PORT}" for it in brokers))
+        nodes = [Node("broker", number + 1, directory) for number in range(brokers)]
+        super().__init__(directory, controllers, nodes, ",".join(f"{it.host.address}:{KAFKA_PORT}" for it in nodes))
         session_timeout = broker_settings.get("broker.session.timeout.ms", rng.choice([2000, 4000, 9000]))
         shared = {"allow_insecure": "true", "broker.session.timeout.ms": session_timeout}
         self._configure_controllers(shared, rng)

@@ -1,5 +1,6 @@
 """Clients that use the Kafka protocol, through confluent-kafka."""
 
+import gc
 import itertools
 import json
 import logging
@@ -323,6 +324,9 @@ def copy(client: Client) -> None:
                     copy_next_records(client, consumer, producer)
             except (KafkaException, Unavailable) as error:
                 log.info("replacing transactional producer %d: %s", producer.id, error)
+        # A producer keeps its connections until it is freed, and the exception refers to it in a cycle.
+        del producer, consumer
+        gc.collect()
 
 
 def init_transactions(history: History, producer: RecordingProducer) -> None:

@@ -68,6 +68,14 @@ def add_host(name: str, number: int) -> Host:
     return host
 
 
+def change_address(host: Host, number: int) -> Host:
+    """Gives a host another address, as `add_host` does. Nothing responds at the old one afterwards."""
+    moved = Host(f"10.88.0.{number}", host.namespace)
+    host.run(f"ip address delete {host.address}/24 dev {INTERFACE}")
+    host.run(f"ip address add {moved.address}/24 dev {INTERFACE}")
+    return moved
+
+
 def both_ways(links: Iterable[Link]) -> list[Link]:
     """Adds the opposite direction of each link."""
     return [link for sender, receiver in links for link in ((sender, receiver), (receiver, sender))]

@@ -34,14 +34,17 @@ class Options:
     faults: list[str]
     fault_seconds: int
     soak: bool
+    remedies: bool
 
     @property
     def directory(self) -> Path:
         """The directory of the run with `seed`."""
-        return self.output / f"{'soak' if self.soak else 'seed'}-{self.seed}"
+        return self.output / f"{'soak' if self.soak else 'remedies' if self.remedies else 'seed'}-{self.seed}"
 
     def replay_arguments(self) -> list[str]:
         """Returns the arguments that repeat the run with `seed`."""
+        if self.remedies:
+            return [f"--seed={self.seed}", "--remedies"]
         arguments = [f"--seed={self.seed}", f"--seconds={self.seconds}", f"--fault-seconds={self.fault_seconds}"]
         if self.soak:
             arguments.append("--soak")
@@ -79,7 +82,9 @@ def parse(arguments: Sequence[str]) -> Options:
         help="the longest time to hold a fault (default: %(default)s)",
     )
     add("--short", action="store_true", help=f"the form for CI, which changes the defaults to {' '.join(SHORT_FORM)}")
+    add = parser.add_mutually_exclusive_group().add_argument
     add("--soak", action="store_true", help=f"the soak test, in DIR/soak-N, with the defaults {' '.join(SOAK_FORM)}")
+    add("--remedies", action="store_true", help="disasters, which an operator repairs as `health` advises, in DIR/remedies-N")
     given = parser.parse_args(arguments)
     defaults = SOAK_FORM if given.soak else SHORT_FORM if given.short else []
     values = vars(parser.parse_args([*defaults, *arguments]))

@@ -37,6 +37,10 @@ class Verdict:
         """`passed`, `failed` or `invalid`."""
         return "failed" if self.failures else "invalid" if self.shortfalls else "passed"
 
+    def add_fault(self, kind: str, description: str) -> None:
+        """Adds a fault of a trial that has no history."""
+        self.faults.append(Injection(kind, description, start=0, end=0))
+
     def check_history(self, history: Path) -> None:
         """Adds the anomalies that `check-history` finds."""
         result = subprocess.run([program("check-history"), "--json", history], capture_output=True, text=True)

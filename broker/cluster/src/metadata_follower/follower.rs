@@ -9,6 +9,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::SnapshotPointer;
+use trimaran_api::problems::RECOVER_FROM_BROKERS;
 use trimaran_api::rpc::CallError;
 use trimaran_metadata::{History, MetadataImage, MetadataVersion};
 use trimaran_types::{Backoff, ClusterId, KafkaError};
@@ -35,9 +36,13 @@ const LAGGING_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// controller may still be starting, but some controller must have every committed entry.
 const LAGGING_RESPONSES_MAX: usize = 60;
 
-/// The remedy for a quorum that has lost metadata which this broker has.
-const RECOVERY_ADVICE: &str = "this broker keeps its own metadata and all its logs. Start the controllers \
-     with their latest disks, or stop all nodes and run: trimaran quorum recover CONTROLLER_DIR --image BROKER_LOG_DIR";
+/// Returns the remedy for a quorum that has lost metadata which this broker has.
+fn recovery_advice() -> String {
+    format!(
+        "this broker keeps its own metadata and all its logs. Start the controllers with their \
+         latest disks, or {RECOVER_FROM_BROKERS}"
+    )
+}
 
 /// The inputs of a metadata follower.
 #[derive(Debug)]
@@ -347,7 +352,8 @@ impl MetadataFollower {
             let problem = format!(
                 "the controllers have less metadata than this broker: this broker is at entry \
                  {index}, but the controller at {address} is at {applied_end}; a controller may \
-                 have lost synced data; {RECOVERY_ADVICE}"
+                 have lost synced data; {}",
+                recovery_advice()
             );
             tracing::error!("{problem}");
             self.status
@@ -390,7 +396,7 @@ impl MetadataFollower {
                 "restart this broker to load the controller's metadata; logs that it does not \
                  list are kept as strays"
             }
-            (false, false) if needs_recovery => RECOVERY_ADVICE,
+            (false, false) if needs_recovery => &recovery_advice(),
             (false, false) => "trying another controller; restart or repair that one",
         };
         let problem = format!(
@@ -560,8 +566,8 @@ pub enum FollowerError {
     /// The controllers have this broker's cluster id, but have started a new metadata log.
     #[error(
         "the controller at {address} has started a new metadata log, as it does with an empty disk. \
-         This broker keeps its own metadata and all its logs. Restore the controllers' disks, or stop \
-         all nodes and run: trimaran quorum recover CONTROLLER_DIR --image BROKER_LOG_DIR"
+         This broker keeps its own metadata and all its logs. Restore the controllers' disks, or \
+         {RECOVER_FROM_BROKERS}"
     )]
     ForeignHistory {
         /// The controller's address.

@@ -4,7 +4,9 @@
 use std::cmp::Ordering;
 
 use trimaran_api::controller::{FeedEntry, MetadataLogPage, SnapshotPointer};
-use trimaran_metadata::{ApplyOutcome, ImagePosition, MetadataEntry, MetadataImage, RECOVERY_GAP};
+use trimaran_metadata::{
+    ApplyOutcome, ImagePosition, MetadataEntry, MetadataImage, is_recovered_term,
+};
 
 /// The result of replaying a page.
 #[derive(Debug, Clone, PartialEq)]
@@ -71,7 +73,7 @@ impl Fork {
     /// Returns whether `trimaran quorum recover` has begun the controller's history after all that this broker has seen.
     pub(super) const fn is_recovery(&self) -> bool {
         matches!(self, Self::Term { controller_term, local_term, .. }
-            if controller_term.saturating_sub(*local_term) >= RECOVERY_GAP as u64 / 2)
+            if is_recovered_term(*controller_term, *local_term))
     }
 }
 

@@ -117,10 +117,12 @@ impl DiagnosisOps {
             image,
         } = views;
         let image = image.unwrap_or_else(|| MetadataImage::clone(&self.metadata.image()));
-        let (disks, problems) = tokio::join!(
+        let (disks, mut problems, of_inactive) = tokio::join!(
             self.disk_reports(&image),
-            self.problems_of_active_brokers(&image)
+            self.problems_of_active_brokers(&image),
+            self.problems_of_inactive_brokers(&image)
         );
+        problems.extend(of_inactive);
         let facts = ClusterFacts {
             image,
             brokers: brokers.unwrap_or_default(),

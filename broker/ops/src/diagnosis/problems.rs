@@ -1,4 +1,4 @@
-//! Collects the problems of all brokers in service.
+//! Collects the problems of all brokers.
 
 use std::time::Duration;
 
@@ -15,6 +15,8 @@ use crate::{OpResult, RequestContext};
 
 /// How long another broker may take to report its problems.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The timeout is short for a broker that is out of service, because its machine is often down.
+const INACTIVE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl DiagnosisOps {
     /// Returns the problems of every broker in service. It needs no controller.
@@ -51,6 +53,25 @@ impl DiagnosisOps {
             }
         });
         join_all(reports).await
+    }
+
+    /// Returns the problems of the brokers that are out of service according to `image`, but respond.
+    pub(super) async fn problems_of_inactive_brokers(
+        &self,
+        image: &MetadataImage,
+    ) -> Vec<BrokerProblems> {
+        let inactive = image.brokers.iter().filter(|broker| !broker.is_active());
+        let reports = inactive.map(|broker| async {
+            let (broker_id, address) = (broker.broker_id, &broker.inter_node_address);
+            let request = Request::get(paths::PROBLEMS).timeout(INACTIVE_TIMEOUT);
+            let response = self.peers.call(broker_id, address, request).await;
+            let ProblemsResponse { problems } = response.ok()?;
+            Some(BrokerProblems {
+                broker_id,
+                problems,
+            })
+        });
+        join_all(reports).await.into_iter().flatten().collect()
     }
 }
 

@@ -174,6 +174,9 @@ impl SchemaOps {
             self.require_level(MetadataVersion::V9, "a context or a configuration option")
                 .await?;
         }
+        if change.issues_ids() {
+            self.require_complete_registry().await?;
+        }
         let changed: SchemaChanged = self
             .controllers
             .post_change(context, paths::SCHEMAS, change)
@@ -182,6 +185,19 @@ impl SchemaOps {
             .wait_until(|image| image.position.index >= changed.index)
             .await;
         Ok(changed.result)
+    }
+
+    /// Fails if the controllers have fewer entries than this broker, before its metadata follower has reported that.
+    async fn require_complete_registry(&self) -> OpResult<()> {
+        let seen = self.metadata.with_image(|image| image.position.index);
+        let query = Box::pin(self.query_read_index());
+        // Without an active controller, the change itself waits for one.
+        match self.registry.barrier.read_index(query).await {
+            Ok(index) if index < seen => Err(possibly_stale(
+                "the controllers have less metadata than it has; see `trimaran health`",
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Sends a change that cannot conflict.

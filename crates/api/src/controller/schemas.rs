@@ -59,6 +59,13 @@ pub enum SchemaChange {
     ReadIndex,
 }
 
+impl SchemaChange {
+    /// Returns whether the change can assign a schema id.
+    pub const fn issues_ids(&self) -> bool {
+        matches!(self, Self::Register(_))
+    }
+}
+
 /// The configuration of a subject or a context.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

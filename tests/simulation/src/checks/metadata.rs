@@ -1,19 +1,18 @@
 //! [`MetadataModel`]: replays the metadata log as every controller serves it, and checks each entry.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use trimaran_api::controller::{FeedEntry, MetadataLogPage, MetadataSnapshot};
+use trimaran_api::controller::{FeedEntry, MetadataLogPage, MetadataSnapshot, QuorumStatus};
 use trimaran_api::paths;
 use trimaran_metadata::{
     ImageDelta, ImageFile, MetadataEntry, MetadataImage, PartitionState, image_to_records,
 };
 use trimaran_types::TopicIdPartition;
 
-use crate::cluster::{Cluster, LOG_DIR, Node};
+use crate::cluster::{Cluster, Node};
 use crate::runtime::Violation;
 
 const EQUAL_IMAGES: &str = "P-METADATA equal-images";
@@ -25,6 +24,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 pub(crate) struct MetadataModel {
     entries: RefCell<BTreeMap<u64, FeedEntry>>,
     images: RefCell<BTreeMap<u64, MetadataImage>>,
+    /// Whether committed entries may have been lost. The model then has only the active controller's image.
+    may_fork: Cell<bool>,
 }
 
 impl MetadataModel {
@@ -34,17 +35,42 @@ impl MetadataModel {
         images.values().next_back().cloned().unwrap_or_default()
     }
 
-    /// Reads the log of one controller for the rest of the run.
+    /// Ends the comparison of the logs, because a disaster allows them to differ.
+    pub(crate) fn allow_forks(&self) {
+        self.may_fork.set(true);
+    }
+
+    /// Follows one controller for the rest of the run.
     pub(crate) async fn follow(cluster: Rc<Cluster>, controller: Rc<Node>) {
+        Self::check_log(&cluster, &controller).await;
+        loop {
+            tokio::time::sleep(2 * RETRY_DELAY).await;
+            let admin = &cluster.admin;
+            if let Ok(status) = admin.get::<QuorumStatus>(&controller, paths::QUORUM).await
+                && status.leader_id == Some(status.observed_by)
+                && let Ok(MetadataSnapshot { snapshot, .. }) =
+                    admin.get(&controller, paths::METADATA_SNAPSHOT).await
+                && let Ok(image) = snapshot.image()
+                && !image.topics.is_empty()
+            {
+                let latest = BTreeMap::from([(image.position.index, image)]);
+                cluster.metadata.images.replace(latest);
+            }
+        }
+    }
+
+    /// Reads and checks a controller's log, until it may have forked.
+    async fn check_log(cluster: &Cluster, controller: &Node) {
         let model = &cluster.metadata;
         let mut next = 1;
-        loop {
+        while !model.may_fork.get() {
             let path = format!("{}?from={next}&wait_ms=5000", paths::METADATA_LOG);
             let previous = next;
             if let Ok(page) = cluster
                 .admin
-                .get::<MetadataLogPage>(&controller, &path)
+                .get::<MetadataLogPage>(controller, &path)
                 .await
+                && !model.may_fork.get()
             {
                 for entry in page.entries {
                     next = entry.index + 1;
@@ -53,7 +79,7 @@ impl MetadataModel {
                     }
                 }
                 if page.snapshot.is_some_and(|snapshot| snapshot.index >= next) {
-                    match Self::load_image(&cluster, &controller).await {
+                    match Self::load_image(cluster, controller).await {
                         Ok(index) => next = next.max(index + 1),
                         Err(violation) => violation.report(),
                     }
@@ -70,9 +96,8 @@ impl MetadataModel {
         for controller in &cluster.controllers {
             Self::load_image(cluster, controller).await?;
         }
-        let path = Path::new(LOG_DIR).join("metadata/image-checkpoint");
         for broker in &cluster.brokers {
-            let Some(bytes) = broker.log_disk().and_then(|disk| disk.read(&path)) else {
+            let Some(bytes) = broker.image_file() else {
                 continue;
             };
             let image = ImageFile::open(&bytes)
@@ -91,6 +116,9 @@ impl MetadataModel {
         let Ok(MetadataSnapshot { snapshot, .. }) = response.await else {
             return Ok(0);
         };
+        if cluster.metadata.may_fork.get() {
+            return Ok(0);
+        }
         let image = snapshot.image();
         let image = image.map_err(|error| unreadable_image(controller, &error.to_string()))?;
         let (model, index) = (&cluster.metadata, image.position.index);

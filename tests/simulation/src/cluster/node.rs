@@ -2,6 +2,7 @@
 //! restarts it.
 
 use std::cell::{Cell, RefCell};
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use trimaran_broker::server::config::BrokerConfig;
 use trimaran_controller::{ControllerConfig, MemoryDisk, Storage};
 use trimaran_sim_disk::NodeDisk;
 
-use super::{CONTROLLER_PORT, HTTP_PORT, Settings};
+use super::{CONTROLLER_PORT, HTTP_PORT, LOG_DIR, Settings};
 use crate::checks::wait_for;
 use crate::runtime::{Machine, Violation, random, violation};
 use crate::store::StoreClient;
@@ -44,7 +45,11 @@ pub(crate) struct Node {
     pub(crate) disk: Disk,
     /// Whether a fault allows the process to exit by itself. Otherwise an exit fails the run.
     pub(crate) may_exit: Cell<bool>,
-    config_file: String,
+    /// How often the process has exited by itself on its present disk.
+    pub(crate) exits: Cell<u32>,
+    /// The port of a controller.
+    port: Cell<u16>,
+    config_file: RefCell<String>,
     host_prefix: &'static str,
     first_producer_id: u64,
     healthy_disk_latency: Duration,
@@ -65,13 +70,54 @@ impl Node {
         Self::create(&format!("broker-{id}"), id, disk, file, settings)
     }
 
+    /// Creates another machine with a copy of this node's disk. Its file differs only in its own host name.
+    pub(crate) fn copy(&self, name: &str, settings: &Settings) -> Rc<Self> {
+        let disk = match &self.disk {
+            Disk::Controller(disk) => Disk::Controller(disk.snapshot()),
+            Disk::Broker(disk) => {
+                let copy = NodeDisk::new(random::next());
+                copy.restore(&disk.snapshot());
+                Disk::Broker(copy)
+            }
+        };
+        let (own, new) = (format!("{}:", self.name()), format!("{name}:"));
+        let file = self.config_file.borrow().replace(&own, &new);
+        let copy = Self::create(name, self.id, disk, file, settings);
+        copy.port.set(self.port.get());
+        copy
+    }
+
+    /// Gives a stopped controller another port, which only its own file has.
+    pub(crate) fn change_address(&self) {
+        let old = self.http_address();
+        self.port.set(self.port.get() + 1);
+        let file = self
+            .config_file
+            .borrow()
+            .replace(&old, &self.http_address());
+        self.config_file.replace(file);
+    }
+
+    /// Gives a controller a new file with the present addresses of all `controllers`.
+    pub(crate) fn update_addresses(&self, controllers: &[Rc<Self>], settings: &Settings) {
+        let file = controllers
+            .iter()
+            .fold(settings.controller_file(self.id), |file, it| {
+                let first = format!("{}:{CONTROLLER_PORT}", it.name());
+                file.replace(&first, &it.http_address())
+            });
+        self.config_file.replace(file);
+    }
+
     fn create(name: &str, id: u32, disk: Disk, file: String, settings: &Settings) -> Rc<Self> {
         let node = Self {
             id,
             machine: Machine::create(format!("{}{name}", settings.host_prefix)),
             disk,
             may_exit: Cell::new(false),
-            config_file: file,
+            exits: Cell::new(0),
+            port: Cell::new(CONTROLLER_PORT),
+            config_file: RefCell::new(file),
             host_prefix: settings.host_prefix,
             first_producer_id: settings.first_producer_id,
             healthy_disk_latency: settings.disk_latency_max,
@@ -98,10 +144,24 @@ impl Node {
         }
     }
 
+    /// Returns the disk if the node is a controller.
+    pub(crate) const fn metadata_disk(&self) -> Option<&MemoryDisk> {
+        match &self.disk {
+            Disk::Controller(disk) => Some(disk),
+            Disk::Broker(_) => None,
+        }
+    }
+
+    /// Returns the content of a broker's copy of the metadata, if it has one.
+    pub(crate) fn image_file(&self) -> Option<Vec<u8>> {
+        let path = Path::new(LOG_DIR).join("metadata/image-checkpoint");
+        self.log_disk()?.read(&path)
+    }
+
     /// Returns the address at which the node serves operators and HTTP clients.
     pub(crate) fn http_address(&self) -> String {
         match self.disk {
-            Disk::Controller(_) => format!("{}:{CONTROLLER_PORT}", self.name()),
+            Disk::Controller(_) => format!("{}:{}", self.name(), self.port.get()),
             Disk::Broker(_) => format!("{}:{HTTP_PORT}", self.name()),
         }
     }
@@ -128,6 +188,7 @@ impl Node {
                 return;
             }
             node.state.set(State::Failed);
+            node.exits.set(node.exits.get() + 1);
             if !node.may_exit.get() {
                 let detail = format!("{} exited with a healthy disk: {outcome}", node.name());
                 violation("no-unexpected-exit", detail);
@@ -136,7 +197,7 @@ impl Node {
     }
 
     async fn serve(&self, stop: CancellationToken) -> Result<()> {
-        let settings = trimaran_config::Settings::parse(&self.config_file, &[])?;
+        let settings = trimaran_config::Settings::parse(&self.config_file.borrow(), &[])?;
         match &self.disk {
             Disk::Controller(disk) => {
                 let mut config = ControllerConfig::from_settings(settings)?;
@@ -197,6 +258,7 @@ impl Node {
             Disk::Controller(disk) => disk.wipe(),
             Disk::Broker(disk) => disk.wipe(),
         }
+        self.exits.set(0);
         self.slow_down_disk(Duration::ZERO);
     }
 

@@ -204,7 +204,7 @@ impl Settings {
     /// files keep records for a year instead of the default week.
     pub(crate) fn draw_for_disasters() -> Self {
         let mut settings = Self {
-            controllers: random::pick(&[1, 1, 1, 1, 1, CONTROLLERS]),
+            controllers: random::pick(&[1, CONTROLLERS]),
             tick: Duration::from_millis(50),
             socket_buffer_bytes: 256 << 10,
             ..Self::draw_small()

@@ -47,7 +47,7 @@ impl Search<'_> {
                 disk.wipe();
                 Some(Damage::new("all files".to_owned()))
             }
-            Disaster::WrongClock | Disaster::ChangedSettings => None,
+            _ => None,
         })?;
         let Some(damage) = damage else {
             return Ok(());

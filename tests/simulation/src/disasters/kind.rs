@@ -20,12 +20,27 @@ pub(crate) enum Disaster {
     WrongClock,
     /// Run-time overrides are set and removed.
     ChangedSettings,
+    /// The volumes of any set of controllers return to earlier moments.
+    RestoredController,
+    /// Two controllers are lost, and the operator recovers the quorum from the third.
+    LostMajority,
+    /// A controller restarts at an address that no other node's file has.
+    MovedController,
+    /// A copy of a running controller or broker starts on another machine.
+    CopiedNode,
 }
 
 impl Disaster {
     /// Returns whether the disaster changes the files of a stopped broker.
     pub(super) const fn damages_volume(self) -> bool {
-        !matches!(self, Self::WrongClock | Self::ChangedSettings)
+        matches!(
+            self,
+            Self::RestoredVolume
+                | Self::LostWrites
+                | Self::LostSegment
+                | Self::LostFile
+                | Self::LostVolume
+        )
     }
 }
 

@@ -8,15 +8,19 @@
 //! | `P-LOUD evident-loss` | The cluster is not healthy after a lost segment has left a gap in the last copy of a log. |
 //! | `health-agrees` | A healthy cluster accepts writes. |
 //! | `cluster-recovers` | A partition recovers by itself from ordinary faults, and from a disaster on one follower. |
+//! | `quorum-recovers` | After the operator's steps, every controller is a voter and every broker follows them. |
+//! | `copy-is-rejected` | A copy of a running node exits, and the original stays in service. |
 //!
 //! A record is retained from its acknowledgement until DeleteRecords or retention in true time permits its removal.
 
+mod controllers;
 mod copies;
 mod damage;
 mod kind;
 mod ledger;
 mod operations;
 mod outage;
+mod quorum_repair;
 mod settle;
 mod topics;
 
@@ -29,6 +33,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
+use trimaran_controller::MemoryDisk;
 use trimaran_sim_disk::VolumeSnapshot;
 
 use crate::checks::{check_in_sync, hygiene, wait_for};
@@ -58,6 +63,10 @@ struct Search<'a> {
     ledger: Rc<RefCell<Ledger>>,
     /// Earlier states of each broker's volume.
     snapshots: RefCell<BTreeMap<u32, Vec<VolumeSnapshot>>>,
+    /// Earlier states of each controller's volume, all of which have the topics.
+    controller_snapshots: RefCell<BTreeMap<u32, Vec<MemoryDisk>>>,
+    /// Whether a disaster has struck the controllers, so that the quorum may need an operator.
+    is_quorum_affected: Cell<bool>,
     /// The names of the nodes that a running outage has reserved.
     reserved: RefCell<BTreeSet<&'static str>>,
     expectations: RefCell<Expectations>,
@@ -94,6 +103,8 @@ pub(crate) async fn run(
         topics: Vec::new(),
         ledger: Rc::default(),
         snapshots: RefCell::default(),
+        controller_snapshots: RefCell::default(),
+        is_quorum_affected: Cell::new(false),
         reserved: RefCell::default(),
         expectations: RefCell::default(),
         is_damage_evident: Cell::new(true),
@@ -124,7 +135,14 @@ impl Search<'_> {
         for round in 1..=ROUNDS {
             tracing::info!(target: "simulation", "round {round}");
             self.save_snapshots();
+            self.save_controller_snapshots();
+            if self.enabled.contains(&Disaster::CopiedNode) && health == settle::HEALTHY {
+                Box::pin(self.copy_node(round)).await?;
+            }
             self.inject_round().await?;
+            if self.is_quorum_affected.get() {
+                Box::pin(self.repair_quorum()).await?;
+            }
             health = Box::pin(self.settle()).await?;
             self.count_outcome(format!("rounds that ended {health}"), 1);
         }
@@ -152,6 +170,18 @@ impl Search<'_> {
             (
                 percent_if(Disaster::ChangedSettings, 50),
                 self.change_settings().boxed_local(),
+            ),
+            (
+                percent_if(Disaster::RestoredController, 25),
+                self.stop_and_damage_controllers().boxed_local(),
+            ),
+            (
+                percent_if(Disaster::LostMajority, 30),
+                self.lose_majority().boxed_local(),
+            ),
+            (
+                percent_if(Disaster::MovedController, 30),
+                self.move_controller().boxed_local(),
             ),
             (40, self.change_leader().boxed_local()),
             (25, self.reassign().boxed_local()),

@@ -27,7 +27,16 @@ pub(super) struct Victim {
 
 impl Search<'_> {
     pub(super) async fn stop_and_damage(&self) -> Outcome {
-        let nodes = self.reserve_nodes();
+        self.run_outage(self.reserve_nodes()).await
+    }
+
+    pub(super) async fn stop_and_damage_controllers(&self) -> Outcome {
+        let mut nodes = random::shuffled(self.cluster.controllers.iter().cloned());
+        nodes.truncate(random::pick(&[1, 1, 2, 3]));
+        self.run_outage(self.reserve(nodes)).await
+    }
+
+    async fn run_outage(&self, nodes: Vec<Rc<Node>>) -> Outcome {
         let victims = self.choose_victims(&nodes).await;
         self.stop_nodes(&nodes, &victims).await?;
         // No design can prevent a disaster between a broker's check of another copy and its own
@@ -36,6 +45,7 @@ impl Search<'_> {
         for victim in &victims {
             self.damage(victim)?;
         }
+        self.restore_controllers(&nodes);
         let gap_max = random::pick(&[0, 3, 3, 12]);
         for node in random::shuffled(nodes) {
             node.start();
@@ -52,6 +62,11 @@ impl Search<'_> {
         let brokers = nodes.len();
         nodes.extend(self.cluster.controllers.iter().cloned());
         nodes.truncate(random::pick(&[1, 1, 2, brokers, nodes.len(), nodes.len()]));
+        self.reserve(nodes)
+    }
+
+    /// Returns those of `nodes` that no other event has reserved.
+    pub(super) fn reserve(&self, mut nodes: Vec<Rc<Node>>) -> Vec<Rc<Node>> {
         nodes.retain(|node| self.reserved.borrow_mut().insert(node.name()));
         self.expectations.borrow_mut().stopped_nodes += nodes.len();
         nodes

@@ -19,7 +19,7 @@ use crate::cluster::Cluster;
 use crate::runtime::{Violation, elapsed, random};
 use crate::workloads::RecordId;
 
-const HEALTHY: &str = "healthy";
+pub(super) const HEALTHY: &str = "healthy";
 const READABLE_RECORDS: &str = "P-LOUD readable-records";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The time in which a partition must recover. It covers several rounds of the scrub.

@@ -28,6 +28,8 @@ pub use recurring_logs::RecurringLogs;
 use trimaran_broker_cluster::metadata_follower::FeedStatus;
 use trimaran_broker_coordinators::runtime::LoadingGauge;
 
+use crate::readiness::Readiness;
+
 /// A coordinator that has been loading for longer is reported.
 const LOADING_MAX: Duration = Duration::from_secs(15);
 
@@ -69,6 +71,21 @@ impl Problems {
     /// Reports the warnings and errors that the broker keeps logging.
     pub fn watch_log(&self, recurring_logs: RecurringLogs) {
         self.add_source(move || recurring_logs.problems());
+    }
+
+    /// Reports what the broker waits for, until it serves.
+    pub fn watch_start(&self, readiness: Arc<Readiness>) {
+        self.add_source(move || {
+            let problem = (!readiness.accepts_requests()).then(|| Problem {
+                kind: kinds::STARTING.to_owned(),
+                severity: Severity::Note,
+                summary: "the broker is starting".to_owned(),
+                cause: readiness.reasons().join("; "),
+                remedy: "trimaran health --wait".to_owned(),
+                partitions: 0,
+            });
+            problem.into_iter().collect()
+        });
     }
 
     /// Reports the problems of log directories, replicas, writes, replication and compaction.

@@ -325,8 +325,9 @@ fn describe(failure: &Failure, subjects: &str, partitions: usize) -> Problem {
             format!(
                 "the only in-sync replica of {subjects} is damaged; some records cannot be read"
             ),
-            "check the disk and run `trimaran log verify`; restore the partition's folder from a copy, \
-             then restart the broker; without a copy, see \"A damaged log\" in docs/operate/recovery.md",
+            "check the disk; restore the partition's directory from a copy, or create the file \
+             accept-data-loss in it to give up only the damaged records; then restart the broker; see \
+             \"A damaged log\" in docs/operate/recovery.md",
         ),
         FailureKind::FollowerStalled => (
             kinds::REPLICATION,
