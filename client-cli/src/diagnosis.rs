@@ -21,7 +21,7 @@ use trimaran_diagnosis::{
     UnknownSubject, Verdict, add_possible_losses,
 };
 use trimaran_metadata::MetadataImage;
-use trimaran_types::{BrokerId, Timestamp, TopicPartition};
+use trimaran_types::{BrokerId, KafkaError, Timestamp, TopicPartition};
 
 use crate::connection::{Connection, ServerAddress};
 use crate::failure::{Failure, Result};
@@ -104,7 +104,7 @@ async fn request_diagnosis<T: DeserializeOwned>(
     let parameter = (ProcessManager::PARAMETER, manager.name().to_owned());
     let query = Vec::from_iter((manager == ProcessManager::Dev).then_some(parameter));
     match connection.get_optional(path, &query).await {
-        Err(failure) if !failure.is_api_error() && !failure.is_permanent() => {
+        Err(failure) if is_unavailable(&failure) => {
             let uses_tls = connection.addresses().iter().any(ServerAddress::uses_tls);
             Err(failure.with_note(if uses_tls {
                 TLS_CONTROLLER_NOTE
@@ -114,6 +114,12 @@ async fn request_diagnosis<T: DeserializeOwned>(
         }
         response => response,
     }
+}
+
+/// Returns whether no broker has responded, or only one that is still starting.
+fn is_unavailable(failure: &Failure) -> bool {
+    (!failure.is_api_error() && !failure.is_permanent())
+        || failure.has_kafka_error(KafkaError::BrokerNotAvailable)
 }
 
 /// Adds what the broker knows to the failure of the command's own attempt.

@@ -15,6 +15,7 @@ use trimaran_broker_cluster::session::{
     SessionState, register,
 };
 use trimaran_broker_cluster::{ControllerClient, KnownControllers};
+use trimaran_broker_ops::App;
 use trimaran_broker_ops::diagnosis::support::SupportConfig;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
 use trimaran_broker_rest::inter_node::NodeLinks;
@@ -62,10 +63,11 @@ pub(super) async fn join(
     disk: &Arc<dyn Disk>,
     addresses: Addresses,
     links: &NodeLinks,
-    readiness: &Arc<Readiness>,
+    app: &App,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<RegisteredBroker, Fatal> {
+    let readiness = &app.readiness;
     let shared = connector(links, NodeRole::Controller);
     let known = KnownControllers::new(config.controllers.clone());
     let controller_client = || ControllerClient::sharing(shared.clone(), Arc::clone(&known));
@@ -95,6 +97,7 @@ pub(super) async fn join(
     })
     .await;
     let (image, mut feed) = (follower.image(), follower.status());
+    app.status.problems.watch_metadata_feed(feed.clone());
     let removed = follower.watch_removals();
     tasks.run("metadata follower", stop, follower.run());
     report_diverged_history(readiness, feed.clone(), tasks, stop);

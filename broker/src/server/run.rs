@@ -213,7 +213,7 @@ async fn start(
     let readiness = &app.readiness;
     let (addresses, links) = (network.addresses, &network.links);
     let client_address = addresses.client.clone();
-    let member = membership::join(config, disk, addresses, links, readiness, tasks, stop).await?;
+    let member = membership::join(config, disk, addresses, links, app, tasks, stop).await?;
     membership::wait_for_own_registration(config, &member.image, &member.state).await?;
     topic_defaults::apply(config, disk, &member, tasks, stop).await?;
     let image = Arc::clone(&member.image.borrow());
@@ -226,7 +226,6 @@ async fn start(
     let following = dynamic_settings::follow(config.broker_id, images.clone(), limits, cleaner);
     tasks.run_forever("dynamic settings", &data_plane.stop, following);
     let problems = &app.status.problems;
-    problems.watch_metadata_feed(feed.clone());
     problems.watch_replicas(Arc::clone(&data_plane.replicas));
     let metric_sources = MetricSources {
         broker_id: config.broker_id,

@@ -36,6 +36,10 @@ pub(crate) fn build_recovery_snapshot(image: &MetadataImage, index: u64, term: u
             *partition_epoch = partition_epoch.saturating_add(gap);
             // The lost log may have moved the partition back to these brokers.
             partition.history.removed.clear();
+            // Another leader may have acknowledged records since, so a follower saves what it must truncate.
+            if image.metadata_version() >= MetadataVersion::V12 {
+                partition.history.empty_isr_epoch = Some(partition.leader_epoch);
+            }
         }
     }
     // Skip producer ids even if no block is known to have been allocated.
@@ -106,6 +110,7 @@ mod tests {
             let mut expected = old.clone();
             expected.leader_epoch = LeaderEpoch(old.leader_epoch.0 + 1_000_000);
             expected.partition_epoch = PartitionEpoch(old.partition_epoch.0 + 1_000_000);
+            expected.history.empty_isr_epoch = Some(expected.leader_epoch);
             assert_eq!(*new, expected);
         }
     }

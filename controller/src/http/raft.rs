@@ -28,7 +28,7 @@ use crate::raft::messages::{self, AppendResponse};
 use crate::raft::{
     APPEND_PATH, BoundsError, ImageSnapshot, PRE_VOTE_PATH, Raft, RaftNode, SNAPSHOT_PATH,
     TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, check_candidate, is_heartbeat,
-    read_image, receive_snapshot, record_leader_address,
+    read_image, receive_snapshot, record_announcement,
 };
 
 /// The size limit of an append. An append carries one log read of up to 4 MiB, or one entry of up
@@ -60,14 +60,19 @@ fn require_own_vote(app: &App, peer: &Peer, path: &str, vote: &VoteOf<C>) -> Res
     app.access().require_node(peer, path, sender)
 }
 
-async fn reject_copy(
+async fn admit_candidate(
     node: &Arc<RaftNode>,
     peer: &Peer,
     headers: &HeaderMap,
     vote: &VoteOf<C>,
 ) -> Result<(), ApiError> {
     let host = peer.address().map(|address| address.ip());
-    check_candidate(node, vote.leader_id.voted_for, headers, host).await
+    check_candidate(node, vote.leader_id.voted_for, headers, host).await?;
+    // An election may need the vote of a member that has moved. With a leader, an operator confirms the move.
+    if node.leader().is_none() {
+        record_announcement(node, vote.leader_id.voted_for, headers);
+    }
+    Ok(())
 }
 
 async fn decode_request<T: DeserializeOwned + Send + 'static>(
@@ -147,7 +152,7 @@ pub(super) async fn append(
     let response = response.map_err(raft_stopped_error)?;
     if !matches!(response, AppendResponse::HigherVote(_)) {
         node.record_leader_contact();
-        record_leader_address(&node, leader, &headers);
+        record_announcement(&node, leader, &headers);
         app.catch_up().record_leader_commit(commit_end);
     }
     msgpack_response(&response)
@@ -162,7 +167,7 @@ pub(super) async fn vote(
     let node = checked_node(&app, &headers).await?;
     let rpc = decode_vote_request(&node, request).await?;
     require_own_vote(&app, &peer, VOTE_PATH, &rpc.vote)?;
-    reject_copy(&node, &peer, &headers, &rpc.vote).await?;
+    admit_candidate(&node, &peer, &headers, &rpc.vote).await?;
     node.message_bounds()
         .check_vote_request(&rpc)
         .map_err(bounds_error)?;
@@ -179,7 +184,7 @@ pub(super) async fn pre_vote(
     let node = checked_node(&app, &headers).await?;
     let rpc = decode_vote_request(&node, request).await?;
     require_own_vote(&app, &peer, PRE_VOTE_PATH, &rpc.vote)?;
-    reject_copy(&node, &peer, &headers, &rpc.vote).await?;
+    admit_candidate(&node, &peer, &headers, &rpc.vote).await?;
     node.message_bounds()
         .check_vote_request(&rpc)
         .map_err(bounds_error)?;

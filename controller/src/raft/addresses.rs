@@ -1,7 +1,7 @@
 //! [`AddressBook`]: where this controller reaches the other members of the quorum.
 //!
-//! The Raft log has each member's address, and `controller.quorum.voters` may have another. A leader also
-//! announces its own, because it may have moved. The controller uses the one at which the member responds (ADR 0075).
+//! The Raft log has each member's address, and `controller.quorum.voters` may have another. A member that has moved
+//! announces a third, which counts if it leads or if no controller does. The controller uses the one at which the member responds (ADR 0075).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,8 +29,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct AddressBook {
     configured: BTreeMap<u64, String>,
-    /// The last leader that has sent a heartbeat, and the address in its own configuration.
-    announced: watch::Sender<Option<(u64, String)>>,
+    /// The addresses that leaders and candidates have in their own configurations.
+    announced: watch::Sender<BTreeMap<u64, String>>,
     chosen: Mutex<BTreeMap<u64, ControllerNode>>,
 }
 
@@ -83,12 +83,11 @@ pub(super) async fn find_member(
     is_member.then_some(Responder { incarnation })
 }
 
-/// Records the address that the accepted heartbeat of `leader` names.
-pub(crate) fn record_leader_address(node: &RaftNode, leader: u64, headers: &HeaderMap) {
-    if let Some(address) = source_address(headers) {
-        let latest = Some((leader, address));
+/// Records the address that a request of `sender` names, if that is a member.
+pub(crate) fn record_announcement(node: &RaftNode, sender: u64, headers: &HeaderMap) {
+    if let Some(address) = source_address(headers).filter(|_| node.directory_of(sender).is_some()) {
         let announced = &node.addresses().announced;
-        announced.send_if_modified(|known| std::mem::replace(known, latest.clone()) != latest);
+        announced.send_if_modified(|known| known.insert(sender, address.clone()) != Some(address));
     }
 }
 
@@ -130,8 +129,7 @@ async fn resolve(node: &RaftNode, id: u64, member: &ControllerNode) -> bool {
         choose(configured);
         return false;
     }
-    let announced = book.announced.borrow().clone();
-    let announced = announced.filter(|it| it.0 == id).map(|it| it.1);
+    let announced = book.announced.borrow().get(&id).cloned();
     let current = book.address_of(id, member);
     let mut others = vec![configured, &member.address];
     others.extend(&announced);

@@ -33,7 +33,7 @@ mod store;
 mod superseded;
 mod types;
 
-pub(crate) use addresses::{record_leader_address, resolve_addresses};
+pub(crate) use addresses::{record_announcement, resolve_addresses};
 pub(crate) use bounds::BoundsError;
 pub(crate) use candidates::{COPY_REPORT_MS, Stranger, active_strangers, check_candidate};
 pub(crate) use clock::Clock;

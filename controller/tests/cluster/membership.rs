@@ -356,3 +356,34 @@ async fn controller_moves_or_is_replaced_at_a_new_address() {
         eventually("the controller replicates at its new address", is_current).await;
     }
 }
+
+/// The log and the other controller's file have the old address, and no majority can record the new one.
+#[tokio::test(flavor = "multi_thread")]
+async fn moved_controller_completes_a_majority_as_leader_or_follower() {
+    for does_moved_lead in [true, false] {
+        let mut cluster = Cluster::start(3, "").await;
+        let (lost, moved) = (cluster.leader().await, cluster.follower().await);
+        let other = 3 - lost - moved;
+        let (current, outdated) = match does_moved_lead {
+            true => (moved, other),
+            false => (other, moved),
+        };
+        cluster.stop(outdated).await;
+        let leader = cluster.leader().await;
+        cluster.join(leader, 1, broker_addresses(1).await[0]).await;
+        cluster.kill(lost).await;
+        cluster.kill(current).await;
+        cluster.restart(other).await;
+        let bind = || async { TcpListener::bind(cluster.addresses[moved]).await.ok() };
+        let _old = eventually("the port is free", bind).await;
+        cluster.addresses[moved] = addresses(&listeners(1).await)[0];
+        cluster.restart(moved).await;
+
+        // The follower forwards the request to the leader.
+        let request = registration(2, broker_addresses(1).await[0]);
+        let is_registered = || async {
+            (cluster.post(outdated, "/v1/brokers", &request).await.0 == 200).then_some(())
+        };
+        eventually("the quorum commits a change", is_registered).await;
+    }
+}

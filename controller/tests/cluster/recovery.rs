@@ -3,11 +3,14 @@
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use serde_json::json;
 use trimaran_api::controller::MetadataSnapshot;
+use trimaran_api::paths;
+use trimaran_api::problems::RECOVER_FROM_BROKERS;
 use trimaran_metadata::ImageFile;
 use trimaran_test_support::find_binary;
 
-use super::support::{Cluster, broker_addresses, eventually};
+use super::support::{Cluster, TIMEOUT, broker_addresses, eventually};
 
 fn recover(directory: &Path, flags: &[&str]) -> Output {
     let mut command = Command::new(find_binary("trimaran-controller").unwrap());
@@ -106,6 +109,20 @@ async fn stale_controller_recovers_from_a_broker_image() {
         Some(1),
         "{quorum}"
     );
+
+    // The lost controllers are a majority of the old voters.
+    let lost = Vec::from_iter((0..3).filter(|index| *index != survivor));
+    for index in &lost {
+        cluster.restart(*index).await;
+    }
+    for index in lost {
+        let mut controller = cluster.controllers[index].take().unwrap();
+        let exit = tokio::time::timeout(TIMEOUT, controller.wait_for_exit()).await;
+        let error = exit.expect("the controller must exit").unwrap_err();
+        assert_eq!(error.exit_status(), 2);
+        let message = error.to_string();
+        assert!(message.contains("recovered without this"), "{message}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,4 +145,25 @@ async fn recover_rejects_empty_directory_and_single_voter() {
     );
     single.restart(0).await;
     single.leader().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_id_is_issued_while_a_broker_reports_lost_metadata() {
+    let cluster = Cluster::start(1, "broker.session.timeout.ms = 600000").await;
+    let addresses = broker_addresses(2).await;
+    let witness = cluster.join(0, 1, addresses[0]).await;
+    let epoch = cluster.join(0, 2, addresses[1]).await;
+    let ids = json!({ "broker_id": 2, "broker_epoch": epoch });
+    for problem in [Some(RECOVER_FROM_BROKERS), Some("no controller"), None] {
+        let heartbeat = json!({
+            "broker_id": 1, "broker_epoch": witness, "metadata_end": u32::MAX,
+            "want_fence": false, "want_shutdown": false, "metadata_problem": problem,
+        });
+        let (status, _) = cluster.post(0, paths::BROKER_HEARTBEAT, &heartbeat).await;
+        assert_eq!(status, 200);
+        let (status, response) = cluster.post(0, paths::PRODUCER_IDS, &ids).await;
+        let is_lost = problem == Some(RECOVER_FROM_BROKERS);
+        assert_eq!(status != 200, is_lost, "{response}");
+        assert_eq!(response.to_string().contains("quorum recover"), is_lost);
+    }
 }

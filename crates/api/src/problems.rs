@@ -11,6 +11,9 @@ use trimaran_types::BrokerId;
 pub const RECOVER_FROM_BROKERS: &str =
     "stop all nodes and run: trimaran quorum recover CONTROLLER_DIR --image BROKER_LOG_DIR";
 
+/// The remedy for a running broker after a recovery of the quorum, by which the other nodes recognise that problem.
+pub const RESTART_AFTER_RECOVERY: &str = "restart this broker to load the controller's metadata";
+
 /// The values of [`Problem::kind`]. Later releases may add more.
 pub mod kinds {
     /// The process has used up, or nearly used up, its file descriptors.

@@ -1,6 +1,6 @@
 //! Explains why a broker is or is not in service.
 
-use trimaran_api::problems::{Problem, RECOVER_FROM_BROKERS, kinds};
+use trimaran_api::problems::{Problem, RECOVER_FROM_BROKERS, RESTART_AFTER_RECOVERY, kinds};
 use trimaran_metadata::{BrokerRegistration, FenceReason};
 use trimaran_types::BrokerId;
 
@@ -82,20 +82,18 @@ pub(crate) fn explain_broker(facts: &ClusterFacts, id: BrokerId) -> Option<Expla
 
 /// Returns the command that returns a broker to service, unless it is running and needs only time.
 pub(crate) fn return_command(facts: &ClusterFacts, id: BrokerId) -> Option<String> {
-    match facts.problems_while_inactive(id) {
-        None => Some(facts.start_broker_command(id)),
-        Some(problems) => {
-            let obstacle = obstacle(problems)?;
-            (obstacle.kind == kinds::METADATA_FEED || obstacle.cause.contains(RECOVER_FROM_BROKERS))
-                .then(|| feed_remedy(facts, id, &obstacle.cause))
-        }
-    }
+    let Some(problems) = facts.problems_while_inactive(id) else {
+        return Some(facts.start_broker_command(id));
+    };
+    let cause = &obstacle(problems)?.cause;
+    (cause.contains(RECOVER_FROM_BROKERS) || cause.contains(RESTART_AFTER_RECOVERY))
+        .then(|| feed_remedy(facts, id, cause))
 }
 
 /// Returns the problem that keeps a running broker out of service.
 fn obstacle(problems: &[Problem]) -> Option<&Problem> {
-    let mut problems = problems.iter();
-    problems.find(|it| it.kind == kinds::STARTING || it.kind == kinds::METADATA_FEED)
+    let find = |kind: &str| problems.iter().find(|it| it.kind == kind);
+    find(kinds::METADATA_FEED).or_else(|| find(kinds::STARTING))
 }
 
 /// Returns the remedy for a broker that does not follow the controllers because of `problem`.

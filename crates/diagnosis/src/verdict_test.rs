@@ -1,7 +1,9 @@
 //! Tests the health verdict for various cluster failures.
 
 use trimaran_api::controller::BrokerStatus;
-use trimaran_api::problems::{BrokerProblems, Problem, Severity, kinds};
+use trimaran_api::problems::{
+    BrokerProblems, Problem, RECOVER_FROM_BROKERS, RESTART_AFTER_RECOVERY, Severity, kinds,
+};
 use trimaran_metadata::{ChangeReason, FenceReason};
 use trimaran_types::BrokerId;
 
@@ -95,6 +97,54 @@ fn broker_with_stale_metadata_is_reported_with_a_remedy() {
 }
 
 #[test]
+fn stopped_broker_is_replaced_instead_of_drained_without_a_spare_broker() {
+    let stopped = [(3, FenceReason::SessionTimeout)];
+    let state = (Some(1), &[1, 2][..], ChangeReason::BrokerFenced);
+    let text = Verdict::from_facts(&facts(&stopped, state, RECENT_CONTACTS)).text();
+    let advice = "try: trimaran dev start broker-3\n  try: start a new broker with node.id=3";
+    assert!(text.contains(advice) && !text.contains("drain"), "{text}");
+}
+
+#[test]
+fn advice_for_a_running_broker_out_of_service_follows_from_its_report() {
+    let stopped = [(3, FenceReason::SessionTimeout)];
+    let state = (Some(1), &[1, 2][..], ChangeReason::BrokerFenced);
+    for (kind, cause, expected, command) in [
+        ("starting", "opening logs", HealthState::Degraded, None),
+        (
+            "metadata-feed",
+            RESTART_AFTER_RECOVERY,
+            HealthState::Degraded,
+            Some("trimaran dev stop broker-3"),
+        ),
+        (
+            "metadata-feed",
+            RECOVER_FROM_BROKERS,
+            HealthState::Critical,
+            Some(RECOVER_FROM_BROKERS),
+        ),
+    ] {
+        let mut cluster = facts(&stopped, state, RECENT_CONTACTS);
+        let problem = serde_json::json!({
+            "kind": kind, "severity": "note", "summary": "", "cause": cause, "remedy": "",
+        });
+        let report = serde_json::json!({ "broker_id": 3, "problems": [problem] });
+        cluster.problems = vec![serde_json::from_value(report).unwrap()];
+        let verdict = Verdict::from_facts(&cluster);
+        assert_eq!(verdict.state, expected);
+        let [problem] = &verdict.problems[..] else {
+            panic!("expected one problem: {verdict:?}");
+        };
+        assert!(problem.causes[0].ends_with(&format!("is not ready: {cause}")));
+        match (command, &problem.commands[..]) {
+            (None, []) => {}
+            (Some(expected), [actual]) if actual.starts_with(expected) => {}
+            unexpected => panic!("{unexpected:?}"),
+        }
+    }
+}
+
+#[test]
 fn full_or_failed_disk_is_reported_with_a_remedy() {
     let full_isr = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
     let mut cluster = facts(&[], full_isr, RECENT_CONTACTS);
@@ -185,7 +235,9 @@ fn cluster_without_a_responding_controller_is_critical() {
         Verdict::from_facts(&facts).text(),
         "CRITICAL  1 of 1 partitions can be written, 0 under-replicated; 3 brokers in service; NO QUORUM\n\n\
          there is NO QUORUM, or it cannot be reached: no controller reports its status\n  \
-         why: connection refused\n  try: trimaran dev start controller-N"
+         why: connection refused\n  try: trimaran dev start controller-N\n  \
+         try: stop all nodes and run: trimaran quorum recover CONTROLLER_DIR --image BROKER_LOG_DIR   \
+         (only if the disks of all controllers are permanently lost)"
     );
 }
 

@@ -49,6 +49,8 @@ class Operator:
         self.steps: list[str] = []
         self._machines = machines
         self._cluster = machines.cluster
+        # The nodes that have given the last report.
+        self._servers = machines.cluster.brokers
         self._starts: Counter[Node] = Counter()
         self._rejections: Counter[str] = Counter()
         node = r"trimaran-(broker|controller)@(\d+)"
@@ -95,8 +97,8 @@ class Operator:
                 raise Violation(f"P-REMEDY: the advice has not led to a healthy cluster:\n{report}")
             time.sleep(POLL_SECONDS)
 
-    def _command(self, command: str, servers: list[Node] | None = None) -> str:
-        urls = ",".join(f"http://{it.http_address}" for it in servers or self._cluster.brokers)
+    def _command(self, command: str) -> str:
+        urls = ",".join(f"http://{it.http_address}" for it in self._servers)
         arguments = shlex.split(command)[1:]
         return cli(self._cluster.directory, *arguments, variables={"TRIMARAN_SERVER": urls}, timeout=LIMIT_SECONDS)
 
@@ -104,8 +106,9 @@ class Operator:
         """Asks the brokers, and also the controllers if no broker gives a verdict."""
         reports = []
         for servers in (self._cluster.brokers, self._cluster.controllers):
+            self._servers = servers
             try:
-                return self._command("trimaran health", list(servers))
+                return self._command("trimaran health")
             except CommandError as error:
                 reports.append(str(error))
             if "exited with status 3" not in reports[-1]:

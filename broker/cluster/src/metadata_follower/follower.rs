@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::SnapshotPointer;
-use trimaran_api::problems::RECOVER_FROM_BROKERS;
+use trimaran_api::problems::{RECOVER_FROM_BROKERS, RESTART_AFTER_RECOVERY};
 use trimaran_api::rpc::CallError;
 use trimaran_metadata::{History, MetadataImage, MetadataVersion};
 use trimaran_types::{Backoff, ClusterId, KafkaError};
@@ -322,8 +322,12 @@ impl MetadataFollower {
             let problem = format!("no controller is reachable: {error}");
             let addresses = self.start.controllers.addresses().join(", ");
             tracing::warn!(controllers = addresses, %error, "waiting for a controller to respond");
-            self.status
-                .send_modify(|status| status.problem = Some(problem));
+            // The failures may come from one controller, while the others have another history.
+            self.status.send_modify(|status| {
+                let known = status.problem.take();
+                let known = known.filter(|it| it.contains(RECOVER_FROM_BROKERS));
+                status.problem = known.or(Some(problem));
+            });
         }
         if self.failures >= controllers {
             tokio::time::sleep(self.backoff.next_delay()).await;
@@ -393,8 +397,7 @@ impl MetadataFollower {
         let remedy = match (resets_image, is_controller_newer) {
             (true, _) => "this broker discards its own metadata and loads the controller's",
             (false, true) => {
-                "restart this broker to load the controller's metadata; logs that it does not \
-                 list are kept as strays"
+                &format!("{RESTART_AFTER_RECOVERY}; logs that it does not list are kept as strays")
             }
             (false, false) if needs_recovery => &recovery_advice(),
             (false, false) => "trying another controller; restart or repair that one",

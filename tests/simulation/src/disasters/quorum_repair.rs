@@ -8,7 +8,9 @@ use serde_json::json;
 use tokio::time::sleep;
 use trimaran_api::controller::QuorumStatus;
 use trimaran_api::paths;
-use trimaran_api::problems::{ProblemsResponse, RECOVER_FROM_BROKERS, kinds};
+use trimaran_api::problems::{
+    ProblemsResponse, RECOVER_FROM_BROKERS, RESTART_AFTER_RECOVERY, kinds,
+};
 use trimaran_controller::recover_embedded;
 use trimaran_diagnosis::QuorumHealth;
 use trimaran_types::ControllerId;
@@ -94,9 +96,8 @@ impl Search<'_> {
         for broker in self.cluster.brokers.iter().filter(|it| it.is_running()) {
             let response = self.cluster.admin.get(broker, paths::PROBLEMS).await;
             let ProblemsResponse { problems } = response.unwrap_or_default();
-            let mut problems = problems.into_iter();
-            let kinds = [kinds::STARTING, kinds::METADATA_FEED];
-            let Some(problem) = problems.find(|it| kinds.contains(&it.kind.as_str())) else {
+            let find = |kind: &str| problems.iter().find(|it| it.kind == kind);
+            let Some(problem) = find(kinds::METADATA_FEED).or_else(|| find(kinds::STARTING)) else {
                 continue;
             };
             state = Err(format!("{}: {}", broker.name(), problem.cause));
@@ -104,7 +105,7 @@ impl Search<'_> {
                 self.recover_from_brokers().await?;
                 break;
             }
-            if problem.cause.contains("restart this broker") {
+            if problem.cause.contains(RESTART_AFTER_RECOVERY) {
                 self.record("operator-restarts", broker.name());
                 broker.shut_down().await?;
                 broker.start();
