@@ -65,10 +65,14 @@ class Operator:
             Rule(r"start controller (\d+) with an empty metadata.log.dir, then: trimaran quorum add", self._add_empty),
             Rule(r"trimaran quorum recover DIR --dry-run", self._recover_survivor, RELUCTANTLY),
             Rule(r"(trimaran broker (?:drain|remove) (\d+))   \(if it is permanently lost", self._retire_broker),
-            Rule(r"start a new broker with node.id=(\d+) and empty log.dirs   \(if it is permanently lost", self._replace_broker),
+            Rule(
+                r"start a new broker with node.id=(\d+) and empty log.dirs   \(if it is permanently lost", self._replace_broker
+            ),
             Rule(r"try: (trimaran elect --recover [^(]+)$", self._run),
             Rule(rf"^broker (\d+): replicas are out of service: .*\n  why: (\S+): .*{ACCEPT}", self._accept_loss, RELUCTANTLY),
-            Rule(rf"^broker (\d+): the only (?:in-sync )?replica of ([\w-]+).*\n.*\n.*{ACCEPT}", self._accept_loss, RELUCTANTLY),
+            Rule(
+                rf"^broker (\d+): the only (?:in-sync )?replica of ([\w-]+).*\n.*\n.*{ACCEPT}", self._accept_loss, RELUCTANTLY
+            ),
             Rule(r"(trimaran elect \S+ --unclean) --dry-run", self._run_after_dry_run, RELUCTANTLY),
             Rule(r"(trimaran elect --discard [^(]+)", self._run, 2 * RELUCTANTLY),
             Rule(r"add --restore to return .*: (trimaran log compare \S+)$", self._restore_log),

@@ -42,7 +42,9 @@ class Node(launcher.Node):
 class Cluster(ClusterAdmin[Node]):
     """The nodes of one trial. `rng` draws their timeouts and sizes, unless `broker_settings` has them."""
 
-    def __init__(self, directory: Path, rng: random.Random, broker_settings: Mapping[str, object], brokers: int = BROKERS) -> None:
+    def __init__(
+        self, directory: Path, rng: random.Random, broker_settings: Mapping[str, object], brokers: int = BROKERS
+    ) -> None:
         subprocess.run(
             ["cc", "-O2", "-shared", "-fPIC", "-o", directory / "slow-disk.so", SLOW_DISK_SOURCE, "-ldl"], check=True
         )

@@ -46,6 +46,12 @@ def restore(outage: Outage, node: Node) -> None:
     copy_volume(outage.snapshots / node.name, node.data)
 
 
+def leave_outdated_survivor(outage: Outage, node: Node) -> None:
+    """Two controllers are lost, and the third has missed the latest changes."""
+    lost = sum(it.role == "controller" for it in outage.machines.lost)
+    (lose if lost < 2 else restore)(outage, node)
+
+
 def move(outage: Outage, node: Node) -> None:
     """The disk moves to a machine with another address."""
     outage.machines.move(node)
@@ -94,6 +100,7 @@ DISASTERS = {
     "emptied-controller": Disaster("controller", [1], empty),
     "lost-controller": Disaster("controller", [1], lose),
     "lost-majority": Disaster("controller", [2], lose),
+    "outdated-survivor": Disaster("controller", [3], leave_outdated_survivor),
     "restored-controllers": Disaster("controller", [1, 2, 3, 3], restore),
     "moved-controller": Disaster("controller", [1], move),
 }

@@ -1,6 +1,5 @@
 """Clients that use the Kafka protocol, through confluent-kafka."""
 
-import gc
 import itertools
 import json
 import logging
@@ -101,6 +100,8 @@ class RecordingProducer:
             self.poll(0)
         for sequence in list(self._pending):
             self._complete(sequence, {"unknown": "the producer was closed"})
+        # After a fatal error, the library leaks frames that refer to this object. The connections would stay open.
+        del self.producer
 
     def _delivered(self, sequence: int, error: KafkaError | None, message: Message) -> None:
         # After a fatal error, the library runs this callback with an exception pending, which interrupts it at any call.
@@ -324,9 +325,6 @@ def copy(client: Client) -> None:
                     copy_next_records(client, consumer, producer)
             except (KafkaException, Unavailable) as error:
                 log.info("replacing transactional producer %d: %s", producer.id, error)
-        # A producer keeps its connections until it is freed, and the exception refers to it in a cycle.
-        del producer, consumer
-        gc.collect()
 
 
 def init_transactions(history: History, producer: RecordingProducer) -> None:
@@ -346,7 +344,7 @@ def copy_next_records(client: Client, consumer: RecordingConsumer, producer: Rec
             return
 
 
-def send_offsets(producer: Producer, consumer: Consumer, offsets: list[TopicPartition]) -> None:
+def send_offsets(producer: RecordingProducer, consumer: Consumer, offsets: list[TopicPartition]) -> None:
     """Adds a group's offsets to the transaction. After a `KafkaException`, the caller must replace the producer.
 
     If the group's coordinator leaves the cluster, librdkafka can ignore the timeout and never return (its issues 5456
@@ -357,7 +355,7 @@ def send_offsets(producer: Producer, consumer: Consumer, offsets: list[TopicPart
 
     def call() -> None:
         try:
-            producer.send_offsets_to_transaction(offsets, group, TRANSACTION_SECONDS)
+            producer.producer.send_offsets_to_transaction(offsets, group, TRANSACTION_SECONDS)
             result.set_result(None)
         except KafkaException as error:
             result.set_exception(error)
@@ -375,10 +373,9 @@ def run_transaction(
     """Writes a copy of each record and the consumer's positions in one transaction. Sometimes it is fenced midway."""
     history = client.history
     transaction, began = history.new_id(), history.now()
-    kafka = producer.producer
     outcome, invoked, succeeded = "aborted", began, False
     try:
-        kafka.begin_transaction()
+        producer.producer.begin_transaction()
         for partition, offset in records:
             if client.rng.random() < FENCING_PROBABILITY:
                 with closing(RecordingProducer(client, COPIER_SETTINGS)) as rival:
@@ -388,15 +385,15 @@ def run_transaction(
         # Without this flush, an abort would discard the records in the client.
         if not producer.flush(TRANSACTION_SECONDS):
             raise Unavailable("the records of the transaction were not acknowledged in time")
-        send = partial(send_offsets, kafka, consumer.consumer)
+        send = partial(send_offsets, producer, consumer.consumer)
         record_commit(history, COPY_GROUP, consumer.positions, send, transaction=transaction)
         invoked = history.now()
         if commit:
             outcome = "unknown"
-            kafka.commit_transaction(TRANSACTION_SECONDS)
+            producer.producer.commit_transaction(TRANSACTION_SECONDS)
             outcome = "committed"
         else:
-            kafka.abort_transaction(TRANSACTION_SECONDS)
+            producer.producer.abort_transaction(TRANSACTION_SECONDS)
         succeeded = True
     finally:
         fields = {"id": transaction, "instance": producer.id, "outcome": outcome, "shared_epoch": True}

@@ -8,6 +8,8 @@ import sys
 import threading
 import time
 from contextlib import suppress
+from functools import partial
+from typing import Any
 
 from launcher import ClusterError
 
@@ -64,6 +66,9 @@ class RemedyTrial:
     def _request(self, method: str, path: str, body: object = None) -> rest.Response:
         return rest.request(random.choice(self._cluster.brokers).http_address, method, path, body)
 
+    def _get(self, path: str) -> Any:
+        return self._request("GET", path).success()
+
     def _write(self, topic: str) -> None:
         while True:
             time.sleep(WRITE_INTERVAL_SECONDS)
@@ -118,7 +123,7 @@ class RemedyTrial:
         cursor = ""
         while True:
             path = f"/v1/topics/{topic}/records?max_records=10000{cursor}"
-            page = retry(f"a read of {topic}", RECOVERY_SECONDS, lambda: self._request("GET", path).success())  # noqa: B023
+            page = retry(f"a read of {topic}", RECOVERY_SECONDS, partial(self._get, path))
             markers += MARKER.findall(str(page["records"]).encode())
             if not page["records"]:
                 return markers
