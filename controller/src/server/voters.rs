@@ -1,6 +1,6 @@
 //! The active controller's checks of the voters, for `trimaran health`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -79,7 +79,9 @@ async fn unlisted_controllers(node: &Node, quorum: &QuorumStatus) -> Vec<Problem
         let remedy = match status.is_some_and(|it| it.cluster_id == Some(quorum.cluster_id)) {
             true => add,
             false => format!(
-                "start controller {id} with an empty metadata.log.dir, then: {add}   (or with its new address)"
+                "start controller {id} with an empty metadata.log.dir and controller.quorum.voters={}, then: \
+                 {add}   (or with its new address in both)",
+                present_voters(node, quorum)
             ),
         };
         problem(
@@ -90,6 +92,17 @@ async fn unlisted_controllers(node: &Node, quorum: &QuorumStatus) -> Vec<Problem
         )
     });
     join_all(problems).await
+}
+
+/// Returns the voters and the configured controllers as `controller.quorum.voters` lists them, at their present addresses.
+fn present_voters(node: &Node, quorum: &QuorumStatus) -> String {
+    let configured = node.config.voters.iter();
+    let configured = configured.map(|it| (it.controller_id, &it.address));
+    let voters = quorum.voters.iter();
+    let voters = voters.map(|it| (it.controller_id, &it.address));
+    let addresses = BTreeMap::from_iter(configured.chain(voters)).into_iter();
+    let entries = addresses.map(|(id, address)| format!("{id}@{address}"));
+    entries.collect::<Vec<_>>().join(",")
 }
 
 /// Describes a copy that was rejected. It has stopped by itself, so the cluster is healthy.

@@ -62,7 +62,9 @@ class Operator:
             Rule(r"stop all nodes and run: trimaran quorum recover CONTROLLER_DIR --image \S+(?!.*only if)", self._recover_all),
             Rule(r"systemctl restart trimaran-broker@(\d+)", self._restart, 2 * PROMPTLY),
             Rule(r"(trimaran quorum remove (\d+))   \(if ", self._remove_controller),
-            Rule(r"start controller (\d+) with an empty metadata.log.dir, then: trimaran quorum add", self._add_empty),
+            Rule(
+                r"start controller (\d+) with an empty metadata.log.dir and (\S+), then: trimaran quorum add", self._add_empty
+            ),
             Rule(r"trimaran quorum recover DIR --dry-run", self._recover_survivor, RELUCTANTLY),
             Rule(r"(trimaran broker (?:drain|remove) (\d+))   \(if it is permanently lost", self._retire_broker),
             Rule(
@@ -173,10 +175,14 @@ class Operator:
     def _remove_controller(self, command: str, controller_id: str) -> bool:
         return self._is_gone(self._machines.node("controller", controller_id)) and self._run(command)
 
-    def _add_empty(self, controller_id: str) -> bool:
-        self._start_empty(controller := self._machines.node("controller", controller_id))
+    def _add_empty(self, controller_id: str, voters: str) -> bool:
+        controller = self._machines.node("controller", controller_id)
+        member = f"{controller_id}@{controller.http_address}"
+        voters = re.sub(rf"\b{controller_id}@[^,]+", member, voters)
+        controller.config.write_text(re.sub(r"controller.quorum.voters=.*", voters, controller.config.read_text()))
+        self._start_empty(controller)
         time.sleep(PROMPTLY)
-        return self._run(f"trimaran quorum add {controller_id}@{controller.http_address}")
+        return self._run(f"trimaran quorum add {member}")
 
     def _retire_broker(self, command: str, broker_id: str) -> bool:
         return self._machines.node("broker", broker_id) in self._machines.lost and self._run(command)
