@@ -34,7 +34,8 @@ mod sessions;
 
 pub use bootstrap::{DirectoryError, Storage};
 pub use config::{
-    ControllerConfig, DynamicQuorum, InvalidVoterAddress, SecurityConfig, VoterAddress,
+    CONTROLLER_SUBDIRECTORY, ControllerConfig, DynamicQuorum, InvalidVoterAddress, SecurityConfig,
+    VoterAddress,
 };
 pub use recovery::{RecoverArguments, RecoveryError, recover, recover_embedded};
 pub use server::{

@@ -13,6 +13,9 @@ use trimaran_types::{ClusterId, ControllerId};
 use super::security::SecurityConfig;
 use super::voter_address::{PORT_DEFAULT, VoterAddress};
 
+/// The subdirectory of a log directory in which a node that is also a broker keeps its metadata log.
+pub const CONTROLLER_SUBDIRECTORY: &str = "controller";
+
 /// The settings of a controller that knows the other controllers only by their addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DynamicQuorum {

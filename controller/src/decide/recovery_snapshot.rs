@@ -19,6 +19,7 @@ pub(crate) fn build_recovery_snapshot(image: &MetadataImage, index: u64, term: u
         index,
         term,
         next_offset: image.position.next_offset.plus(RECOVERY_GAP.into()),
+        entry_time: None,
     };
     let gap = RECOVERY_GAP.cast_signed();
     for record in &mut snapshot.records {

@@ -13,7 +13,7 @@ use trimaran_api::rpc::Connector;
 use trimaran_clock::ClockCensus;
 use trimaran_disk_health::DiskJudge;
 use trimaran_metadata::MetadataVersion;
-use trimaran_types::{ControllerId, MetadataOffset};
+use trimaran_types::{ControllerId, MetadataOffset, MonotonicTime};
 
 use super::access::AccessControl;
 use super::page_cache::PageCache;
@@ -130,6 +130,8 @@ pub(crate) struct Node {
     /// The clocks of all nodes, while this controller is active.
     pub(crate) clocks: Mutex<ClockCensus>,
     pub(crate) broker_copies: Mutex<BrokerCopies>,
+    /// When a request for the metadata log last reported that the controllers have lost metadata.
+    pub(crate) loss_reported_at: Mutex<Option<MonotonicTime>>,
     pub(crate) reported_files: ReportedFiles,
     pub(crate) unclean_elections: UncleanElections,
     /// The metadata version with which the cluster was formed.

@@ -44,6 +44,10 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a change waits for the first heartbeats at a new active controller.
 const REPORTS_WAIT: Duration = Duration::from_secs(2);
 
+/// How long a report of lost metadata in a request for the log counts. The broker tries the controllers in turn, and two
+/// that hang delay it by four seconds.
+const LOSS_REPORT_MS: u64 = 5_000;
+
 /// Registers a broker, and responds after the commit.
 pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
@@ -396,10 +400,13 @@ pub(super) fn require_complete_metadata(node: &Node) -> Result<(), ApiError> {
         let problem = problem.and_then(|it| it.metadata_problem);
         problem.is_some_and(|it| it.contains(RECOVER_FROM_BROKERS))
     });
+    let witness = witness.map(|broker| format!("broker {}", broker.broker_id));
+    let reported_at = *node.loss_reported_at.lock();
+    let is_reported = reported_at.is_some_and(|at| now.ms_since(at) < LOSS_REPORT_MS);
+    let witness = witness.or_else(|| is_reported.then(|| "a broker".to_owned()));
     witness.map_or(Ok(()), |broker| {
         let message = format!(
-            "broker {} has metadata that the controllers have lost, so they issue no ids; {RECOVER_FROM_BROKERS}",
-            broker.broker_id
+            "{broker} has metadata that the controllers have lost, so they issue no ids; {RECOVER_FROM_BROKERS}"
         );
         Err(ApiError::kafka(KafkaError::CoordinatorLoadInProgress, message))
     })

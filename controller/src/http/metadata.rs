@@ -52,6 +52,9 @@ pub(super) async fn log(
 ) -> HandlerResult {
     let node = app.node()?;
     let Query(query) = query.map_err(|error| bad_query(&error))?;
+    if headers.contains_key(headers::LOST_METADATA) && app.access().is_node(&peer) {
+        *node.loss_reported_at.lock() = Some(node.raft.clock().now());
+    }
     let page = read_page(&node.raft, &query).await?;
     let Some(entries) = page.indexes() else {
         return encode_response(&headers, &page.into_message());

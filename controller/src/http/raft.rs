@@ -27,8 +27,8 @@ use crate::config::controller_name;
 use crate::raft::messages::{self, AppendResponse};
 use crate::raft::{
     APPEND_PATH, BoundsError, ImageSnapshot, PRE_VOTE_PATH, Raft, RaftNode, SNAPSHOT_PATH,
-    TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, check_candidate, is_heartbeat,
-    read_image, receive_snapshot, record_announcement,
+    TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, check_candidate, check_leader,
+    is_heartbeat, read_image, receive_snapshot, record_announcement, record_candidate_address,
 };
 
 /// The size limit of an append. An append carries one log read of up to 4 MiB, or one entry of up
@@ -68,11 +68,18 @@ async fn admit_candidate(
 ) -> Result<(), ApiError> {
     let host = peer.address().map(|address| address.ip());
     check_candidate(node, vote.leader_id.voted_for, headers, host).await?;
-    // An election may need the vote of a member that has moved. With a leader, an operator confirms the move.
-    if node.leader().is_none() {
-        record_announcement(node, vote.leader_id.voted_for, headers);
-    }
+    record_candidate_address(node, vote.leader_id.voted_for, headers);
     Ok(())
+}
+
+async fn admit_leader(
+    node: &Arc<RaftNode>,
+    peer: &Peer,
+    headers: &HeaderMap,
+    vote: &VoteOf<C>,
+) -> Result<(), ApiError> {
+    let host = peer.address().map(|address| address.ip());
+    check_leader(node, vote.leader_id.voted_for, headers, host).await
 }
 
 async fn decode_request<T: DeserializeOwned + Send + 'static>(
@@ -135,6 +142,7 @@ pub(super) async fn append(
     let request: messages::AppendRequest = decode_request(request, APPEND_BYTES_MAX).await?;
     let rpc = AppendEntriesRequest::<C>::from(request);
     require_own_vote(&app, &peer, APPEND_PATH, &rpc.vote)?;
+    admit_leader(&node, &peer, &headers, &rpc.vote).await?;
     node.message_bounds()
         .check_append_request(&rpc)
         .map_err(bounds_error)?;
@@ -238,6 +246,7 @@ pub(super) async fn snapshot(
         }
     })?;
     require_own_vote(&app, &peer, SNAPSHOT_PATH, &head.vote)?;
+    admit_leader(&node, &peer, &headers, &head.vote).await?;
     node.message_bounds()
         .check_snapshot_request(&head)
         .map_err(bounds_error)?;

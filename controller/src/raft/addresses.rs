@@ -2,6 +2,9 @@
 //!
 //! The Raft log has each member's address, and `controller.quorum.voters` may have another. A member that has moved
 //! announces a third, which counts if it leads or if no controller does. The controller uses the one at which the member responds (ADR 0075).
+//!
+//! A controller that is not at its own address in the log may belong to a clone of the whole cluster, whose log leads to the
+//! originals. It therefore ignores the addresses that its log had at its start, unless the members announce them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -91,16 +94,36 @@ pub(crate) fn record_announcement(node: &RaftNode, sender: u64, headers: &Header
     }
 }
 
+/// Records the address that a candidate names, if the log has it or if an election may need that member's vote.
+/// With a leader, an operator confirms a move.
+pub(crate) fn record_candidate_address(node: &RaftNode, sender: u64, headers: &HeaderMap) {
+    let logged = node.member(sender).map(|it| it.address);
+    if node.leader().is_none() || logged == source_address(headers) {
+        record_announcement(node, sender, headers);
+    }
+}
+
 /// Keeps the address book up to date, until Raft stops or the future is dropped.
 pub(crate) async fn resolve_addresses(node: Arc<RaftNode>) {
     let mut metrics = node.handle().server_metrics();
+    let mut first_membership = None;
     let mut announcements = node.addresses().announced.subscribe();
     loop {
         let membership = Arc::clone(&metrics.borrow_watched().membership_config);
         let book = node.addresses();
-        let resolutions = membership
-            .nodes()
-            .map(|(id, member)| resolve(&node, *id, member));
+        if membership.nodes().next().is_some() {
+            first_membership.get_or_insert_with(|| Arc::clone(&membership));
+        }
+        let own = node.identity();
+        let own_id = own.controller_id.0;
+        let has_moved = membership.get_node(&own_id).is_some_and(|it| {
+            it.directory_id == own.directory_id && book.configured.get(&own_id) != Some(&it.address)
+        });
+        let inherited = first_membership.as_ref().filter(|_| has_moved);
+        let resolutions = membership.nodes().map(|(id, member)| {
+            let is_inherited = inherited.is_some_and(|it| it.get_node(id) == Some(member));
+            resolve(&node, *id, member, is_inherited)
+        });
         let has_alternatives = join_all(resolutions).await.contains(&true);
         book.chosen
             .lock()
@@ -114,7 +137,9 @@ pub(crate) async fn resolve_addresses(node: Arc<RaftNode>) {
 }
 
 /// Chooses the address of one member, and returns whether it has several. A choice stays while the member responds there.
-async fn resolve(node: &RaftNode, id: u64, member: &ControllerNode) -> bool {
+///
+/// If the address in the log `is_inherited`, the one in the file replaces it.
+async fn resolve(node: &RaftNode, id: u64, member: &ControllerNode, is_inherited: bool) -> bool {
     let book = node.addresses();
     let choose = |address: &String| {
         let chosen = ControllerNode {
@@ -131,7 +156,8 @@ async fn resolve(node: &RaftNode, id: u64, member: &ControllerNode) -> bool {
     }
     let announced = book.announced.borrow().get(&id).cloned();
     let current = book.address_of(id, member);
-    let mut others = vec![configured, &member.address];
+    let mut others = vec![configured];
+    others.extend(Some(&member.address).filter(|_| !is_inherited));
     others.extend(&announced);
     others.retain(|it| **it != current);
     others.dedup();

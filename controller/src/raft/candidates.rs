@@ -1,4 +1,4 @@
-//! Checks that a request for votes comes from the process at its voter's address (ADR 0075).
+//! Checks that a candidate's or a leader's request comes from the process at its voter's address (ADR 0075).
 //!
 //! A copy of a controller's machine has the voter's id and directory. If it won an election, the others would
 //! forward their requests to the original, which is a follower. Nothing sends it heartbeats, so it campaigns all the
@@ -52,9 +52,16 @@ pub(super) struct Candidates {
     /// The last process that has responded at each voter's address.
     confirmed: Mutex<BTreeMap<u64, IncarnationId>>,
     strangers: Mutex<BTreeMap<IncarnationId, Stranger>>,
+    /// The last process that was probed because of a leader's request.
+    last_probed_leader: tokio::sync::Mutex<Option<IncarnationId>>,
 }
 
 impl Candidates {
+    fn is_copy(&self, sender: IncarnationId) -> bool {
+        let strangers = self.strangers.lock();
+        strangers.get(&sender).is_some_and(|it| it.is_copy)
+    }
+
     /// Records a request of `sender`, and the process that was `found` at its voter's address.
     fn record(&self, sender: IncarnationId, mut stranger: Stranger, found: Option<IncarnationId>) {
         let id = stranger.controller_id.0;
@@ -149,11 +156,33 @@ pub(crate) async fn check_candidate(
         probing.candidates().record(sender, stranger, found);
     });
     drop(tokio::time::timeout(VOTER_PROBE_TIMEOUT, probe).await);
-    let strangers = candidates.strangers.lock();
-    if !strangers.get(&sender).is_some_and(|it| it.is_copy) {
+    if !candidates.is_copy(sender) {
         return Ok(());
     }
     Err(ApiError::kafka(KafkaError::DuplicateVoter, message).with_code(409))
+}
+
+/// Checks the sender of an append or a snapshot for controller `id`. The leader of a cloned quorum needs no vote from here.
+///
+/// # Errors
+/// Fails as [`check_candidate`] does. If nothing responds at the leader's address, only its first request waits for that.
+pub(crate) async fn check_leader(
+    node: &Arc<RaftNode>,
+    id: u64,
+    headers: &HeaderMap,
+    host: Option<IpAddr>,
+) -> Result<(), ApiError> {
+    let candidates = node.candidates();
+    let is_unconfirmed = |sender: &_| candidates.confirmed.lock().get(&id) != Some(sender);
+    let Some(sender) = incarnation_in(headers).filter(is_unconfirmed) else {
+        return Ok(());
+    };
+    // The sender's other requests wait for the result of the probe.
+    let mut last_probed = candidates.last_probed_leader.lock().await;
+    if last_probed.replace(sender) == Some(sender) && !candidates.is_copy(sender) {
+        return Ok(());
+    }
+    check_candidate(node, id, headers, host).await
 }
 
 /// Returns the strangers that are campaigning now, and the copies that have done so recently.

@@ -33,9 +33,11 @@ mod store;
 mod superseded;
 mod types;
 
-pub(crate) use addresses::{record_announcement, resolve_addresses};
+pub(crate) use addresses::{record_announcement, record_candidate_address, resolve_addresses};
 pub(crate) use bounds::BoundsError;
-pub(crate) use candidates::{COPY_REPORT_MS, Stranger, active_strangers, check_candidate};
+pub(crate) use candidates::{
+    COPY_REPORT_MS, Stranger, active_strangers, check_candidate, check_leader,
+};
 pub(crate) use clock::Clock;
 pub(crate) use downgrade::follow_downgrades;
 pub(crate) use envelope::{

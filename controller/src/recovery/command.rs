@@ -2,7 +2,7 @@
 
 use std::io;
 use std::io::{BufRead as _, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
@@ -10,9 +10,10 @@ use serde::Serialize;
 use tokio::runtime::Runtime;
 
 use super::offline::{Recovery, RecoveryError};
-use super::restore::MetadataCopy;
+use super::restore::{BROKER_IMAGE_PATH, MetadataCopy};
+use crate::config::CONTROLLER_SUBDIRECTORY;
 
-const NEXT_STEPS: &str = "Start it, then add other controllers, each with an empty directory: \
+const NEXT_STEPS: &str = "Start it, then add other controllers, each without its old metadata log: \
     trimaran quorum add N@HOST:PORT";
 
 /// The arguments of the `recover` command.
@@ -50,7 +51,10 @@ pub fn recover(runtime: &Runtime, arguments: RecoverArguments) -> ExitCode {
 
 /// Runs the command. Returns false if the operator declined.
 async fn run(arguments: RecoverArguments) -> Result<bool, RecoveryError> {
-    let (directory, images) = (&arguments.directory, &arguments.images);
+    let (directory, images) = (
+        &controller_directory(&arguments.directory),
+        &arguments.images,
+    );
     match (
         Recovery::open(directory.clone(), images).await,
         images.split_first(),
@@ -75,6 +79,14 @@ async fn run(arguments: RecoverArguments) -> Result<bool, RecoveryError> {
         }
     }
     Ok(true)
+}
+
+/// Returns the directory in which a node whose `metadata.log.dir` is `path` keeps its metadata log.
+fn controller_directory(path: &Path) -> PathBuf {
+    let nested = path.join(CONTROLLER_SUBDIRECTORY);
+    let is_shared =
+        nested.join("meta.properties").exists() || path.join(BROKER_IMAGE_PATH).exists();
+    if is_shared { nested } else { path.to_owned() }
 }
 
 impl RecoverArguments {

@@ -33,6 +33,10 @@ const TERM_GAP: u64 = RECOVERY_GAP as u64;
 /// The state read from the directory.
 struct StoredState {
     image: MetadataImage,
+    /// The image in the current snapshot.
+    snapshot: MetadataImage,
+    /// Whether `image` comes from a broker, and lacks entries of the log.
+    has_diverged: bool,
     voters: StoredMembership<TypeConfig>,
     last: StoredLogId,
     /// The last log id that the current snapshot includes.
@@ -92,9 +96,9 @@ impl Recovery {
         let opened = opening.await.map_err(|_| RecoveryError::Interrupted)?;
         let (directory, store, cluster_id) = opened?;
         let mut stored = read_stored_state(&store, &directory).await?;
-        for copy in copies {
-            use_broker_image_if_newer(&mut stored, cluster_id, copy?)?;
-        }
+        let copies = copies.map(|copy| check_copy(&stored, cluster_id, copy?));
+        let copies = copies.collect::<Result<_, _>>()?;
+        use_lost_metadata(&mut stored, &store, copies).await?;
         let own_id = directory.properties().node_id;
         let voters: BTreeSet<u64> = stored.voters.voter_ids().collect();
         let member = stored
@@ -249,7 +253,7 @@ async fn read_stored_state(
             directory.properties().node_id,
         ));
     };
-    let mut last_change = None;
+    let (snapshot, mut last_change) = (image.clone(), None);
     if Some(last) > snapshot_log_id {
         image = replay_to(&reader, image, last.index, |entry| match &entry.payload {
             EntryPayload::Membership(membership) => {
@@ -264,6 +268,8 @@ async fn read_stored_state(
     let term = vote.map_or(0, |vote| vote.leader_id.term);
     Ok(StoredState {
         image,
+        snapshot,
+        has_diverged: false,
         voters,
         last,
         snapshot_log_id,
@@ -273,37 +279,72 @@ async fn read_stored_state(
     })
 }
 
-/// Uses a broker's image if it is newer by term and then index, or has more records than a log that has diverged
-/// from it in a later term. A broker's image holds only committed entries.
-fn use_broker_image_if_newer(
+/// Continues from the most advanced of the `copies` whose changes the log lacks. A broker's image holds only committed
+/// entries, so it wins even if the log has continued since it lost them.
+async fn use_lost_metadata(
     stored: &mut StoredState,
+    store: &Store,
+    copies: Vec<MetadataCopy>,
+) -> Result<(), RecoveryError> {
+    let mut lost = Vec::new();
+    for copy in copies {
+        if is_lost(&copy.image, stored, store).await? {
+            lost.push(copy);
+        }
+    }
+    let best = lost.into_iter().max_by_key(|copy| {
+        let position = copy.image.position;
+        (position.next_offset, position.term, position.index)
+    });
+    if let Some(MetadataCopy { path, image, .. }) = best {
+        stored.has_diverged = stored.image.position.index > image.position.index
+            || stored.image.is_contradicted_by(&image);
+        stored.source = path.display().to_string();
+        stored.last_change = None;
+        stored.image = image;
+    }
+    Ok(())
+}
+
+/// Returns whether `image` has entries that the log lacks, and that no earlier recovery has given up.
+async fn is_lost(
+    image: &MetadataImage,
+    stored: &StoredState,
+    store: &Store,
+) -> Result<bool, RecoveryError> {
+    let index = image.position.index;
+    if index > stored.image.position.index {
+        return Ok(!stored.image.may_be_recovered_since(image));
+    }
+    let mut own = stored.snapshot.clone();
+    if own.position.index < index {
+        own = replay_to(&store.log().reader(), own, index, |_| {}).await?;
+    }
+    Ok(image.is_contradicted_by(&own))
+}
+
+/// Returns `copy` if a recovery can continue the stored log from it.
+fn check_copy(
+    stored: &StoredState,
     cluster_id: ClusterId,
     copy: MetadataCopy,
-) -> Result<(), RecoveryError> {
+) -> Result<MetadataCopy, RecoveryError> {
     let history = stored.image.history();
     let is_new_log = history == History::Empty || copy.image.is_foreign(history);
     let topics = stored.image.topics.len();
     if is_new_log && topics == 0 && stored.image.schemas.is_empty() {
         return Err(RecoveryError::NewLog);
     }
-    let MetadataCopy { path, image, .. } = copy.of_cluster(cluster_id)?;
+    let copy = copy.of_cluster(cluster_id)?;
     if is_new_log {
         return Err(RecoveryError::NewLogInUse { topics });
     }
-    if image.has_blank_credentials() {
+    if copy.image.has_blank_credentials() {
         let cause = "it lacks the users' credentials, as every file from 'trimaran metadata save' \
                      does; use the log directory of a broker";
-        return Err(RecoveryError::image(&path, cause));
+        return Err(RecoveryError::image(&copy.path, cause));
     }
-    let position = |image: &MetadataImage| (image.position.term, image.position.index);
-    if position(&image) > position(&stored.image)
-        || image.position.next_offset > stored.image.position.next_offset
-    {
-        stored.source = path.display().to_string();
-        stored.last_change = None;
-        stored.image = image;
-    }
-    Ok(())
+    Ok(copy)
 }
 
 fn report(stored: &StoredState, cluster_id: ClusterId, own_id: u64) -> RecoveryReport {
@@ -318,6 +359,7 @@ fn report(stored: &StoredState, cluster_id: ClusterId, own_id: u64) -> RecoveryR
         controller_id: trimaran_types::ControllerId(own_id),
         lost_voters: lost.collect(),
         source: stored.source.clone(),
+        has_diverged: stored.has_diverged,
         last_index: image.position.index,
         last_term: image.position.term,
         last_change: stored.last_change,
@@ -419,6 +461,8 @@ pub(super) struct RecoveryReport {
     pub(super) lost_voters: Vec<String>,
     /// The source of the retained metadata.
     pub(super) source: String,
+    /// Whether the controller's own log has changes that the source lacks. They are lost.
+    pub(super) has_diverged: bool,
     /// The index of the last retained entry.
     pub(super) last_index: u64,
     /// The term of the last retained entry.
@@ -449,6 +493,13 @@ impl RecoveryReport {
             [] => String::new(),
             lost => format!(", without {}", lost.join(", ")),
         };
+        let own_changes = match self.has_diverged {
+            true => {
+                "\n\nThis controller's log has lost some of those changes, and has continued without \
+                 them. The changes that only this log has will be LOST."
+            }
+            false => "",
+        };
         let when = self.last_change.and_then(|at| u64::try_from(at.0).ok());
         let when = when.and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
         let when = when.map_or_else(String::new, |when| {
@@ -458,7 +509,7 @@ impl RecoveryReport {
             "Controller {controller_id} will become the only voter of cluster \
              {cluster_id}{lost}.\n\nIt will continue from the metadata in {source}: entry \
              {last_index} of term {last_term}{when}; {topics} topics, {partitions} partitions, \
-             {brokers} brokers.\n\nLater changes that only the other controllers had will be \
+             {brokers} brokers.{own_changes}\n\nLater changes that only the other controllers had will be \
              LOST: changes to topics, settings, brokers and partition leaders. If a partition's \
              leader has changed since, acknowledged records can be lost too.\nA broker may have \
              newer metadata: stop one, and pass its log directory with --image.\n\nNever restart \

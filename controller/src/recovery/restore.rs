@@ -18,7 +18,7 @@ use crate::bootstrap::MetadataDirectory;
 use crate::config::ControllerConfig;
 
 /// The path of a broker's image file, relative to its log directory.
-const BROKER_IMAGE_PATH: &str = "metadata/image-checkpoint";
+pub(super) const BROKER_IMAGE_PATH: &str = "metadata/image-checkpoint";
 /// The name of the copy in the controller's directory.
 const STAGED_IMAGE: &str = "recovery-image";
 

@@ -1,5 +1,7 @@
 //! The errors that prevent a controller from starting or terminate it, and their exit statuses.
 
+use std::path::PathBuf;
+
 use trimaran_raft_store::{OpenError, StoreFault, WriteError};
 use trimaran_transport::{BindError, TlsError};
 
@@ -105,16 +107,18 @@ pub enum Fatal {
     Diverged(String),
     /// Another process runs with this controller's directory, now or at an earlier start.
     #[error(
-        "{0}. It will not start again: empty its metadata.log.dir, or delete the file {COPY_FILE} \
-         there if the original is gone for good"
+        "{0}. It will not start again: empty the directory {path}, or delete the file {COPY_FILE} \
+         there if the original is gone for good",
+        path = .1.display()
     )]
-    Copy(String),
+    Copy(String, PathBuf),
     /// A recovery has continued the cluster without this controller.
     #[error(
-        "{0}. Its log would continue the old quorum: move the content of its metadata.log.dir away, \
-         start it again, and add it with `trimaran quorum add`"
+        "{0}. Its log would continue the old quorum: move the content of {path} away, \
+         start it again, and add it with `trimaran quorum add`",
+        path = .1.display()
     )]
-    Superseded(String),
+    Superseded(String, PathBuf),
     /// The raft core stopped.
     #[error("raft stopped: {0}")]
     Raft(String),
@@ -135,8 +139,8 @@ impl Fatal {
             | Self::Directory(_)
             | Self::Open(_)
             | Self::Config(_)
-            | Self::Copy(_)
-            | Self::Superseded(_)
+            | Self::Copy(..)
+            | Self::Superseded(..)
             | Self::Diverged(_) => 2,
             Self::Store(_) | Self::Raft(_) | Self::TaskFailed(_) => 70,
         }

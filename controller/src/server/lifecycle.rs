@@ -352,7 +352,7 @@ async fn run_controller(
         let (storage, directory) = (bootstrap.storage(), config.metadata_directory.clone());
         // Blocking is harmless here and below, because the controller does not serve.
         if let Some(message) = storage.read_file(&directory, COPY_FILE) {
-            return Err(Fatal::Copy(message));
+            return Err(Fatal::Copy(message, directory));
         }
         let disk_times = DiskTimes::new(&config.metadata_directory);
         // Open the store while querying the other voters, because creating one is slow on a slow
@@ -384,7 +384,7 @@ async fn run_controller(
             Err(fatal) => {
                 let level = running.node().raft.published().image().metadata_version();
                 running.abandon();
-                if let (Fatal::Copy(message), true) = (&fatal, level >= MetadataVersion::V12) {
+                if let (Fatal::Copy(message, _), true) = (&fatal, level >= MetadataVersion::V12) {
                     storage.replace_file(&directory, COPY_FILE, message.clone())?;
                 }
                 Err(fatal)

@@ -98,6 +98,7 @@ impl RunningNode {
             reported_files: ReportedFiles::default(),
             problems: Mutex::default(),
             broker_copies: Mutex::default(),
+            loss_reported_at: Mutex::default(),
             settled_end: Mutex::default(),
         });
         let tasks = TaskTracker::new();
@@ -165,6 +166,7 @@ impl RunningNode {
 
     /// Waits for a fatal error in the store, in Raft or in a critical task.
     pub(super) async fn wait_for_fatal_error(&mut self) -> Fatal {
+        let directory = self.node.config.metadata_directory.clone();
         let mut fault = self.store.fault();
         let mut metrics = self.node.raft.handle().metrics();
         let stopped = async {
@@ -187,8 +189,8 @@ impl RunningNode {
                 )
             }
             fatal = stopped => fatal,
-            message = self.node.raft.wait_until_known_as_copy() => Fatal::Copy(message),
-            message = wait_until_superseded(&self.node.raft) => Fatal::Superseded(message),
+            message = self.node.raft.wait_until_known_as_copy() => Fatal::Copy(message, directory),
+            message = wait_until_superseded(&self.node.raft) => Fatal::Superseded(message, directory),
             fatal = wait_for_task_exit(&mut self.critical_tasks) => fatal,
         }
     }

@@ -12,7 +12,7 @@ use trimaran_diagnosis::QuorumHealth;
 use trimaran_types::ControllerId;
 
 use super::maintenance::report;
-use crate::config::{controller_name, pinning_headers};
+use crate::config::{CONTROLLER_SUBDIRECTORY, controller_name, pinning_headers};
 use crate::http::Node;
 use crate::raft::{COPY_REPORT_MS, Stranger, active_strangers, quorum_status};
 
@@ -79,8 +79,9 @@ async fn unlisted_controllers(node: &Node, quorum: &QuorumStatus) -> Vec<Problem
         let remedy = match status.is_some_and(|it| it.cluster_id == Some(quorum.cluster_id)) {
             true => add,
             false => format!(
-                "start controller {id} with an empty metadata.log.dir and controller.quorum.voters={}, then: \
-                 {add}   (or with its new address in both)",
+                "start controller {id} without its old metadata log and with controller.quorum.voters={}, then: \
+                 {add}   (or with its new address in both; on a node that is also a broker, remove only the \
+                 subdirectory {CONTROLLER_SUBDIRECTORY})",
                 present_voters(node, quorum)
             ),
         };

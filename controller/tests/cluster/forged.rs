@@ -2,24 +2,43 @@
 
 use serde_json::{Value, json};
 use trimaran_api::body::to_msgpack;
+use trimaran_types::IncarnationId;
 
-use crate::support::{Cluster, JsonResponse, broker_addresses, send_request};
+use crate::support::{Cluster, JsonResponse, broker_addresses, eventually, send_request};
 
 impl Cluster {
     /// Sends a Raft request with valid identity headers for controller `index`.
     async fn send_raft_request(&self, index: usize, path: &str, body: &Value) -> JsonResponse {
+        send_request(self.raft_request(index, path, body)).await
+    }
+
+    fn raft_request(&self, index: usize, path: &str, body: &Value) -> reqwest::RequestBuilder {
         let property = |name: &str| self.property(index, name).unwrap();
-        let request = self
-            .http
+        self.http
             .post(format!("http://{}{path}", self.addresses[index]))
             .header("trimaran-cluster-id", property("cluster.id"))
             .header("trimaran-source-node", "controller-9")
             .header("trimaran-target-node", format!("controller-{}", index + 1))
             .header("trimaran-target-directory", property("directory.id"))
             .header("trimaran-raft-format", "1")
-            .body(to_msgpack(body).unwrap());
-        send_request(request).await
+            .body(to_msgpack(body).unwrap())
     }
+}
+
+/// The leader of a cloned quorum sends such requests.
+#[tokio::test(flavor = "multi_thread")]
+async fn append_from_a_copy_of_the_leader_is_rejected() {
+    let cluster = Cluster::start_with_stable_leader("").await;
+    let (leader, follower) = (cluster.leader().await, cluster.follower().await);
+    let vote = json!({"leader_id": {"term": 0, "voted_for": leader + 1}, "committed": true});
+    let append = json!({"vote": vote, "prev_log_id": null, "entries": [], "leader_commit": null});
+    let process = IncarnationId::from_uuid(uuid::Uuid::from_u128(7)).to_string();
+    let is_rejected = || async {
+        let request = cluster.raft_request(follower, "/raft/append", &append);
+        let (status, body) = send_request(request.header("trimaran-incarnation", &process)).await;
+        (status == 409 && body.to_string().contains("is a copy of")).then_some(())
+    };
+    eventually("the copy is rejected", is_rejected).await;
 }
 
 #[tokio::test]

@@ -2,29 +2,18 @@
 //! diverged log stops.
 
 use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
 use trimaran_controller::{Controller, Fatal};
 
-use crate::support::{Cluster, broker_addresses, config, eventually, listeners};
+use crate::support::{
+    Cluster, addresses, broker_addresses, config, copy_directory, eventually, http, listeners,
+    send_request,
+};
 
 /// A long session timeout, because the broker that hosts the test topics sends only one heartbeat.
 const LONG_SESSION_TIMEOUT: &str = "broker.session.timeout.ms = 60000";
-
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for item in fs::read_dir(from).unwrap() {
-        let item = item.unwrap();
-        let target = to.join(item.file_name());
-        if item.file_type().unwrap().is_dir() {
-            copy_directory(&item.path(), &target);
-        } else {
-            fs::copy(item.path(), target).unwrap();
-        }
-    }
-}
 
 /// Returns three stopped controllers and their indexes: the leader that has an acknowledged topic,
 /// one whose `part` of the directory was restored to before that topic, and one that was down.
@@ -193,7 +182,10 @@ async fn copy_of_a_running_controller_stops_and_does_not_start_after_its_origina
         let mut controller = Controller::start_on(config, listener).await.unwrap();
         let exit = tokio::time::timeout(Duration::from_secs(60), controller.wait_for_exit());
         let fatal = exit.await.unwrap().unwrap_err();
-        assert!(matches!(fatal, Fatal::Copy(_)), "{fatal}");
+        assert!(
+            matches!(&fatal, Fatal::Copy(_, path) if *path == copy),
+            "{fatal}"
+        );
         if is_original_running {
             cluster.stop(original).await;
         }
@@ -202,5 +194,33 @@ async fn copy_of_a_running_controller_stops_and_does_not_start_after_its_origina
         copy_directory(&copy, &again);
         fs::remove_dir_all(&copy).unwrap();
         fs::rename(again, &copy).unwrap();
+    }
+}
+
+/// The clone's files have new addresses, but its log has those of the originals.
+#[tokio::test(flavor = "multi_thread")]
+async fn clone_of_the_quorum_does_not_contact_the_originals() {
+    let mut cluster = Cluster::start(3, "").await;
+    let leader = cluster.leader().await;
+    let clone = cluster.directory(leader).with_extension("clone");
+    cluster.kill(leader).await;
+    copy_directory(&cluster.directory(leader), &clone);
+    let active = cluster.leader().await;
+
+    let mut listeners = listeners(3).await;
+    let addresses = addresses(&listeners);
+    let listener = listeners.swap_remove(leader);
+    drop(listeners);
+    let _clone = Controller::start_on(config(leader, &addresses, &clone, ""), listener);
+    let _clone = _clone.await.unwrap();
+    // Nothing signals a search that finds nothing, so observe several of them.
+    for _ in 0..30 {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let url = format!("http://{}/v1/quorum", addresses[leader]);
+        let (status, quorum) = send_request(http().get(url)).await;
+        if status == 200 {
+            let address = &quorum["voters"][active]["address"];
+            assert_eq!(address, &json!(addresses[active]), "{quorum}");
+        }
     }
 }

@@ -379,10 +379,14 @@ async fn moved_controller_completes_a_majority_as_leader_or_follower() {
         cluster.addresses[moved] = addresses(&listeners(1).await)[0];
         cluster.restart(moved).await;
 
-        // The follower forwards the request to the leader.
+        // The follower forwards the request to the leader, at first to the old address.
         let request = registration(2, broker_addresses(1).await[0]);
         let is_registered = || async {
-            (cluster.post(outdated, "/v1/brokers", &request).await.0 == 200).then_some(())
+            let post = cluster.http.post(cluster.url(outdated, "/v1/brokers"));
+            let post = post
+                .json(&request)
+                .header(trimaran_api::headers::TIMEOUT_MS, 1_000);
+            (send_request(cluster.with_cluster_id(post)).await.0 == 200).then_some(())
         };
         eventually("the quorum commits a change", is_registered).await;
     }

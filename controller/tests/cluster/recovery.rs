@@ -5,12 +5,12 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::json;
 use trimaran_api::controller::MetadataSnapshot;
-use trimaran_api::paths;
 use trimaran_api::problems::RECOVER_FROM_BROKERS;
+use trimaran_api::{headers, paths};
 use trimaran_metadata::ImageFile;
 use trimaran_test_support::find_binary;
 
-use super::support::{Cluster, TIMEOUT, broker_addresses, eventually};
+use super::support::{Cluster, TIMEOUT, broker_addresses, copy_directory, eventually};
 
 fn recover(directory: &Path, flags: &[&str]) -> Output {
     let mut command = Command::new(find_binary("trimaran-controller").unwrap());
@@ -166,4 +166,66 @@ async fn no_id_is_issued_while_a_broker_reports_lost_metadata() {
         assert_eq!(status != 200, is_lost, "{response}");
         assert_eq!(response.to_string().contains("quorum recover"), is_lost);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_id_is_issued_while_a_starting_broker_reports_lost_metadata() {
+    let cluster = Cluster::start(1, "broker.session.timeout.ms = 600000").await;
+    let epoch = cluster.join(0, 1, broker_addresses(1).await[0]).await;
+    let ids = json!({ "broker_id": 1, "broker_epoch": epoch });
+    assert_eq!(cluster.post(0, paths::PRODUCER_IDS, &ids).await.0, 200);
+    let is_rejected = || async {
+        let poll = cluster.http.get(cluster.url(0, paths::METADATA_LOG));
+        let poll = cluster.with_cluster_id(poll.header(headers::LOST_METADATA, "1"));
+        assert!(poll.send().await.unwrap().status().is_success());
+        let (_, response) = cluster.post(0, paths::PRODUCER_IDS, &ids).await;
+        response
+            .to_string()
+            .contains("quorum recover")
+            .then_some(())
+    };
+    eventually("the controller issues no ids", is_rejected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn broker_image_wins_over_a_longer_log_only_if_that_has_lost_its_changes() {
+    let mut cluster = Cluster::start(1, "broker.session.timeout.ms = 600000").await;
+    cluster.join(0, 1, broker_addresses(1).await[0]).await;
+    let directory = cluster.directory(0);
+    let [backup, older, newer] =
+        ["backup", "older", "newer"].map(|it| directory.with_extension(it));
+    write_broker_image(&cluster, 0, &older).await;
+    cluster.stop(0).await;
+    copy_directory(&directory, &backup);
+    cluster.restart(0).await;
+    cluster.leader().await;
+    assert_eq!(cluster.create_topic(0, "lost").await.0, 200);
+    write_broker_image(&cluster, 0, &newer).await;
+    cluster.stop(0).await;
+    std::fs::remove_dir_all(&directory).unwrap();
+    copy_directory(&backup, &directory);
+    cluster.restart(0).await;
+    cluster.leader().await;
+    for name in ["a", "b", "c"] {
+        assert_eq!(cluster.create_topic(0, name).await.0, 200);
+    }
+    cluster.stop(0).await;
+
+    // A node with both roles has its metadata log within the broker's directory.
+    copy_directory(&directory, &older.join("controller"));
+    let [older, newer] = [&older, &newer].map(|it| it.to_str().unwrap());
+    let report = text(&recover(Path::new(older), &["--image", older, "--dry-run"]));
+    assert!(
+        report.contains("its own log") && report.contains("3 topics"),
+        "{report}"
+    );
+    let flags = ["--image", newer, "--image", older, "--yes"];
+    let report = text(&recover(&directory, &flags));
+    assert!(
+        report.contains("only this log has will be LOST"),
+        "{report}"
+    );
+    cluster.restart(0).await;
+    cluster.leader().await;
+    assert_eq!(cluster.applied_topics(0).await, ["lost"]);
 }

@@ -351,3 +351,16 @@ pub(crate) async fn eventually<T, F: Future<Output = Option<T>>>(
         .await
         .unwrap_or_else(|_| panic!("timed out waiting until {description}"))
 }
+
+pub(crate) fn copy_directory(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).unwrap();
+    for item in std::fs::read_dir(from).unwrap() {
+        let item = item.unwrap();
+        let target = to.join(item.file_name());
+        if item.file_type().unwrap().is_dir() {
+            copy_directory(&item.path(), &target);
+        } else {
+            std::fs::copy(item.path(), target).unwrap();
+        }
+    }
+}

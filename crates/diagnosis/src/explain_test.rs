@@ -61,6 +61,9 @@ fn leaderless_partition_lists_election_candidates() {
         "{text}"
     );
     let dry_run_command = "trimaran elect orders-0 --unclean --dry-run";
+    assert!(!text.contains(dry_run_command), "no replica runs: {text}");
+    let state = (None, &[][..], ChangeReason::BrokerFenced);
+    let text = explain_orders(&self::facts(&dead[..2], state, RECENT_CONTACTS)).text();
     assert!(
         text.contains(dry_run_command) && text.contains("would be LOST"),
         "{text}"
@@ -95,7 +98,8 @@ fn quorum_explanation_reports_fault_tolerance() {
     assert!(explanation.causes.is_empty());
     let explanation = explain_quorum(&facts(&[], healthy, [Some(50), Some(9_000)]));
     assert!(explanation.causes[0].contains("controller 3 at 127.0.0.1:9093 is not responding"));
-    assert_eq!(explanation.commands, ["trimaran dev start controller-3"]);
+    assert_eq!(explanation.commands[0], "trimaran dev start controller-3");
+    assert!(explanation.commands[1].starts_with("trimaran quorum remove 3 "));
     let mut lost = facts(&[], healthy, [None, None]);
     lost.quorum.as_mut().unwrap().leader_id = None;
     lost.process_manager = ProcessManager::Systemd;

@@ -292,6 +292,7 @@ mod tests {
             index: 19,
             term: 1,
             next_offset: MetadataOffset(500),
+            entry_time: None,
         };
         let estimate =
             |end, high_watermark| estimate_log_end(MetadataOffset(end), local, high_watermark);

@@ -111,6 +111,7 @@ impl ImageBuilder {
             index: self.origin.index,
             term: 1,
             next_offset: MetadataOffset(records.len() as u64),
+            entry_time: None,
         };
         ImageFile::encode(cluster_id, &Snapshot { position, records }.image()?)
     }

@@ -39,6 +39,31 @@ impl MetadataImage {
         self.position.next_offset >= earlier.position.next_offset.plus(half_gap)
     }
 
+    /// Returns whether `later`, an image at this index or beyond, shows that its log lacks changes of this image
+    /// although no recovery has given them up. At the same index and from `metadata.version` 12, no such loss is missed.
+    pub fn is_contradicted_by(&self, later: &Self) -> bool {
+        let (own, other) = (self.position, later.position);
+        if own.index == 0
+            || is_recovered_term(other.term, own.term)
+            || later.may_be_recovered_since(self)
+        {
+            return false;
+        }
+        let has_other_entry = other.index == own.index
+            && ((other.term, other.next_offset) != (own.term, own.next_offset)
+                || other.entry_time.is_some() && own.has_other_time(other.entry_time));
+        let has_unknown_change = later.brokers.iter().any(|broker| {
+            let known = self.brokers.get(broker.broker_id);
+            let origin = broker.last_change.origin;
+            origin.index <= own.index && known.is_none_or(|it| it.last_change.origin != origin)
+        });
+        has_other_entry
+            || has_unknown_change
+            || other.term < own.term
+            || other.next_offset < own.next_offset
+            || later.producer_ids.next_producer_id < self.producer_ids.next_producer_id
+    }
+
     /// Returns the identity of the log that this image was replayed from.
     pub fn history(&self) -> History {
         match self.features.history_origin() {
@@ -85,6 +110,24 @@ mod tests {
         }
         assert!(!old.is_foreign(upgraded.history()));
         assert!(!upgraded.is_foreign(old.history()));
+    }
+
+    #[test]
+    fn entry_with_the_same_index_and_term_is_told_apart_by_its_time() {
+        let shared = set_level(&MetadataImage::default(), MetadataVersion::V12, 1);
+        let [lost, repeated] = [2, 3].map(|time| set_level(&shared, MetadataVersion::V12, time));
+        let stored = Snapshot::decode(&Snapshot::from_image(&lost).encode().unwrap());
+        let stored = stored.unwrap().image().unwrap();
+        assert!(stored.is_contradicted_by(&repeated));
+        assert!(stored.is_contradicted_by(&shared.advance(2, 1)));
+        assert!(stored.is_contradicted_by(&shared.advance(9, 2)));
+        assert!(!stored.is_contradicted_by(&lost));
+        assert!(!shared.is_contradicted_by(&repeated));
+        let recovered = shared.advance(9, RECOVERY_GAP.into());
+        assert!(!stored.is_contradicted_by(&recovered));
+        // The previous release rejects a position with a time.
+        let downgraded = set_level(&lost, MetadataVersion::V11, 4);
+        assert_eq!(downgraded.position.entry_time, None);
     }
 
     #[test]

@@ -458,6 +458,7 @@ mod tests {
             index: 9,
             term: 2,
             next_offset: MetadataOffset(5),
+            entry_time: None,
         };
         Snapshot {
             position,

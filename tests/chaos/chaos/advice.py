@@ -63,7 +63,8 @@ class Operator:
             Rule(r"systemctl restart trimaran-broker@(\d+)", self._restart, 2 * PROMPTLY),
             Rule(r"(trimaran quorum remove (\d+))   \(if ", self._remove_controller),
             Rule(
-                r"start controller (\d+) with an empty metadata.log.dir and (\S+), then: trimaran quorum add", self._add_empty
+                r"start controller (\d+) without its old metadata log and with (\S+), then: trimaran quorum add",
+                self._add_empty,
             ),
             Rule(r"trimaran quorum recover DIR --dry-run", self._recover_survivor, RELUCTANTLY),
             Rule(r"(trimaran broker (?:drain|remove) (\d+))   \(if it is permanently lost", self._retire_broker),

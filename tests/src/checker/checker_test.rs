@@ -493,6 +493,7 @@ fn every_promise_that_a_history_can_show_has_a_check() {
         "P-EVIDENCE",
         "P-KEEP",
         "P-LOUD",
+        "P-REMEDY",
         "P-MIRROR",
         "P-TIER",
         "P-SHARE",

@@ -46,10 +46,18 @@ pub(super) enum PollMode {
     Long,
 }
 
+/// What a request for a page says about this broker.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Reader {
+    pub(super) cluster_id: Option<ClusterId>,
+    /// Whether it has metadata that the controllers have lost.
+    pub(super) has_lost_metadata: bool,
+}
+
 /// Fetches a page of the log that starts at index `from`.
 pub(super) async fn fetch_page(
     controllers: &ControllerClient,
-    cluster_id: Option<ClusterId>,
+    reader: Reader,
     from: u64,
     poll: PollMode,
 ) -> Result<FetchedPage, CallError> {
@@ -63,11 +71,14 @@ pub(super) async fn fetch_page(
         wait_ms: Some(wait.as_millis() as u64),
     };
     let controller_address = controllers.address();
-    let request = Request::get(paths::METADATA_LOG)
+    let mut request = Request::get(paths::METADATA_LOG)
         .query(&query)
         .header(headers::WITH_CREDENTIALS, "1")
         .header(ACCEPT, headers::MSGPACK);
-    let opening = controllers.send(with_cluster_id(request, cluster_id));
+    if reader.has_lost_metadata {
+        request = request.header(headers::LOST_METADATA, "1");
+    }
+    let opening = controllers.send(with_cluster_id(request, reader.cluster_id));
     let response = with_timeout(PAGE_TIMEOUT, opening, controllers, &controller_address).await?;
     let address = response.address().to_owned();
     let has_quorum = active_controller(response.headers()).is_some();

@@ -16,7 +16,7 @@ use trimaran_types::{Backoff, ClusterId, KafkaError};
 
 use super::checkpoint::Schedule;
 use super::replay::{
-    Fork, ReplayOutcome, VerifiedController, next_index, replay_page, shorter_fork,
+    Fork, ReplayOutcome, VerifiedController, next_index, replay_page, shorter_fork, snapshot_fork,
 };
 use super::{MetadataCheckpoint, RemovedTopics, feed};
 use crate::ControllerClient;
@@ -155,6 +155,15 @@ impl MetadataFollower {
         self.status.borrow().cluster_id
     }
 
+    fn reader(&self) -> feed::Reader {
+        let status = self.status.borrow();
+        let problem = status.problem.as_deref();
+        feed::Reader {
+            cluster_id: status.cluster_id,
+            has_lost_metadata: problem.is_some_and(|it| it.contains(RECOVER_FROM_BROKERS)),
+        }
+    }
+
     async fn poll(&mut self) -> Result<(), FollowerError> {
         let image = self.current();
         let poll = if self.status.borrow().is_caught_up {
@@ -165,7 +174,7 @@ impl MetadataFollower {
         let from = self
             .verified
             .first_index(&image, &self.start.controllers.address());
-        let result = feed::fetch_page(&self.start.controllers, self.cluster_id(), from, poll).await;
+        let result = feed::fetch_page(&self.start.controllers, self.reader(), from, poll).await;
         let feed::FetchedPage {
             address,
             page,
@@ -374,7 +383,7 @@ impl MetadataFollower {
         let last_index = applied_end.checked_sub(1)?;
         let fetch = feed::fetch_page(
             &self.start.controllers,
-            self.cluster_id(),
+            self.reader(),
             last_index,
             feed::PollMode::Immediate,
         );
@@ -452,15 +461,14 @@ impl MetadataFollower {
             }
         };
         self.check_cluster(address, loaded.cluster_id)?;
-        let (loaded, current) = (loaded.image, self.current().position);
+        let (loaded, current) = (loaded.image, self.current());
         if !self.check_history(address, loaded.history()).await?
-            || loaded.position.index <= current.index
+            || loaded.position.index <= current.position.index
         {
             return Ok(());
         }
-        if loaded.position.next_offset < current.next_offset {
-            let index = loaded.position.index;
-            self.on_fork(address, Fork::Snapshot { index }).await;
+        if let Some(fork) = snapshot_fork(&current, &loaded) {
+            self.on_fork(address, fork).await;
         } else {
             self.on_success(address, applied_end, Some(loaded));
         }

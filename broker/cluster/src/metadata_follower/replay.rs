@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 
 use trimaran_api::controller::{FeedEntry, MetadataLogPage, SnapshotPointer};
 use trimaran_metadata::{
-    ApplyOutcome, ImagePosition, MetadataEntry, MetadataImage, is_recovered_term,
+    ApplyOutcome, ImagePosition, MetadataEntry, MetadataImage, MetadataVersion, is_recovered_term,
 };
 
 /// The result of replaying a page.
@@ -37,8 +37,14 @@ pub(super) enum Fork {
         /// The entry's term on this broker.
         local_term: u64,
     },
-    /// The controller's snapshot ends after this broker's last entry, but has fewer records.
-    #[error("the snapshot at entry {index} has fewer records than this broker has replayed")]
+    /// The controller's entry at this broker's last index has the same term, but was written at another time.
+    #[error("entry {index} was written at another time there")]
+    Time {
+        /// The index of the last replayed entry.
+        index: u64,
+    },
+    /// The controller's snapshot ends after this broker's last entry, but does not continue its image.
+    #[error("the snapshot at entry {index} lacks changes that this broker has replayed")]
     Snapshot {
         /// The snapshot's last entry.
         index: u64,
@@ -66,7 +72,7 @@ impl Fork {
                 local_term,
                 ..
             } => controller_term > local_term,
-            Self::Snapshot { .. } | Self::Rejected { .. } => true,
+            Self::Time { .. } | Self::Snapshot { .. } | Self::Rejected { .. } => true,
         }
     }
 
@@ -125,7 +131,7 @@ pub(super) fn replay_page(
         let current = newer_image.as_ref().unwrap_or(image);
         let last_replayed_index = current.position.index;
         if entry.index == position.index
-            && let Some(fork) = term_fork(position, entry.term)
+            && let Some(fork) = entry_fork(position, entry)
         {
             return Ok(ReplayOutcome::Forked(fork));
         }
@@ -156,6 +162,21 @@ fn term_fork(position: ImagePosition, controller_term: u64) -> Option<Fork> {
         controller_term,
         local_term: position.term,
     })
+}
+
+/// Returns a fork if the controller's `entry` differs from the one that was replayed at `position`.
+fn entry_fork(position: ImagePosition, entry: &FeedEntry) -> Option<Fork> {
+    let index = position.index;
+    let time_fork = position.has_other_time(entry.timestamp);
+    term_fork(position, entry.term).or(time_fork.then_some(Fork::Time { index }))
+}
+
+/// Returns a fork if the snapshot `loaded`, which ends after `image`, does not continue it.
+pub(super) fn snapshot_fork(image: &MetadataImage, loaded: &MetadataImage) -> Option<Fork> {
+    let is_fork = loaded.position.next_offset < image.position.next_offset
+        || image.metadata_version() >= MetadataVersion::V12 && image.is_contradicted_by(loaded);
+    let index = loaded.position.index;
+    is_fork.then_some(Fork::Snapshot { index })
 }
 
 /// Returns a fork if `page` ends at or before `position`, but in a later term. A page that ends
@@ -354,6 +375,26 @@ mod tests {
         assert_eq!(next_index(&image), 6);
         assert_eq!(image.position.next_offset, MetadataOffset(2));
         assert_eq!(replay_page(&image, &page).unwrap(), ReplayOutcome::Idle);
+    }
+
+    #[test]
+    fn entry_of_the_same_term_from_another_time_is_a_fork() {
+        let entry = |index, time| FeedEntry {
+            timestamp: Some(trimaran_types::Timestamp(time)),
+            records: vec![MetadataVersion::V12.record().into()],
+            ..topic_entry(index, index - 1, 1, "unused")
+        };
+        let replayed = page(vec![entry(1, 10), entry(2, 20)], 3);
+        let image = advanced(&MetadataImage::default(), &replayed);
+        let fork = ReplayOutcome::Forked(Fork::Time { index: 2 });
+        for repeated in [entry(2, 21), blank(2)] {
+            let page = page(vec![repeated, entry(3, 30)], 4);
+            assert_eq!(replay_page(&image, &page).unwrap(), fork);
+        }
+        let continued = page(vec![entry(2, 20), blank(3)], 4);
+        let image = advanced(&image, &continued);
+        let unchanged = replay_page(&image, &page(vec![blank(3)], 4));
+        assert_eq!(unchanged.unwrap(), ReplayOutcome::Idle);
     }
 
     #[test]

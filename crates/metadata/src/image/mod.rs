@@ -29,7 +29,7 @@ use trimaran_security::tokens::TokenSet;
 use trimaran_security::users::UserSet;
 use trimaran_types::heartbeat::LogDirectory;
 use trimaran_types::{
-    BrokerId, MetadataOffset, TopicId, TopicIdPartition, TopicName, TopicPartition,
+    BrokerId, MetadataOffset, Timestamp, TopicId, TopicIdPartition, TopicName, TopicPartition,
 };
 
 use crate::metadata_version::MetadataVersion;
@@ -109,6 +109,18 @@ pub struct ImagePosition {
     pub term: u64,
     /// The offset that the next accepted record gets.
     pub next_offset: MetadataOffset,
+    /// The timestamp of the last replayed entry, or 0 if it has none, from `metadata.version` 12. A controller that is
+    /// restored from an older copy uses indexes and terms again, but at other times.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry_time: Option<Timestamp>,
+}
+
+impl ImagePosition {
+    /// Returns whether this position's entry is known to differ from one with this `timestamp`.
+    pub fn has_other_time(&self, timestamp: Option<Timestamp>) -> bool {
+        self.entry_time
+            .is_some_and(|own| own != timestamp.unwrap_or(Timestamp(0)))
+    }
 }
 
 impl MetadataImage {

@@ -21,6 +21,7 @@ use trimaran_types::{MetadataOffset, Timestamp};
 
 pub use invalid_record::InvalidRecord;
 
+use crate::MetadataVersion;
 use crate::entry::MetadataEntry;
 use crate::image::{ImagePosition, MetadataImage};
 use crate::record::{ChangeOrigin, MetadataRecord};
@@ -111,7 +112,11 @@ impl MetadataImage {
                     },
                 )
             }
-            Err(rejection) => (self.advance(index, term), ApplyOutcome::Rejected(rejection)),
+            Err(rejection) => {
+                let mut image = self.clone();
+                image.move_to(index, term, entry.timestamp);
+                (image, ApplyOutcome::Rejected(rejection))
+            }
         }
     }
 
@@ -119,13 +124,18 @@ impl MetadataImage {
     pub fn advance(&self, index: u64, term: u64) -> Self {
         let mut image = self.clone();
         if index > image.position.index {
-            image.position = ImagePosition {
-                index,
-                term,
-                ..image.position
-            };
+            image.move_to(index, term, Timestamp(0));
         }
         image
+    }
+
+    fn move_to(&mut self, index: u64, term: u64, time: Timestamp) {
+        self.position = ImagePosition {
+            index,
+            term,
+            entry_time: (self.metadata_version() >= MetadataVersion::V12).then_some(time),
+            ..self.position
+        };
     }
 
     /// Returns the image that would result from committing `records` next, as a basis for further
@@ -184,11 +194,8 @@ impl MetadataImage {
             next_offset = next_offset.plus(1);
         }
 
-        image.position = ImagePosition {
-            index,
-            term,
-            next_offset,
-        };
+        image.position.next_offset = next_offset;
+        image.move_to(index, term, entry.timestamp);
         Ok(image)
     }
 

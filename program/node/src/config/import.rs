@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use trimaran_config::{DirectoryRole, IMPORT_VARIABLE, UnusableDirectory, check_data_directory};
+use trimaran_controller::CONTROLLER_SUBDIRECTORY;
 use trimaran_kafka_import::{
     ImportRequest, find_kafka_directory, has_kafka_run_since, is_finished, nested_directory,
 };
 
 use super::host::Host;
-use super::topology::{self, CONTROLLER_SUBDIRECTORY, METADATA_DIRECTORY};
+use super::topology::{self, METADATA_DIRECTORY};
 use super::values::{Values, elements};
 use super::{InvalidConfig, NodeConfig, Platform};
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use trimaran_config::ConfigError;
-use trimaran_controller::DynamicQuorum;
+use trimaran_controller::{CONTROLLER_SUBDIRECTORY, DynamicQuorum};
 
 use super::Platform;
 use super::host::Host;
@@ -16,8 +16,6 @@ use super::values::{Values, elements};
 const ROLES: &str = "process.roles";
 pub(super) const METADATA_DIRECTORY: &str = "metadata.log.dir";
 
-/// The subdirectory of a log directory in which a combined node keeps its metadata log.
-pub(super) const CONTROLLER_SUBDIRECTORY: &str = "controller";
 const DATA_DIRECTORY: &str = "trimaran-data";
 const CONTAINER_DATA_DIRECTORY: &str = "/var/lib/kafka/data";
 /// Compose files for Bitnami's image mount their volume at the parent of this directory.
