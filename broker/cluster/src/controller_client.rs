@@ -4,6 +4,7 @@
 //! a failure the client moves on to the next address. Retries pause only after each round over all
 //! addresses, so that one dead controller costs no delay.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -48,8 +49,8 @@ pub struct ControllerClient {
     has_joined: AtomicBool,
     /// The cluster that every request names, once it is set.
     cluster_id: OnceLock<ClusterId>,
-    /// Whether a controller of another cluster has already been logged.
-    foreign_cluster_logged: AtomicBool,
+    /// The addresses at which a controller has had another cluster or another metadata log.
+    foreign_addresses: Mutex<BTreeSet<String>>,
 }
 
 /// The controller that receives the next request.
@@ -99,7 +100,7 @@ impl ControllerClient {
             informed_client: None,
             has_joined: AtomicBool::new(false),
             cluster_id: OnceLock::new(),
-            foreign_cluster_logged: AtomicBool::new(false),
+            foreign_addresses: Mutex::default(),
         }
     }
 
@@ -411,11 +412,12 @@ impl ControllerClient {
         }
     }
 
-    /// Takes note of the active controller and the voters that a response from `responder` names.
-    fn track_active(&self, responder: &str, response_headers: &HeaderMap) {
-        let Some(active) = active_address(responder, response_headers) else {
+    /// Takes note of the voters that a response from `responder` names. Only a controller with this broker's
+    /// metadata log may be trusted, because one with an emptied disk can have the same cluster id.
+    pub(crate) fn learn_voters(&self, responder: &str, response_headers: &HeaderMap) {
+        if active_address(responder, response_headers).is_none() {
             return;
-        };
+        }
         match response_headers.get(headers::VOTERS).map(|it| it.to_str()) {
             Some(_) if response_headers.contains_key(headers::SOLE_VOTER) => {
                 self.known.learn(responder, std::iter::once(responder));
@@ -428,6 +430,22 @@ impl ControllerClient {
             }
             _ => {}
         }
+    }
+
+    /// Takes note of a controller with another cluster or another log. Returns whether the broker must give up,
+    /// because it has not joined yet and every address that it knows has led to such a controller.
+    pub(crate) fn mark_foreign(&self, address: &str) -> bool {
+        let (rotation, mut foreign) = (self.known.rotation(), self.foreign_addresses.lock());
+        foreign.insert(address.to_owned());
+        !self.has_joined.load(Ordering::Relaxed)
+            && rotation.addresses.iter().all(|it| foreign.contains(it))
+    }
+
+    /// Takes note of the active controller that a response from `responder` names.
+    fn track_active(&self, responder: &str, response_headers: &HeaderMap) {
+        let Some(active) = active_address(responder, response_headers) else {
+            return;
+        };
         let mut target = self.target.lock();
         target.failures = 0;
         if self.follows_active && target.active.as_deref() != Some(active) {
@@ -441,20 +459,19 @@ impl ControllerClient {
         }
     }
 
-    /// Turns a cluster id mismatch into a retriable error if the broker has already joined, or if the
-    /// address is not in its file.
+    /// Turns a cluster id mismatch into a retriable error unless the broker must give up.
     fn classify_error(&self, error: CallError, address: &str) -> CallError {
+        let is_logged = self.foreign_addresses.lock().contains(address);
         let cause = match error {
             CallError::Refused(rejection)
                 if rejection.body.kafka_error == Some(KafkaError::InconsistentClusterId)
-                    && (self.has_joined.load(Ordering::Relaxed)
-                        || !self.known.is_configured(address)) =>
+                    && !self.mark_foreign(address) =>
             {
                 rejection.body.message
             }
             other => return other,
         };
-        if !self.foreign_cluster_logged.swap(true, Ordering::Relaxed) {
+        if !is_logged {
             tracing::error!(
                 address,
                 cause,
@@ -616,10 +633,15 @@ mod tests {
     }
 
     #[test]
-    fn cluster_id_mismatch_is_fatal_only_before_joining() {
+    fn cluster_id_mismatch_is_fatal_only_at_every_address_and_before_joining() {
         let client = client();
         let rejection = ApiError::kafka(KafkaError::InconsistentClusterId, "no");
         let rejection = CallError::Refused(rejection);
+        assert!(
+            client
+                .classify_error(rejection.clone(), "b:2")
+                .is_retriable()
+        );
         assert_eq!(client.classify_error(rejection.clone(), "a:1"), rejection);
         client.mark_joined();
         assert!(client.classify_error(rejection, "a:1").is_retriable());
@@ -639,8 +661,9 @@ mod tests {
         };
         let mut response_headers = naming_active("c:3");
         response_headers.insert(headers::VOTERS, "3@c:3,4@d:4".parse().unwrap());
-        client.track_active("a:1", &response_headers);
+        client.learn_voters("a:1", &response_headers);
         assert_eq!(tried(6), ["b:2", "a:1", "b:2", "c:3", "d:4", "a:1"]);
+        client.learn_voters("c:3", &response_headers);
         client.track_active("c:3", &response_headers);
         assert_eq!(tried(6), ["d:4", "c:3", "d:4", "a:1", "b:2", "c:3"]);
         assert_eq!(client.known.changed_from(&[]).await, ["c:3", "d:4"]);

@@ -40,7 +40,7 @@ impl KnownControllers {
         Arc::clone(&self.rotation.borrow())
     }
 
-    pub(crate) fn is_configured(&self, address: &str) -> bool {
+    fn is_configured(&self, address: &str) -> bool {
         self.configured.iter().any(|it| it == address)
     }
 

@@ -31,8 +31,9 @@ use super::addresses::find_member;
 use super::handover::transfer_leadership;
 use super::node::RaftNode;
 use super::probe::is_refused;
+use super::superseded::wait_until_electable;
 use super::types::{ControllerNode, TypeConfig};
-use crate::config::{controller_name, pinning_headers};
+use crate::config::{VoterAddress, controller_name, pinning_headers};
 
 /// The timeout for querying the identity of a new controller.
 const IDENTITY_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -133,13 +134,8 @@ async fn move_member(
 
 /// Lets this controller stand for election once the membership has its directory. Otherwise a new voter that copies
 /// the log could take an old membership with its id for its own, and lead a second quorum.
-pub(crate) async fn campaign_once_member(node: Arc<RaftNode>) {
-    let mut metrics = node.handle().server_metrics();
-    while !node.is_member() {
-        if metrics.changed().await.is_err() {
-            return;
-        }
-    }
+pub(crate) async fn campaign_once_member(node: Arc<RaftNode>, configured: Vec<VoterAddress>) {
+    wait_until_electable(&node, &configured).await;
     node.handle().runtime_config().elect(true);
 }
 
@@ -544,19 +540,23 @@ pub(crate) async fn initialize_membership(
 
 /// Starts an election if this controller is the only voter. openraft would do the same, but only at
 /// its first tick, which would delay the start by 50 to 100 ms.
-pub(crate) async fn elect_if_sole_voter(node: &RaftNode) {
+pub(crate) async fn elect_if_sole_voter(node: &RaftNode, configured: &[VoterAddress]) {
     let (raft, own) = (node.handle(), node.identity().controller_id.0);
     let directory = Some(node.identity().directory_id);
-    let is_sole_voter = raft
-        .with_raft_state(move |state| {
+    // The calls fail only if Raft has stopped, which the controller reports as a fatal error.
+    let is_sole_candidate = || {
+        raft.with_raft_state(move |state| {
             let membership = state.membership_state.effective();
             membership.voter_ids().eq([own])
                 && membership.get_node(&own).map(|it| it.directory_id) == directory
+                && !state.server_state.is_leader()
         })
-        .await;
-    // Both calls fail only if Raft has stopped, which the controller reports as a fatal error.
-    if matches!(is_sole_voter, Ok(true)) {
-        drop(raft.trigger().elect(false).await);
+    };
+    if matches!(is_sole_candidate().await, Ok(true)) {
+        wait_until_electable(node, configured).await;
+        if matches!(is_sole_candidate().await, Ok(true)) {
+            drop(raft.trigger().elect(false).await);
+        }
     }
 }
 

@@ -6,7 +6,7 @@
 //!   the committed log.
 //! - `membership`, `handover` and `failover` change the voters and the leader.
 //! - `addresses` finds the other members, and `candidates` rejects copies of them.
-//! - `superseded` stops a controller whose quorum was recovered without it.
+//! - `superseded` keeps a controller with outdated voters from leading a second history.
 //! - `downgrade` purges entries that an earlier release cannot read.
 //! - `client`, `envelope`, `bounds` and `snapshot_frame` send and validate the Raft `messages`. Their
 //!   HTTP handlers are in the `http` layer.

@@ -1,6 +1,7 @@
-//! Notices that `trimaran quorum recover` has continued the cluster without this controller (ADR 0075).
+//! Notices that the voters in this controller's log are outdated, so that it would lead a second history (ADR 0075).
 //!
-//! If the lost controllers return, they are a majority of the old voters, and would lead a second history.
+//! After `trimaran quorum recover`, the lost controllers are still a majority of the old voters. So is a
+//! controller whose volume returns to a time when it was the only voter.
 
 use std::time::Duration;
 
@@ -10,10 +11,11 @@ use trimaran_api::controller::QuorumStatus;
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
 use trimaran_metadata::is_recovered_term;
+use trimaran_types::ControllerId;
 
 use super::membership::quorum_status;
 use super::node::RaftNode;
-use crate::config::{controller_name, pinning_headers};
+use crate::config::{VoterAddress, controller_name, pinning_headers};
 
 /// The interval between the checks, and the timeout of each query.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -22,14 +24,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 ///
 /// The first check precedes the first election, which waits for an election timeout.
 pub(crate) async fn wait_until_superseded(node: &RaftNode) -> String {
-    let mut metrics = node.handle().server_metrics();
     loop {
-        // The metrics are empty until Raft has loaded its state.
-        while !node.is_member() {
-            if metrics.changed().await.is_err() {
-                std::future::pending::<()>().await;
-            }
-        }
+        wait_until_member(node).await;
         let own = quorum_status(node);
         // A follower relies on its leader, which checks the voters that do not respond to it.
         let is_led = node.leader().is_some() && !node.is_leader();
@@ -39,13 +35,7 @@ pub(crate) async fn wait_until_superseded(node: &RaftNode) -> String {
                 && voter.controller_id != own.observed_by
                 && silence.is_none_or(|it| it > CHECK_INTERVAL)
         });
-        let queries = silent.map(|voter| {
-            let name = controller_name(voter.controller_id.0);
-            Request::get(paths::QUORUM)
-                .headers(pinning_headers(node.connector(), name))
-                .timeout(CHECK_INTERVAL)
-                .call::<QuorumStatus>(node.connector(), &voter.address)
-        });
+        let queries = silent.map(|voter| query(node, voter.controller_id, &voter.address));
         let mut others = join_all(queries).await.into_iter().flatten();
         if let Some(other) = others.find(|other| supersedes(other, &own, node)) {
             return format!(
@@ -55,6 +45,51 @@ pub(crate) async fn wait_until_superseded(node: &RaftNode) -> String {
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
+}
+
+/// Waits until this controller may stand for election: the membership has its directory, and if that has no other
+/// voter, no `configured` controller reports that the quorum has grown since.
+pub(super) async fn wait_until_electable(node: &RaftNode, configured: &[VoterAddress]) {
+    loop {
+        wait_until_member(node).await;
+        let own = quorum_status(node);
+        let [only] = &own.voters[..] else { return };
+        let others = configured
+            .iter()
+            .filter(|it| it.controller_id != own.observed_by);
+        let others = join_all(others.map(|it| query(node, it.controller_id, &it.address))).await;
+        // A removed controller has a shorter log, and one from before a recovery an earlier term.
+        let has_grown = |other: QuorumStatus| {
+            other.cluster_id == own.cluster_id
+                && other.leader_epoch >= own.leader_epoch
+                && Some(other.high_watermark) > only.log_end
+                && other
+                    .voters
+                    .iter()
+                    .any(|it| it.directory_id != only.directory_id)
+        };
+        if !others.into_iter().flatten().any(has_grown) {
+            return;
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// The metrics are empty until Raft has loaded its state.
+async fn wait_until_member(node: &RaftNode) {
+    let mut metrics = node.handle().server_metrics();
+    while !node.is_member() {
+        if metrics.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+async fn query(node: &RaftNode, id: ControllerId, address: &str) -> Option<QuorumStatus> {
+    let request = Request::get(paths::QUORUM)
+        .headers(pinning_headers(node.connector(), controller_name(id.0)))
+        .timeout(CHECK_INTERVAL);
+    request.call(node.connector(), address).await.ok()
 }
 
 fn supersedes(other: &QuorumStatus, own: &QuorumStatus, node: &RaftNode) -> bool {

@@ -21,7 +21,7 @@ use trimaran_types::{BrokerEpoch, BrokerId};
 
 use super::error::Fatal;
 use crate::bootstrap::{BootstrapState, DirectoryError, Storage, join_quorum};
-use crate::config::ControllerConfig;
+use crate::config::{ControllerConfig, VoterAddress};
 use crate::http::Node;
 use crate::proposer::{ProposerTask, UncleanElections};
 use crate::raft::{
@@ -143,7 +143,7 @@ impl RunningNode {
         tasks.spawn(self.stop.clone().run_until_cancelled_owned(measuring));
         let resolving = resolve_addresses(Arc::clone(raft));
         tasks.spawn(self.stop.clone().run_until_cancelled_owned(resolving));
-        let campaigning = campaign_once_member(Arc::clone(raft));
+        let campaigning = campaign_once_member(Arc::clone(raft), self.node.config.voters.clone());
         tasks.spawn(self.stop.clone().run_until_cancelled_owned(campaigning));
         tasks.spawn(watch_leader(Arc::clone(raft), self.stop.clone()));
         let node = self.node();
@@ -151,10 +151,10 @@ impl RunningNode {
             let is_voter = || !node.raft.is_non_voter();
             join_quorum(&node.config, &node.connector, is_voter).await;
         }));
-        let (raft, stop) = (Arc::clone(raft), self.stop.clone());
+        let (node, stop) = (self.node(), self.stop.clone());
         tasks.spawn(async move {
             tokio::select! {
-                () = initialize_log(&raft, bootstrap_status, bootstrap) => {}
+                () = initialize_log(&node.raft, &node.config.voters, bootstrap_status, bootstrap) => {}
                 () = stop.cancelled() => {}
             }
         });
@@ -222,6 +222,9 @@ impl RunningNode {
     /// Stops the tasks after a fatal error, without writing anything more.
     pub(super) fn abandon(self) {
         self.stop.cancel();
+        // The process may outlive the controller, which must then send no further request.
+        let raft = self.node.raft.handle();
+        raft.runtime_config().tick(false);
     }
 }
 
@@ -322,12 +325,13 @@ pub(super) fn open_store(
 /// a sole voter elects itself.
 async fn initialize_log(
     node: &RaftNode,
+    configured: &[VoterAddress],
     bootstrap_status: BootstrapStatus,
     bootstrap: Arc<BootstrapState>,
 ) {
     let mut leadership = node.watch_leadership();
     // An empty log has no voters yet, and its initialisation starts the first election.
-    elect_if_sole_voter(node).await;
+    elect_if_sole_voter(node, configured).await;
     // A controller that joins later receives the log through replication.
     if bootstrap_status.is_initial_voter()
         && let Err(error) = initialize_membership(node, &bootstrap_status.voters).await

@@ -34,15 +34,23 @@ pub(super) async fn watch_voters(node: &Node) {
         let mut problems = unlisted_controllers(node, &quorum).await;
         for voter in &quorum.voters {
             let id = voter.controller_id;
-            if id != quorum.observed_by && has_other_directory(node, voter).await {
+            if id != quorum.observed_by
+                && let Some(status) = status_of_other_directory(node, voter).await
+            {
+                let add = format!("trimaran quorum add {id}@{}", voter.address);
+                // If its file lists no other voter, it has founded a cluster of its own.
+                let remedy = match status.cluster_id {
+                    None => format!("trimaran quorum remove {id} && {add}"),
+                    Some(_) => format!(
+                        "run trimaran quorum remove {id}, {}",
+                        restart_as_new_member(node, &quorum, id, &add)
+                    ),
+                };
                 problems.push(problem(
                     Severity::Degraded,
                     format!("controller {id} cannot rejoin the quorum"),
                     "its disk was replaced or emptied, so it has lost its votes",
-                    format!(
-                        "trimaran quorum remove {id} && trimaran quorum add {id}@{}",
-                        voter.address
-                    ),
+                    remedy,
                 ));
             }
         }
@@ -78,12 +86,7 @@ async fn unlisted_controllers(node: &Node, quorum: &QuorumStatus) -> Vec<Problem
         let add = format!("trimaran quorum add {id}@{address}");
         let remedy = match status.is_some_and(|it| it.cluster_id == Some(quorum.cluster_id)) {
             true => add,
-            false => format!(
-                "start controller {id} without its old metadata log and with controller.quorum.voters={}, then: \
-                 {add}   (or with its new address in both; on a node that is also a broker, remove only the \
-                 subdirectory {CONTROLLER_SUBDIRECTORY})",
-                present_voters(node, quorum)
-            ),
+            false => restart_as_new_member(node, quorum, id, &add),
         };
         problem(
             Severity::Note,
@@ -93,6 +96,21 @@ async fn unlisted_controllers(node: &Node, quorum: &QuorumStatus) -> Vec<Problem
         )
     });
     join_all(problems).await
+}
+
+/// Returns the steps after which the command `add` succeeds for a controller that has another log.
+fn restart_as_new_member(
+    node: &Node,
+    quorum: &QuorumStatus,
+    id: ControllerId,
+    add: &str,
+) -> String {
+    format!(
+        "start controller {id} without its old metadata log and with controller.quorum.voters={}, then: \
+         {add}   (or with its new address in both; on a node that is also a broker, remove only the \
+         subdirectory {CONTROLLER_SUBDIRECTORY})",
+        present_voters(node, quorum)
+    )
 }
 
 /// Returns the voters and the configured controllers as `controller.quorum.voters` lists them, at their present addresses.
@@ -150,15 +168,16 @@ fn of_stranger(stranger: &Stranger, quorum: &QuorumStatus) -> Option<Problem> {
     })
 }
 
-async fn has_other_directory(node: &Node, voter: &VoterStatus) -> bool {
+/// Returns the status of the process at a silent voter's address, if it has another directory.
+async fn status_of_other_directory(node: &Node, voter: &VoterStatus) -> Option<BootstrapStatus> {
     if voter
         .last_contact_ms
         .is_some_and(|ms| Duration::from_millis(ms) < QUERY_TIMEOUT)
     {
-        return false;
+        return None;
     }
     let status = bootstrap_status(node, voter.controller_id, &voter.address).await;
-    status.is_some_and(|it| it.directory_id != voter.directory_id)
+    status.filter(|it| it.directory_id != voter.directory_id)
 }
 
 /// Returns the status of controller `id`, if it responds at `address`.

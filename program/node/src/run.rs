@@ -2,7 +2,7 @@
 //!
 //! The controller starts first and stops last, because the broker needs a quorum to register and to
 //! hand over its leaderships. Each role has its own runtime, so a busy broker cannot delay Raft's
-//! heartbeats. If one role fails, the process exits.
+//! heartbeats. If one role fails, the process exits, unless the broker must report a loss of metadata.
 
 use std::future::pending;
 use std::path::Path;
@@ -110,10 +110,11 @@ fn start_logging(config: &NodeConfig) -> anyhow::Result<()> {
 
 async fn serve(config: NodeConfig, health_socket: Option<&Path>) -> anyhow::Result<()> {
     // A broker handles the signals itself, because it must stop before the controller does.
-    let signals = config.broker.is_none().then(stop_signal).transpose()?;
+    let has_broker = config.broker.is_some();
+    let signals = (!has_broker).then(stop_signal).transpose()?;
     let mut controller = match config.controller {
         Some(mut controller) => {
-            controller.shares_process = config.broker.is_some();
+            controller.shares_process = has_broker;
             Some(Controller::start(controller).await?)
         }
         None => None,
@@ -133,9 +134,18 @@ async fn serve(config: NodeConfig, health_socket: Option<&Path>) -> anyhow::Resu
         }
         anyhow::Ok(())
     };
+    tokio::pin!(stop_request);
     let result = tokio::select! {
-        result = stop_request => result,
-        result = wait_for_exit(controller.as_mut()) => return result,
+        result = &mut stop_request => result,
+        result = wait_for_exit(controller.as_mut()) => {
+            // The broker's metadata is the evidence that the other controllers have lost theirs. Without its
+            // report, they would issue ids again.
+            if has_broker && let Err(error @ controller::Fatal::Diverged(_)) = &result {
+                tracing::error!("{error}. The broker keeps running: see `trimaran health`");
+                stop_request.await?;
+            }
+            return Ok(result?);
+        }
     };
     match controller {
         Some(controller) if result.is_ok() => Ok(controller.stop().await?),
@@ -174,9 +184,9 @@ async fn run_broker(config: BrokerConfig, probe: ReadinessProbe) -> anyhow::Resu
 }
 
 /// Waits for the controller to fail. Without a controller, it never returns.
-async fn wait_for_exit(controller: Option<&mut Controller>) -> anyhow::Result<()> {
+async fn wait_for_exit(controller: Option<&mut Controller>) -> Result<(), controller::Fatal> {
     match controller {
-        Some(controller) => Ok(controller.wait_for_exit().await?),
+        Some(controller) => controller.wait_for_exit().await,
         None => pending().await,
     }
 }

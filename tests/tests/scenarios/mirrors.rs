@@ -12,7 +12,7 @@ use trimaran_tests::client::JsonResponse;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 
-const TIMEOUT: Duration = Duration::from_secs(90);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(90);
 
 fn spec(brokers: u32) -> ClusterSpec {
     ClusterSpec::new(1, brokers)

@@ -4,9 +4,10 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use trimaran_api::rest::mirrors::{FailoverVerdict, MirrorState, MirrorStatus};
 use trimaran_tests::cluster::Cluster;
+use trimaran_tests::until;
 
 use super::mirrors::{
-    expect_offset, expect_records, identical, post, promote, run, verify, wait_for_status,
+    TIMEOUT, expect_offset, expect_records, identical, post, promote, run, verify, wait_for_status,
     with_two_clusters, write,
 };
 use super::native_api::client::{Api, expect};
@@ -254,6 +255,11 @@ fn a_failover_undoes_a_rehearsal_and_reports_what_happened_after_the_last_sync()
         create(main, standby, "--standby").await?;
         wait_for_status(standby, |status| {
             verdict(status) == Some(FailoverVerdict::Ready)
+        })
+        .await?;
+        // The queue's progress can reach the standby after its records.
+        until("the copy of the queue", TIMEOUT, async || {
+            run(standby, "mirror verify m").await.map(Some)
         })
         .await?;
         run(standby, "mirror pause m").await?;

@@ -1,12 +1,16 @@
-//! Tests the loss of every controller's disk, with a configured `cluster.id`.
+//! Tests controllers whose disks are lost or outdated, mostly with a configured `cluster.id`.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use serde_json::json;
-use trimaran_tests::cluster::{Server, block_on, find_binary, local_address, run_command};
+use trimaran_tests::cluster::{
+    Server, block_on, find_binary, in_namespace, local_address, run_command, shell_in,
+};
+use trimaran_tests::until;
 
-use crate::server::support::assert_contains;
+use crate::server::clusters::{VOTERS, kafka_style_node, start_all, trimaran};
 use crate::server::support::client::{create_topic, expect_records, produce};
 use crate::server::support::user::{User, server_with_logins};
+use crate::server::support::{TIMEOUT, assert_contains};
 
 const CLUSTER_ID: &str = "q1Sh-9_ISia_zwGINzRvyQ";
 
@@ -89,5 +93,146 @@ fn running_broker_keeps_its_logs_when_the_controller_returns_empty() -> Result<(
         controller.spawn()?;
         broker.spawn()?;
         expect_records(&broker.address, "orders", &["first"]).await
+    })
+}
+
+fn shell(server: &Server, line: &str) -> Result<()> {
+    let output = shell_in(&server.path(""), line)?;
+    ensure!(output.status.success(), "{output:?}");
+    Ok(())
+}
+
+/// Waits until `trimaran health` through the node at `address` prints all of `parts`.
+async fn wait_for_health(server: &Server, address: &str, parts: &[&str]) -> Result<()> {
+    until("health", TIMEOUT, async || {
+        let output = shell_in(
+            &server.path(""),
+            &format!("trimaran --server {address} health"),
+        )?;
+        let text = String::from_utf8(output.stdout)?;
+        ensure!(parts.iter().all(|it| text.contains(it)), "{text}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Starts one controller and a broker whose files list only that one, copies the controller's directory to
+/// `alone`, and adds two controllers. Returns the controllers and the broker.
+async fn grow_from_one_controller(cluster_id: Option<&str>) -> Result<(Vec<Server>, Server)> {
+    let mut controllers = Vec::new();
+    for id in 1..=3 {
+        let mut controller = Server::controller(&format!("localhost:1{id}093"))?;
+        controller.set("node.id", id);
+        if id > 1 {
+            controller.set("controller.quorum.voters", VOTERS);
+        }
+        if let Some(cluster_id) = cluster_id {
+            controller.set("cluster.id", cluster_id);
+        }
+        controllers.push(controller);
+    }
+    let mut broker = Server::broker("localhost:11093")?;
+    controllers[0].spawn()?;
+    broker.spawn()?;
+    create_topic(&broker.address, "orders", 1).await?;
+    controllers[0].stop().await?;
+    shell(&controllers[0], "cp -a data alone")?;
+    controllers[0].spawn()?;
+    for (id, controller) in (1..).zip(&mut controllers).skip(1) {
+        controller.spawn()?;
+        let add = format!("trimaran --server localhost:11093 quorum add {id}@localhost:1{id}093");
+        until("a new voter", TIMEOUT, async || {
+            shell(&broker, &add).map(Some)
+        })
+        .await?;
+    }
+    create_topic(&broker.address, "later", 1).await?;
+    wait_for_health(
+        &broker,
+        "localhost:12093",
+        &["HEALTHY", "3 of 3 controllers"],
+    )
+    .await?;
+    Ok((controllers, broker))
+}
+
+#[test]
+fn broker_starts_although_the_only_controller_in_its_file_has_founded_another_cluster() -> Result<()>
+{
+    in_namespace(4, async || {
+        for cluster_id in [None, Some(CLUSTER_ID)] {
+            let (mut controllers, mut broker) = grow_from_one_controller(cluster_id).await?;
+            controllers[0].stop().await?;
+            std::fs::remove_dir_all(controllers[0].path("data"))?;
+            controllers[0].spawn()?;
+            let remedy = "start controller 1 without its old metadata log";
+            wait_for_health(&broker, "localhost:12093", &[remedy]).await?;
+            // The first start must not forget the voters that the second one needs.
+            for value in ["first", "second"] {
+                broker.stop().await?;
+                broker.spawn()?;
+                produce(&broker.address, "later", value).await?;
+            }
+            for server in controllers.iter_mut().chain([&mut broker]) {
+                server.kill().await?;
+            }
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn controller_that_returns_to_its_time_as_the_only_voter_catches_up() -> Result<()> {
+    in_namespace(4, async || {
+        let (mut controllers, broker) = grow_from_one_controller(None).await?;
+        controllers[0].kill().await?;
+        create_topic(&broker.address, "last", 1).await?;
+        shell(&controllers[0], "rm -r data && mv alone data")?;
+        controllers[0].set("controller.quorum.voters", VOTERS);
+        controllers[0].spawn()?;
+        wait_for_health(
+            &broker,
+            "localhost:11093",
+            &["HEALTHY", "3 of 3 controllers"],
+        )
+        .await?;
+        controllers[0].stop().await
+    })
+}
+
+#[test]
+fn combined_node_with_the_newest_snapshot_keeps_reporting_the_lost_metadata() -> Result<()> {
+    in_namespace(3, async || {
+        let mut nodes = Vec::new();
+        for id in 1..=3 {
+            let listeners = format!(
+                "PLAINTEXT://localhost:1{id}092,HTTP://localhost:1{id}082,CONTROLLER://localhost:1{id}093"
+            );
+            nodes.push(kafka_style_node(
+                id,
+                "broker,controller",
+                &listeners,
+                VOTERS,
+            )?);
+        }
+        for step in ["cp -a data old", "rm -r data && mv old data"] {
+            start_all(&mut nodes).await?;
+            if step.starts_with("rm") {
+                trimaran(&nodes[2], "topic create later")?;
+            }
+            for node in nodes.iter_mut().rev() {
+                node.stop().await?;
+            }
+            nodes[..2].iter().try_for_each(|node| shell(node, step))?;
+        }
+        start_all(&mut nodes[..2]).await?;
+        nodes[2].spawn()?;
+        nodes[2].wait_for_log("The broker keeps running").await?;
+        wait_for_health(
+            &nodes[0],
+            "localhost:11082",
+            &["CRITICAL", "quorum recover"],
+        )
+        .await
     })
 }

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use trimaran_api::controller::{
     MetadataLogPage, MetadataLogQuery, SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_STREAM, SnapshotFrame,
@@ -35,6 +36,8 @@ pub(super) struct FetchedPage {
     pub(super) page: MetadataLogPage,
     /// Whether that controller is in contact with a quorum. If not, an empty page proves nothing.
     pub(super) has_quorum: bool,
+    /// The headers of the response, which name the voters.
+    pub(super) headers: HeaderMap,
 }
 
 /// Whether the controller waits for new entries.
@@ -82,6 +85,7 @@ pub(super) async fn fetch_page(
     let response = with_timeout(PAGE_TIMEOUT, opening, controllers, &controller_address).await?;
     let address = response.address().to_owned();
     let has_quorum = active_controller(response.headers()).is_some();
+    let headers = response.headers().clone();
     let page = response
         .buffer_unless_stalled(PAGE_TIMEOUT)
         .await
@@ -95,6 +99,7 @@ pub(super) async fn fetch_page(
         address,
         page,
         has_quorum,
+        headers,
     })
 }
 

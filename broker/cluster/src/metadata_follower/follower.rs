@@ -179,6 +179,7 @@ impl MetadataFollower {
             address,
             page,
             has_quorum,
+            headers,
         } = match result {
             Ok(page) => page,
             Err(error) => return self.on_failure(&error).await,
@@ -187,6 +188,7 @@ impl MetadataFollower {
         if !self.check_history(&address, page.history).await? {
             return Ok(());
         }
+        self.start.controllers.learn_voters(&address, &headers);
         if !self.verified.may_replay(&image, &address, from) {
             return Ok(());
         }
@@ -264,7 +266,7 @@ impl MetadataFollower {
             let error = FollowerError::ForeignHistory {
                 address: address.to_owned(),
             };
-            if !self.status.borrow().is_caught_up {
+            if self.start.controllers.mark_foreign(address) {
                 return Err(error);
             }
             let problem = Some(error.to_string());
