@@ -2,16 +2,15 @@
 
 use std::io;
 use std::io::{BufRead as _, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
 use tokio::runtime::Runtime;
 
-use super::offline::{Recovery, RecoveryError};
-use super::restore::{BROKER_IMAGE_PATH, MetadataCopy};
-use crate::config::CONTROLLER_SUBDIRECTORY;
+use super::offline::{Recovery, RecoveryError, controller_directory};
+use super::restore::MetadataCopy;
 
 const NEXT_STEPS: &str = "Start it, then add other controllers, each without its old metadata log: \
     trimaran quorum add N@HOST:PORT";
@@ -22,7 +21,7 @@ pub struct RecoverArguments {
     /// The metadata.log.dir of a stopped controller. With --image, it may be empty.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// The log directory of a stopped broker, or a file from 'trimaran metadata save'. May be
+    /// The directory of a stopped broker or of another controller, or a file from 'trimaran metadata save'. May be
     /// repeated; the most recent metadata is used.
     #[arg(long = "image", value_name = "LOG_DIR")]
     images: Vec<PathBuf>,
@@ -79,14 +78,6 @@ async fn run(arguments: RecoverArguments) -> Result<bool, RecoveryError> {
         }
     }
     Ok(true)
-}
-
-/// Returns the directory in which a node whose `metadata.log.dir` is `path` keeps its metadata log.
-fn controller_directory(path: &Path) -> PathBuf {
-    let nested = path.join(CONTROLLER_SUBDIRECTORY);
-    let is_shared =
-        nested.join("meta.properties").exists() || path.join(BROKER_IMAGE_PATH).exists();
-    if is_shared { nested } else { path.to_owned() }
 }
 
 impl RecoverArguments {

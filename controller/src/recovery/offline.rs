@@ -18,8 +18,9 @@ use trimaran_raft_store::{
 use trimaran_types::{ClusterId, ControllerId, DirectoryId, Timestamp};
 use uuid::Uuid;
 
-use super::restore::MetadataCopy;
+use super::restore::{BROKER_IMAGE_PATH, MetadataCopy};
 use crate::bootstrap::{DirectoryError, MetadataDirectory, Storage};
+use crate::config::CONTROLLER_SUBDIRECTORY;
 use crate::decide::build_recovery_snapshot;
 use crate::raft::{ControllerNode, Store, TypeConfig, read_image, replay_to};
 
@@ -61,15 +62,36 @@ pub(super) struct Recovery {
 }
 
 impl Recovery {
-    /// Inspects the directory `path` of a stopped controller, and the broker images in the log
-    /// directories `images`, without changing them.
+    /// Inspects the directory `path` of a stopped controller, and the metadata of the brokers and
+    /// other controllers in `images`, without changing them.
     pub(super) async fn open(
         path: PathBuf,
         images: &[PathBuf],
     ) -> Result<(Self, RecoveryReport), RecoveryError> {
+        let mut copies = Vec::new();
+        for image in images {
+            let other = controller_directory(image);
+            let is_own = other.canonicalize().ok() == path.canonicalize().ok();
+            let has_log = !is_own && other.join("raft").is_dir();
+            let is_only_log = has_log && !image.join(BROKER_IMAGE_PATH).exists();
+            if !is_only_log {
+                copies.push(MetadataCopy::read(image));
+            }
+            // A broker's image can be minutes older than the log of the controller in its process.
+            if has_log {
+                match read_committed_copy(other).await {
+                    Err(error) if !is_only_log => {
+                        eprintln!(
+                            "warning: ignored the controller in {}: {error}",
+                            image.display()
+                        );
+                    }
+                    copy => copies.push(copy),
+                }
+            }
+        }
         let directory = move || MetadataDirectory::open_existing(&path);
-        let copies = images.iter().map(|it| MetadataCopy::read(it));
-        Self::open_directory(directory, copies).await
+        Self::open_directory(directory, copies.into_iter()).await
     }
 
     /// Inspects the directory that the blocking function `open` returns, and then the `copies`.
@@ -78,23 +100,7 @@ impl Recovery {
         copies: impl ExactSizeIterator<Item = Result<MetadataCopy, RecoveryError>>,
     ) -> Result<(Self, RecoveryReport), RecoveryError> {
         let has_copies = copies.len() > 0;
-        let opening = trimaran_runtime::spawn_blocking(move || {
-            let directory = open()?;
-            let properties = directory.properties();
-            let Some(cluster_id) = properties
-                .cluster_id
-                .filter(|_| properties.is_raft_initialized)
-            else {
-                return Err(RecoveryError::NeverInitialised(properties.node_id));
-            };
-            let store = match directory.storage() {
-                Storage::FileSystem => Store::open(&directory.raft_path(), StoreOptions::default()),
-                Storage::Memory(disk) => Store::open_in_memory(disk, StoreOptions::default()),
-            }?;
-            Ok((directory, store, cluster_id))
-        });
-        let opened = opening.await.map_err(|_| RecoveryError::Interrupted)?;
-        let (directory, store, cluster_id) = opened?;
+        let (directory, store, cluster_id) = open_log(open).await?;
         let mut stored = read_stored_state(&store, &directory).await?;
         let copies = copies.map(|copy| check_copy(&stored, cluster_id, copy?));
         let copies = copies.collect::<Result<_, _>>()?;
@@ -226,6 +232,53 @@ impl Recovery {
     }
 }
 
+/// Returns the directory in which a node whose `metadata.log.dir` is `path` keeps its metadata log.
+pub(super) fn controller_directory(path: &Path) -> PathBuf {
+    let nested = path.join(CONTROLLER_SUBDIRECTORY);
+    let is_shared =
+        nested.join("meta.properties").exists() || path.join(BROKER_IMAGE_PATH).exists();
+    if is_shared { nested } else { path.to_owned() }
+}
+
+/// Opens the log in the directory that the blocking function `open` returns.
+async fn open_log(
+    open: impl FnOnce() -> Result<MetadataDirectory, DirectoryError> + Send + 'static,
+) -> Result<(MetadataDirectory, Store, ClusterId), RecoveryError> {
+    let opening = trimaran_runtime::spawn_blocking(move || {
+        let directory = open()?;
+        let properties = directory.properties();
+        let Some(cluster_id) = properties
+            .cluster_id
+            .filter(|_| properties.is_raft_initialized)
+        else {
+            return Err(RecoveryError::NeverInitialised(properties.node_id));
+        };
+        let store = match directory.storage() {
+            Storage::FileSystem => Store::open(&directory.raft_path(), StoreOptions::default()),
+            Storage::Memory(disk) => Store::open_in_memory(disk, StoreOptions::default()),
+        }?;
+        Ok((directory, store, cluster_id))
+    });
+    opening.await.map_err(|_| RecoveryError::Interrupted)?
+}
+
+/// Reads the metadata that another stopped controller knows to be committed.
+async fn read_committed_copy(path: PathBuf) -> Result<MetadataCopy, RecoveryError> {
+    let opened = path.clone();
+    let (directory, store, cluster_id) =
+        open_log(move || MetadataDirectory::open_existing(&opened)).await?;
+    let mut image = read_stored_state(&store, &directory).await?.snapshot;
+    if let Some(committed) = store.log().read_committed().await? {
+        image = replay_to(&store.log().reader(), image, committed.index, |_| {}).await?;
+    }
+    store.close().await?;
+    Ok(MetadataCopy {
+        path,
+        cluster_id,
+        image,
+    })
+}
+
 /// Reads the snapshot and the whole log, including uncommitted entries, because some may have been
 /// acknowledged.
 async fn read_stored_state(
@@ -279,8 +332,8 @@ async fn read_stored_state(
     })
 }
 
-/// Continues from the most advanced of the `copies` whose changes the log lacks. A broker's image holds only committed
-/// entries, so it wins even if the log has continued since it lost them.
+/// Continues from the most advanced of the `copies` whose changes the log lacks. A copy holds only committed
+/// entries, so it wins even if the log has continued since it lost them, and over a copy of that continuation.
 async fn use_lost_metadata(
     stored: &mut StoredState,
     store: &Store,
@@ -292,13 +345,20 @@ async fn use_lost_metadata(
             lost.push(copy);
         }
     }
+    let has_diverged = |image: &MetadataImage| {
+        stored.image.position.index > image.position.index || stored.image.is_contradicted_by(image)
+    };
     let best = lost.into_iter().max_by_key(|copy| {
         let position = copy.image.position;
-        (position.next_offset, position.term, position.index)
+        (
+            has_diverged(&copy.image),
+            position.next_offset,
+            position.term,
+            position.index,
+        )
     });
     if let Some(MetadataCopy { path, image, .. }) = best {
-        stored.has_diverged = stored.image.position.index > image.position.index
-            || stored.image.is_contradicted_by(&image);
+        stored.has_diverged = has_diverged(&image);
         stored.source = path.display().to_string();
         stored.last_change = None;
         stored.image = image;

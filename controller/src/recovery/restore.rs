@@ -25,7 +25,7 @@ const STAGED_IMAGE: &str = "recovery-image";
 /// The metadata in an image file.
 pub(super) struct MetadataCopy {
     pub(super) path: PathBuf,
-    cluster_id: ClusterId,
+    pub(super) cluster_id: ClusterId,
     pub(super) image: MetadataImage,
 }
 

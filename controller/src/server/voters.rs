@@ -76,7 +76,9 @@ fn problem(severity: Severity, summary: String, cause: &str, remedy: String) -> 
 async fn unlisted_controllers(node: &Node, quorum: &QuorumStatus) -> Vec<Problem> {
     let configured = &node.config.voters;
     let is_voter = |id| quorum.voters.iter().any(|it| it.controller_id == id);
-    let has_vacancy = quorum.voters.len() < configured.len();
+    // The file of a replacement lists itself besides an odd number of voters, one of which has left since.
+    let has_vacancy =
+        quorum.voters.len() + usize::from(configured.len().is_multiple_of(2)) < configured.len();
     let unlisted = configured
         .iter()
         .filter(|it| has_vacancy && !is_voter(it.controller_id));

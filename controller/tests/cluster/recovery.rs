@@ -202,6 +202,10 @@ async fn broker_image_wins_over_a_longer_log_only_if_that_has_lost_its_changes()
     assert_eq!(cluster.create_topic(0, "lost").await.0, 200);
     write_broker_image(&cluster, 0, &newer).await;
     cluster.stop(0).await;
+    // The broker of this combined node has not stored the change that its controller has committed.
+    let combined = directory.with_extension("combined");
+    copy_directory(&older, &combined);
+    copy_directory(&directory, &combined.join("controller"));
     std::fs::remove_dir_all(&directory).unwrap();
     copy_directory(&backup, &directory);
     cluster.restart(0).await;
@@ -219,6 +223,20 @@ async fn broker_image_wins_over_a_longer_log_only_if_that_has_lost_its_changes()
         report.contains("its own log") && report.contains("3 topics"),
         "{report}"
     );
+    for other in [combined.join("controller"), combined] {
+        let flags = [
+            "--image",
+            other.to_str().unwrap(),
+            "--image",
+            older,
+            "--dry-run",
+        ];
+        let report = text(&recover(&directory, &flags));
+        assert!(
+            report.contains("combined/controller") && report.contains("1 topic"),
+            "{report}"
+        );
+    }
     let flags = ["--image", newer, "--image", older, "--yes"];
     let report = text(&recover(&directory, &flags));
     assert!(
