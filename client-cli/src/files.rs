@@ -59,6 +59,13 @@ pub(crate) fn create_binary(path: &Path, bytes: &[u8], readers: Readers) -> Resu
     write_new(path, bytes, readers).map_err(|error| write_failure(path, &error))
 }
 
+/// Writes to `path`, which may be a pipe. Only its owner can read a new file.
+pub(crate) fn overwrite_privately(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    options.open(path)?.write_all(bytes)
+}
+
 fn write_new(path: &Path, bytes: &[u8], readers: Readers) -> io::Result<()> {
     if let Some(directory) = path.parent() {
         fs::create_dir_all(directory)?;

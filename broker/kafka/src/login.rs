@@ -292,7 +292,7 @@ impl<'a> SaslLogin<'a> {
                 }
                 Ok(SaslStep::Complete(login, last_message)) => {
                     self.record(Ok(&login.principal));
-                    let lifetime_max = self.context.listener.config.session_lifetime_max;
+                    let lifetime_max = self.context.listener.config.session_lifetime(mechanism);
                     let lifetime = login.lifetime().into_iter().chain(lifetime_max).min();
                     let time = lifetime.map(|lifetime| Instant::now() + lifetime);
                     // GSSAPI has no final message, so only a request with a header gets a response.

@@ -44,6 +44,8 @@ pub struct RequestContext {
     pub token: Option<Arc<TokenScope>>,
     /// Whether the caller has logged in with a delegation token. It is not forwarded to other brokers.
     pub uses_delegation_token: bool,
+    /// Whether an HTTP caller has logged in with an identity provider's token. It is not forwarded either.
+    pub uses_provider_token: bool,
 }
 
 /// A token that a caller has presented.
@@ -67,6 +69,7 @@ impl RequestContext {
             is_quota_strict: true,
             token: None,
             uses_delegation_token: false,
+            uses_provider_token: false,
         }
     }
 
@@ -138,6 +141,7 @@ impl ForwardedContext {
             is_quota_strict: true,
             token: None,
             uses_delegation_token: false,
+            uses_provider_token: false,
         }
     }
 }

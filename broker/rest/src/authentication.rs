@@ -35,6 +35,9 @@ use super::console;
 const UNAUTHORIZED: u32 = 40101;
 /// The REST Proxy's code for a service that is temporarily unavailable.
 const UNAVAILABLE: u32 = 50302;
+/// Why an undeclared listener admits no client.
+const CLOSED: &str = "this listener serves only health checks, because it supports none of the logins that the \
+                      broker's other listeners require; an operator can declare an HTTPS listener in 'listeners'";
 /// The most logins that a connection remembers. A proxy sends several users' requests over one.
 const CONNECTION_LOGINS_MAX: usize = 8;
 /// The paths that can be read without a login, without trailing slashes. So can the console's files.
@@ -87,6 +90,11 @@ impl Identity {
         self.expires_at
     }
 
+    /// Returns whether the client has logged in with a provider's token, the only HTTP login that expires.
+    pub(super) const fn uses_provider_token(&self) -> bool {
+        self.expires_at.is_some()
+    }
+
     /// Returns whether the request has reached an open route without the login that its listener
     /// demands. The permissions of the anonymous principal must then not apply.
     pub(super) const fn lacks_login(&self) -> bool {
@@ -137,14 +145,15 @@ impl Authenticator<'_> {
     /// Returns the client's identity if no credentials have to be verified for it, because the
     /// connection needs no login or has already logged in with the same ones.
     pub(super) fn known_identity(self, request: &Request) -> Option<Identity> {
-        let has_schemes = !self.listener.config.http_schemes.is_empty();
-        if !has_schemes && !self.listener.protocol.uses_tls() {
+        let config = &self.listener.config;
+        let needs_header = !config.http_schemes.is_empty() || config.is_inherited;
+        if !needs_header && !self.listener.protocol.uses_tls() {
             return Some(self.identity(None));
         }
         let no_connection = Peer::default();
         let connection = request.extensions().get().unwrap_or(&no_connection);
         if self.listener.is_exempt(connection)
-            || !(has_schemes || connection.certificate().is_some())
+            || !(needs_header || connection.certificate().is_some())
         {
             return Some(self.identity(None));
         }
@@ -215,6 +224,7 @@ impl Authenticator<'_> {
         // The error must not quote the scheme, because a header without one starts with the secret.
         let unsupported = || {
             let message = match self.scheme_names() {
+                None if self.listener.config.is_inherited => CLOSED.to_owned(),
                 None => "this listener accepts no Authorization header: remove it".to_owned(),
                 Some(names) => format!("the Authorization header must use the scheme {names}"),
             };
@@ -318,10 +328,9 @@ impl Authenticator<'_> {
     }
 
     fn missing_credentials(self) -> Box<Response> {
-        let names = self.scheme_names().unwrap_or_default();
-        let message = format!(
+        let message = self.scheme_names().map_or_else(|| CLOSED.to_owned(), |names| format!(
             "this listener requires a login: send an Authorization header with the scheme {names}"
-        );
+        ));
         self.respond(&ApiError::new(UNAUTHORIZED, message), false)
     }
 

@@ -72,6 +72,7 @@ pub(super) fn request_context(
         principal,
         listener_name,
         token: request.extensions.get().and_then(Identity::token),
+        uses_provider_token: (request.extensions.get()).is_some_and(Identity::uses_provider_token),
         ..RequestContext::new(ClientListener::Http, connection, timeout)
     })
 }

@@ -85,7 +85,11 @@ pub(super) async fn open(
         log_client_listener(client, guard.tls.as_ref(), &bound.advertised);
         let mut limits = limits(config, app, &client.name, guard.tls.as_ref());
         limits.per_address = Some(Arc::clone(&client_limits.per_address));
-        limits.dynamic_connection_limit = Some(client_limits.per_listener.subscribe());
+        limits.accept_rate = client.accept_rate;
+        match client.connections_max {
+            Some(own) => limits.connections_max = own,
+            None => limits.dynamic_connection_limit = Some(client_limits.per_listener.subscribe()),
+        }
         let (app, security) = (Arc::clone(app), Arc::clone(&guard.security));
         if client.protocol.is_http() {
             // Only clients may half-close. Between nodes, a closed connection means that the peer is down.
@@ -224,6 +228,9 @@ async fn bind_or_move(
 fn log_client_listener(client: &ClientListenerConfig, tls: Option<&Tls>, advertised: &str) {
     let listener = client.name.as_str();
     tracing::info!(listener, protocol = %client.protocol, advertised, "opened a client listener");
+    if let Some(description) = client.describe_inherited_logins() {
+        tracing::info!("{description}");
+    }
     let certificate = tls.map(|tls| tls.status().certificate);
     if let Some(certificate) = certificate.filter(|it| !it.names_host(host_of(advertised))) {
         tracing::warn!(

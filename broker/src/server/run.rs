@@ -327,6 +327,7 @@ async fn prepare_logins(
 ) {
     security::warn_if_locked_out(&app.security, &images.borrow());
     security::watch_metadata_version(config, app, images.clone());
+    security::watch_token_lifetimes(config, app, images.clone());
     let Some(admin) = &config.authorization.bootstrap_admin else {
         return;
     };

@@ -128,6 +128,7 @@ pub(super) fn open_authorizer(config: &BrokerConfig) -> Result<Security, Fatal> 
         policy: settings.policy.clone(),
         bootstrap_admin: admin.map(|admin| admin.user.clone()),
         delegation_tokens: settings.delegation_tokens.clone(),
+        scoped_token_lifetime_ms_max: settings.scoped_token_lifetime_ms_max,
         audit: audit.map_err(|cause| Fatal::AuditLog {
             destination: settings.audit_log.to_string(),
             cause,
@@ -145,6 +146,21 @@ pub(super) fn warn_if_locked_out(security: &Security, image: &MetadataImage) {
              bootstrap.admin.user and bootstrap.admin.password.file, or super.users"
         );
     }
+}
+
+/// Reports the scoped tokens that last longer than a new one may.
+pub(super) fn watch_token_lifetimes(
+    config: &BrokerConfig,
+    app: &App,
+    images: watch::Receiver<Arc<MetadataImage>>,
+) {
+    let accepts_provider_tokens = (config.listeners.clients())
+        .any(|it| it.protocol.is_http() && it.security.authentication.tokens.is_some());
+    let security = Arc::clone(&app.security);
+    app.status.problems.add_source(move || {
+        let image = Arc::clone(&images.borrow());
+        Vec::from_iter(security.long_lived_tokens(&image, accepts_provider_tokens))
+    });
 }
 
 /// Reports the settings that cannot take effect until the cluster's `metadata.version` is raised.

@@ -66,6 +66,12 @@ fn format_check(check: &AclCheck) -> String {
         check.resource_name
     ));
     text.push('\n');
+    if let Some(origin) = &check.origin {
+        let origin = printable(origin);
+        text.push_str(&format!(
+            "It is a copy of topic '{origin}', so the principal also needs READ there.\n"
+        ));
+    }
     text.push_str(match check.reason {
         AclCheckReason::AuthorizerOff => "authorizer.mode is off, so everything is allowed.",
         AclCheckReason::SuperUser => "The principal is a super user.",

@@ -51,6 +51,9 @@ pub(crate) struct RestoreArguments {
     /// Restore the intact rest of a damaged backup, and accept an inconsistent checkpoint.
     #[arg(long)]
     partial: bool,
+    /// Also restore the users, passwords, tokens and ACLs that were revoked after the checkpoint.
+    #[arg(long, conflicts_with = "topics")]
+    undo_revocations: bool,
     /// Check that the objects exist, and show what would be restored.
     #[arg(long)]
     dry_run: bool,
@@ -128,6 +131,7 @@ impl RestoreArguments {
             latest: self.point.latest,
             new_name: self.new_name.clone(),
             partial: self.partial,
+            undo_revocations: self.undo_revocations,
             dry_run: false,
         })
     }

@@ -73,11 +73,37 @@ struct BrokerEntry {
     added: bool,
 }
 
+/// The entries of a cluster's directory, which may also hold the user's own files.
+const GIT_IGNORED: &str = "\
+# A development cluster of Trimaran, with its records, keys and passwords.
+/.gitignore
+/dev.json
+/dev.lock
+/dev.sock
+/broker-[0-9]*/
+/bucket/
+/certs/
+/client/
+/config/
+/controller-[0-9]*/
+/logs/
+";
+
+/// Keeps the cluster's files out of a repository, unless `directory` has its own rules.
+fn hide_from_git(directory: &Path) -> std::io::Result<()> {
+    let path = directory.join(".gitignore");
+    match path.exists() {
+        true => Ok(()),
+        false => fs::write(path, GIT_IGNORED),
+    }
+}
+
 impl Layout {
     /// Opens the layout in `directory`, or creates one for a new cluster.
     pub(crate) fn open_or_create(directory: &Path, options: LayoutOptions) -> Result<Self> {
         fs::create_dir_all(directory.join("logs"))
             .and_then(|()| fs::create_dir_all(directory.join("config")))
+            .and_then(|()| hide_from_git(directory))
             .map_err(|error| {
                 Failure::failed(format!("cannot create {}: {error}", directory.display()))
             })?;

@@ -7,7 +7,6 @@ mod replay_state;
 mod source;
 mod tree_text;
 
-use std::fs;
 use std::path::PathBuf;
 
 use clap::Subcommand;
@@ -20,6 +19,7 @@ use source::SourceArguments;
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
+use crate::files;
 use crate::output::{OutputFormat, Printer};
 
 /// The `metadata` subcommands.
@@ -136,7 +136,9 @@ async fn save(connection: &Connection, file: PathBuf, printer: &mut Printer) -> 
     let shown = file.display().to_string();
     let written = ImageFile::encode(snapshot.cluster_id, &image)
         .map_err(|error| error.to_string())
-        .and_then(|bytes| fs::write(&file, bytes).map_err(|error| error.to_string()));
+        .and_then(|bytes| {
+            files::overwrite_privately(&file, &bytes).map_err(|error| error.to_string())
+        });
     written.map_err(|error| Failure::failed(format!("cannot write {shown}: {error}")))?;
     let index = image.position.index;
     printer.result(&json!({ "file": shown, "index": index }), |_| {

@@ -79,6 +79,8 @@ pub struct ControllerConfig {
     pub initial_healing_mode: Option<String>,
     /// Whether a cluster that this controller founds has Kafka's default of no authoriser.
     pub founds_open_cluster: bool,
+    /// Whether the configuration was written for Kafka, whose default of `min.insync.replicas` is 1.
+    pub has_kafka_defaults: bool,
     /// The first producer id of a cluster that this controller founds, or 0 for a random one. It has
     /// no setting: the simulator uses it to get the low ids of a cluster from an earlier release.
     pub first_producer_id: u64,
@@ -143,6 +145,7 @@ impl ControllerConfig {
             leader_check_interval: leader_check_interval(&settings)?,
             initial_healing_mode: initial_healing_mode(&settings)?,
             founds_open_cluster: false,
+            has_kafka_defaults: false,
             first_producer_id: 0,
             default_partitions: None,
             default_replication_factor: None,

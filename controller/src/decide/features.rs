@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use trimaran_metadata::record::{RegisterBroker, RemoveTopic};
 use trimaran_metadata::settings::RemoteMode;
-use trimaran_metadata::settings::{CORDONED, DELETION_PROTECTION, SchemaValidation};
+use trimaran_metadata::settings::{CORDONED, DELETION_PROTECTION, ORIGIN_TOPICS, SchemaValidation};
 use trimaran_metadata::settings::{is_consumer_setting, is_streams_setting};
 use trimaran_metadata::{
     BrokerRegistration, MetadataImage, MetadataRecord, MetadataVersion, TopicImage,
@@ -184,6 +184,9 @@ fn downgrade_records(
     if to < MetadataVersion::V1 {
         return Err(update_failed(format!("there is no metadata.version {to}")));
     }
+    if to < MetadataVersion::V12 {
+        check_no_origins(view, to)?;
+    }
     if to < MetadataVersion::V11 {
         check_replicas_are_compared(view, to)?;
         check_no_streams_settings(view, to)?;
@@ -262,6 +265,22 @@ fn check_no_bucket(view: &MetadataImage, to: MetadataVersion) -> Result<(), Deci
         )));
     }
     Ok(())
+}
+
+/// Rejects the downgrade while a copy has origins, because an earlier release would open it to more readers.
+fn check_no_origins(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
+    let live = view.topics.iter().filter_map(|topic| {
+        let origins = view.effective_config(&topic.name, ORIGIN_TOPICS);
+        origins.map(|_| (&topic.name, "unset it"))
+    });
+    let deleted = (view.deleted_topics.iter())
+        .filter(|deleted| deleted.configs.contains_key(ORIGIN_TOPICS))
+        .map(|deleted| (&deleted.topic.name, "purge that deleted topic"));
+    live.chain(deleted).next().map_or(Ok(()), |(name, remedy)| {
+        Err(update_failed(format!(
+            "metadata.version {to} does not support {ORIGIN_TOPICS} of topic {name}; {remedy} before the downgrade"
+        )))
+    })
 }
 
 /// Rejects the downgrade while a setting exists whose protection an earlier release would ignore.

@@ -12,6 +12,7 @@ use super::app::App;
 use super::codec::HandlerResult;
 use super::forward::{ADMIN_WAIT, on_leader};
 use crate::decide::mirrors::{MirrorInputs, change_mirror};
+use crate::decide::topics::with_kafka_min_isr;
 use crate::proposer::Confirm;
 
 /// Applies the change, and responds after the commit.
@@ -28,8 +29,10 @@ pub(super) async fn change(State(app): State<Arc<App>>, request: Request) -> Han
             now: call.node.raft.clock().wall(),
             default_replication_factor: call.node.config.default_replication_factor,
         };
+        let has_kafka_defaults = call.node.config.has_kafka_defaults;
         let proposal = call.propose(Confirm::Quorum, move |view| {
-            change_mirror(view, &request, inputs)
+            let changed = change_mirror(view, &request, inputs)?;
+            Ok(with_kafka_min_isr(view, has_kafka_defaults, changed))
         });
         proposal.await?;
         let index = call.node.raft.published().image().position.index;

@@ -23,7 +23,7 @@ use super::metadata::{DetailQuery, bad_query};
 use crate::decide::topics::{
     Deletion, add_partitions as decide_partitions, alter_topic_configs, counted_topic_status,
     create_topic, defer_marker, delete_topic, purge_deleted, single_partition_topic_status,
-    topic_status, undelete_topic,
+    topic_status, undelete_topic, with_kafka_min_isr,
 };
 use crate::decide::{self, Decision};
 use crate::proposer::Confirm;
@@ -36,13 +36,18 @@ pub(super) async fn create(State(app): State<Arc<App>>, request: Request) -> Han
         let seed: u64 = rand::random();
         let config = &call.node.config;
         let defaults = (config.default_partitions, config.default_replication_factor);
+        let has_kafka_defaults = config.has_kafka_defaults
+            && match request.name.as_str() {
+                // Without a configured number, the topic gains replicas as brokers appear.
+                "__consumer_offsets" => request.replication_factor.is_some(),
+                // Kafka's own default for this topic is 2.
+                "__transaction_state" => false,
+                _ => true,
+            };
         let proposal = call.propose(Confirm::Quorum, move |view| {
-            create_topic(
-                view,
-                &with_defaults(view, &request, defaults),
-                topic_id,
-                seed,
-            )
+            let request = with_defaults(view, &request, defaults);
+            let created = create_topic(view, &request, topic_id, seed)?;
+            Ok(with_kafka_min_isr(view, has_kafka_defaults, created))
         });
         call.respond(&proposal.await?)
     })

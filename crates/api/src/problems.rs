@@ -58,6 +58,8 @@ pub mod kinds {
     pub const AUDIT_LOG: &str = "audit-log";
     /// A TLS listener still accepts plaintext, or ACLs are only reported.
     pub const SECURITY_MIGRATION: &str = "security-migration";
+    /// Scoped tokens last longer than a new one may.
+    pub const LONG_LIVED_TOKENS: &str = "long-lived-tokens";
     /// A setting of the broker needs a higher `metadata.version` than the cluster has.
     pub const METADATA_VERSION: &str = "metadata-version";
     /// Logs that the broker no longer serves are kept on its disks.

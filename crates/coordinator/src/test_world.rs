@@ -129,7 +129,7 @@ impl World {
         let topic_id = existing.map(|topic| topic.topic_id).unwrap_or_else(|| {
             self.last_id += 1;
             let topic_id = TopicId::from_uuid(Uuid::from_u128(self.last_id));
-            records.push(Topic { name, topic_id }.into());
+            records.push(Topic::new(name, topic_id).into());
             topic_id
         });
         for number in before..before + count {

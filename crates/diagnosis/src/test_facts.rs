@@ -53,10 +53,7 @@ fn brokers(fenced: &[(u32, FenceReason)]) -> Vec<MetadataRecord> {
 /// given leader and ISR.
 fn orders(leader: Option<u32>, isr: &[u32], reason: ChangeReason) -> [MetadataRecord; 2] {
     let topic_id = TopicId::from_uuid(uuid(9));
-    let topic = Topic {
-        name: TopicName::new("orders").unwrap(),
-        topic_id,
-    };
+    let topic = Topic::new(TopicName::new("orders").unwrap(), topic_id);
     let directory = |id: &BrokerId| trimaran_types::DirectoryId::from_uuid(uuid(id.0));
     let replicas = ids(&[1, 2, 3]);
     let partition = Partition {

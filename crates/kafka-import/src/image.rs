@@ -80,7 +80,7 @@ impl ImageBuilder {
         let (topic_id, index) = (log.topic_id, log.partition.partition);
         if index.0 == 0 {
             let name = log.partition.topic.clone();
-            self.records.push(Topic { name, topic_id }.into());
+            self.records.push(Topic::new(name, topic_id).into());
         }
         let partition = Partition {
             leader: None,

@@ -39,7 +39,7 @@ pub use image::{
     MetadataImage, MirroredTopic, MirrorsImage, NO_FINGERPRINT, PartitionLastChange, PartitionRef,
     PartitionState, ProducerIdBlockOwner, ProducerIdsImage, RegistrationBasis,
     RegistrationLastChange, ReplicaCounts, SchemasImage, StoredSchema, SubjectImage, TopicImage,
-    TopicsImage, VersionEntry, schema_fingerprint,
+    TopicsImage, VersionEntry, origins_for_copy, origins_of, schema_fingerprint,
 };
 pub use image_file::ImageFile;
 pub use metadata_version::MetadataVersion;

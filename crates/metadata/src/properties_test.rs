@@ -171,11 +171,7 @@ fn record(image: &MetadataImage, choice: Choice) -> MetadataRecord {
         .into(),
         4 => {
             let name = ["a", "b.c", "b_c", "d-e", "f"][usize::from(c % 5)];
-            Topic {
-                name: TopicName::new(name).unwrap(),
-                topic_id,
-            }
-            .into()
+            Topic::new(TopicName::new(name).unwrap(), topic_id).into()
         }
         5 if c % 3 == 0 => RemoveTopic { topic_id }.into(),
         5..=7 => {
@@ -415,11 +411,7 @@ fn random_logs_contain_brokers_partitions_and_rejected_entries() {
 fn serialised_image_keys_topics_by_name() {
     let topic_id: TopicId = id(1);
     let records = [
-        Topic {
-            name: TopicName::new("flights").unwrap(),
-            topic_id,
-        }
-        .into(),
+        Topic::new(TopicName::new("flights").unwrap(), topic_id).into(),
         Partition {
             leader: None,
             isr: Vec::new(),

@@ -307,6 +307,7 @@ fn append_topic_records(topic: &TopicImage, records: &mut Vec<MetadataRecord>) {
         Topic {
             name: topic.name.clone(),
             topic_id: topic.topic_id,
+            has_kafka_min_isr: topic.has_kafka_min_isr,
         }
         .into(),
     );

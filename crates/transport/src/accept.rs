@@ -1,5 +1,6 @@
 //! The accept loop, which enforces the connection limits and drains connections on shutdown.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -57,10 +58,17 @@ pub(crate) async fn accept<T, F>(
         tokio::time::sleep(length).await;
     };
     tokio::pin!(linger);
+    let mut pace = limits.accept_rate.map(AcceptPace::new);
     loop {
+        let next = async {
+            if let Some(pace) = &mut pace {
+                pace.wait_for_turn().await;
+            }
+            listener.accept().await
+        };
         let accepted = tokio::select! {
             () = &mut linger => break,
-            accepted = listener.accept() => accepted,
+            accepted = next => accepted,
         };
         match accepted {
             Ok(stream) => open.admit(stream),
@@ -76,6 +84,33 @@ pub(crate) async fn accept<T, F>(
     }
     drop(listener);
     open.drain(limits.drain_timeout).await;
+}
+
+/// Spreads new connections over time. A burst of one second's worth needs no wait.
+struct AcceptPace {
+    interval: Duration,
+    /// The time at which the connections so far would all have had their turn.
+    busy_until: tokio::time::Instant,
+}
+
+impl AcceptPace {
+    const BURST: Duration = Duration::from_secs(1);
+
+    fn new(rate: NonZeroU32) -> Self {
+        Self {
+            interval: Self::BURST / rate.get(),
+            busy_until: tokio::time::Instant::now(),
+        }
+    }
+
+    async fn wait_for_turn(&mut self) {
+        let now = tokio::time::Instant::now();
+        self.busy_until = self.busy_until.max(now) + self.interval;
+        let wait = (self.busy_until - now).saturating_sub(Self::BURST);
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+        }
+    }
 }
 
 /// The open connections.
@@ -203,5 +238,17 @@ mod tests {
             rejections.record(now)
         });
         assert_eq!(logged, [Some(1), None, None, Some(3), None]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connections_beyond_a_burst_are_accepted_at_the_rate() {
+        let start = tokio::time::Instant::now();
+        let mut pace = AcceptPace::new(NonZeroU32::new(10).unwrap());
+        for (connections, seconds) in [(10, 0), (20, 2)] {
+            for _ in 0..connections {
+                pace.wait_for_turn().await;
+            }
+            assert_eq!(start.elapsed().as_secs(), seconds);
+        }
     }
 }

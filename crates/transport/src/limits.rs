@@ -1,5 +1,6 @@
 //! [`Limits`]: the size limits, timeouts and TLS of a listener.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,8 @@ pub struct Limits {
     pub connections_max: usize,
     /// Replaces `connections_max` with a value that can change. A lower one closes no connection.
     pub dynamic_connection_limit: Option<watch::Receiver<usize>>,
+    /// The most connections that are accepted per second. Further ones wait in the backlog.
+    pub accept_rate: Option<NonZeroU32>,
     /// The further connections for other nodes or for health checks.
     pub reserve: Option<Reserve>,
     /// Timeout for receiving a request head, measured from its first byte or from the end of the
@@ -65,6 +68,7 @@ impl Default for Limits {
         Self {
             connections_max: 4_096,
             dynamic_connection_limit: None,
+            accept_rate: None,
             reserve: None,
             header_timeout: Duration::from_secs(75),
             header_bytes_max: 64 * 1024,

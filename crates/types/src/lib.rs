@@ -29,7 +29,7 @@ pub use number::{
 };
 pub use probation::Probation;
 pub use time::MonotonicTime;
-pub use topic_name::{InvalidTopicName, TopicName};
+pub use topic_name::{DIVERGED_INFIX, InvalidTopicName, TopicName, diverged_origin};
 pub use topic_partition::{TopicIdPartition, TopicPartition};
 pub use uuid_id::{
     ClientInstanceId, ClusterId, DirectoryId, IncarnationId, InvalidUuidText, TopicId,

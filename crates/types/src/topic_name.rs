@@ -44,6 +44,16 @@ pub enum InvalidTopicName {
 }
 
 const PARKED_SUFFIX: &str = ".parked";
+/// What separates a topic's name from the time in the name of the topic with its diverged records.
+pub const DIVERGED_INFIX: &str = ".diverged-";
+
+/// Returns `TOPIC` for a name of the form `TOPIC.diverged-SECONDS`, under which a mirror saves diverged records.
+pub fn diverged_origin(name: &str) -> Option<&str> {
+    let stem = name.trim_end_matches(|it: char| it.is_ascii_digit());
+    // Every Unix time since 2001 has ten digits.
+    let has_time = name.len() - stem.len() >= 10;
+    stem.strip_suffix(DIVERGED_INFIX).filter(|_| has_time)
+}
 
 impl TopicName {
     /// Returns the reserved name under which a topic's logs and offsets are kept while its own name
@@ -97,6 +107,12 @@ impl TopicName {
     }
 }
 
+impl std::borrow::Borrow<str> for TopicName {
+    fn borrow(&self) -> &str {
+        &self.0
+    }
+}
+
 impl std::fmt::Display for TopicName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.0)
@@ -146,6 +162,14 @@ mod tests {
                 TopicName::new(name),
                 Err(InvalidTopicName::IllegalCharacter { character })
             );
+        }
+    }
+
+    #[test]
+    fn only_a_name_that_ends_in_a_time_has_a_diverged_origin() {
+        assert_eq!(diverged_origin("a.b.diverged-1799040356"), Some("a.b"));
+        for name in ["a.diverged-2", "a.diverged-1799040356-x", "a-1799040356"] {
+            assert_eq!(diverged_origin(name), None, "{name}");
         }
     }
 

@@ -84,7 +84,7 @@ mod stragglers;
 mod summaries;
 pub(crate) mod support_bundle;
 mod surviving_copies;
-mod tiering;
+pub(crate) mod tiering;
 mod top;
 mod topic_settings;
 mod transaction_coordinator;

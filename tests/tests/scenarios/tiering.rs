@@ -44,11 +44,11 @@ pub(super) fn with_bucket(brokers: u32, test: impl AsyncFnOnce(&mut Cluster, &Pa
     scenario(&spec, async |cluster| test(cluster, bucket.path()).await);
 }
 
-pub(super) fn url_of(bucket: &Path) -> String {
+pub(crate) fn url_of(bucket: &Path) -> String {
     format!("file://{}", bucket.display())
 }
 
-pub(super) async fn run(cluster: &Cluster, line: &str) -> Result<String> {
+pub(crate) async fn run(cluster: &Cluster, line: &str) -> Result<String> {
     cluster.trimaran(&line.split(' ').collect::<Vec<_>>()).await
 }
 
@@ -404,7 +404,7 @@ pub(super) async fn wait_for_backup(cluster: &Cluster, ends: &[i64]) -> Result<B
 }
 
 /// Starts an empty cluster with the same bucket.
-pub(super) async fn replace_cluster(cluster: &mut Cluster) -> Result<()> {
+pub(crate) async fn replace_cluster(cluster: &mut Cluster) -> Result<()> {
     cluster.kill_all()?;
     for name in cluster.names() {
         cluster.node_mut(name)?.wipe()?;

@@ -1,13 +1,14 @@
 //! Tests the quota on partition changes, and the defaults and timeouts that clients cannot set themselves.
 
 use anyhow::Result;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, CreateTopicsRequest, FindCoordinatorRequest,
-    IncrementalAlterConfigsRequest,
+    ApiVersionsRequest, ConsumerGroupHeartbeatRequest, CreateTopicsRequest, DescribeConfigsRequest,
+    FindCoordinatorRequest, IncrementalAlterConfigsRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use trimaran_tests::client::KafkaConnection;
@@ -15,7 +16,7 @@ use trimaran_tests::cluster::{Server, block_on, in_namespace};
 use trimaran_tests::until;
 
 use crate::server::clusters::{SERVERS, kafka_style_node, start_all, trimaran};
-use crate::server::support::client::{create_topic, wait_until_in_sync};
+use crate::server::support::client::{create_topic, produce, wait_until_in_sync};
 use crate::server::support::{TIMEOUT, assert_contains};
 
 /// Creates a topic on a new connection, and returns the error code and whether the client must wait.
@@ -100,5 +101,102 @@ fn partition_count_of_the_controller_applies_unless_the_broker_has_its_own() -> 
             assert_eq!(wait_until_in_sync(SERVERS, topic).await?, expected);
         }
         Ok(())
+    })
+}
+
+#[test]
+fn topic_with_two_replicas_has_kafkas_minimum_isr_until_the_cluster_sets_one() -> Result<()> {
+    in_namespace(3, async || {
+        let voter = "1@localhost:11093";
+        let mut servers = vec![
+            kafka_style_node(
+                1,
+                "broker,controller",
+                "PLAINTEXT://localhost:11092,HTTP://localhost:11082,CONTROLLER://localhost:11093",
+                voter,
+            )?,
+            kafka_style_node(2, "broker", "PLAINTEXT://localhost:12092", voter)?,
+            kafka_style_node(3, "broker", "PLAINTEXT://localhost:13092", voter)?,
+        ];
+        start_all(&mut servers).await?;
+        for (topic, replicas) in [("three", 3), ("two", 2), ("one", 1)] {
+            create_topic(SERVERS, topic, replicas).await?;
+        }
+        let expect = async |topic: &'static str, minimum: &str| {
+            let resource = DescribeConfigsResource::default()
+                .with_resource_type(2)
+                .with_resource_name(topic.into())
+                .with_configuration_keys(Some(vec!["min.insync.replicas".into()]));
+            let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+            until("the reported minimum", TIMEOUT, async || {
+                let mut connection = KafkaConnection::open_any("localhost:11092").await?;
+                let results = connection.call(4, &request).await?.results;
+                let value = results[0]
+                    .configs
+                    .first()
+                    .and_then(|it| it.value.as_deref());
+                anyhow::ensure!(value == Some(minimum), "{topic}: {results:?}");
+                Ok(Some(()))
+            })
+            .await
+        };
+        for (topic, minimum) in [("one", "1"), ("two", "1"), ("three", "2")] {
+            expect(topic, minimum).await?;
+        }
+        trimaran(&servers[0], "config set min.insync.replicas=2")?;
+        expect("two", "2").await?;
+        trimaran(&servers[0], "config unset min.insync.replicas")?;
+        expect("two", "1").await?;
+        // The previous release needs the same value as a setting of the topic.
+        trimaran(&servers[0], "features downgrade --metadata-version 11")?;
+        until("the topic's setting", TIMEOUT, async || {
+            let described = trimaran(&servers[0], "topic describe two")?;
+            Ok(described.contains("min.insync.replicas=1").then_some(()))
+        })
+        .await?;
+        trimaran(&servers[0], "features upgrade")?;
+
+        let assigned =
+            CreatableReplicaAssignment::default().with_broker_ids(vec![1.into(), 3.into()]);
+        let topic = CreatableTopic::default()
+            .with_name(StrBytes::from("pair").into())
+            .with_num_partitions(-1)
+            .with_replication_factor(-1)
+            .with_assignments(vec![assigned]);
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]);
+        KafkaConnection::open_any(SERVERS)
+            .await?
+            .call(5, &request)
+            .await?;
+        wait_until_in_sync(SERVERS, "pair").await?;
+        servers[2].stop().await?;
+        produce("localhost:11092", "pair", "with one replica").await
+    })
+}
+
+#[test]
+fn listener_has_its_own_connection_limit_and_offers_no_telemetry_that_is_off() -> Result<()> {
+    block_on(async {
+        let mut server = Server::combined()?;
+        server.set("listener.name.plaintext.max.connections", 1);
+        server.set("telemetry.default.interval.ms", 0);
+        server.start().await?;
+        let request = ApiVersionsRequest::default();
+        let (_first, versions) = until("a connection", TIMEOUT, async || {
+            let mut connection = KafkaConnection::open_any(&server.address).await?;
+            let versions = connection.call(0, &request).await?;
+            Ok(Some((connection, versions)))
+        })
+        .await?;
+        let keys: Vec<i16> = versions.api_keys.iter().map(|it| it.api_key).collect();
+        assert!(keys.contains(&18) && !keys.contains(&71), "{keys:?}");
+        let second = async {
+            KafkaConnection::open_any(&server.address)
+                .await?
+                .call(0, &request)
+                .await
+        };
+        assert!(second.await.is_err());
+        trimaran(&server, "topic list").map(drop)
     })
 }

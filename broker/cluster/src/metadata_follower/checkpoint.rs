@@ -281,10 +281,10 @@ mod tests {
     }
 
     fn image() -> MetadataImage {
-        let topic = Topic {
-            name: TopicName::new("flights").unwrap(),
-            topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(7)),
-        };
+        let topic = Topic::new(
+            TopicName::new("flights").unwrap(),
+            TopicId::from_uuid(uuid::Uuid::from_u128(7)),
+        );
         let entry = MetadataEntry {
             term: 2,
             base_offset: MetadataOffset::ZERO,

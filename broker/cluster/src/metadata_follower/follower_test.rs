@@ -111,10 +111,10 @@ fn credential_record() -> MetadataRecord {
 /// An image of many small topics and one user.
 fn large_image(index: u64) -> MetadataImage {
     let topic = |number: u128| {
-        MetadataRecord::Topic(Topic {
-            name: TopicName::new(&format!("topic-{number}")).unwrap(),
-            topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(number)),
-        })
+        MetadataRecord::Topic(Topic::new(
+            TopicName::new(&format!("topic-{number}")).unwrap(),
+            TopicId::from_uuid(uuid::Uuid::from_u128(number)),
+        ))
     };
     let records: Vec<_> = (1..=2_000)
         .map(topic)

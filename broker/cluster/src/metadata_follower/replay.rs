@@ -268,10 +268,10 @@ mod tests {
     use super::*;
 
     fn topic_entry(index: u64, base_offset: u64, decided_in_term: u64, name: &str) -> FeedEntry {
-        let topic = Topic {
-            name: TopicName::new(name).unwrap(),
-            topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(u128::from(index))),
-        };
+        let topic = Topic::new(
+            TopicName::new(name).unwrap(),
+            TopicId::from_uuid(uuid::Uuid::from_u128(u128::from(index))),
+        );
         FeedEntry {
             index,
             term: 1,

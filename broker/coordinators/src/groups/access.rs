@@ -55,7 +55,9 @@ impl Shard {
             address: client.address,
         };
         self.policy.get().is_none_or(|policy| {
-            let decision = policy.decide(&self.image.acls, requester, operation, resource);
+            let (decision, _) = self
+                .image
+                .decide_access(policy, requester, operation, resource);
             decision.is_allowed()
         })
     }

@@ -292,7 +292,7 @@ mod tests {
         };
         let brokers = (1..).zip(brokers).map(|it| register(it).into());
         let mut records: Vec<MetadataRecord> = brokers.collect();
-        records.push(Topic { name, topic_id }.into());
+        records.push(Topic::new(name, topic_id).into());
         records.extend((0..6).map(|index| MetadataRecord::from(partition(index))));
         let image = MetadataImage::default().replay_pending(&records).unwrap();
         let planned = plan(&image, find_topic(&image, "t").unwrap(), factor);

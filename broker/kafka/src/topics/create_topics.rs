@@ -202,9 +202,9 @@ fn to_response(
     }
     let replicas = created.partitions.first().map(|it| it.replicas.len());
     // Kafka returns the topic's own values as the request spelled them.
-    let effective =
-        ops.settings
-            .describe_new_topic_settings(caller, &created.name, settings(topic));
+    let effective = ops
+        .settings
+        .describe_new_topic_settings(caller, created, settings(topic));
     ResponseTopic {
         num_partitions: i32::try_from(created.partitions.len()).unwrap_or(-1),
         replication_factor: replicas.and_then(|it| it.try_into().ok()).unwrap_or(-1),

@@ -6,10 +6,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trimaran_broker_ops::topics::{MetadataQuery, TopicRef, is_internal_topic};
 use trimaran_broker_ops::wall_clock;
+use trimaran_kafka_wire::cluster::describe_source::MIRROR_SOFTWARE_NAME;
 use trimaran_kafka_wire::topics::metadata::{
     Broker, MetadataRequest, MetadataResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
 use trimaran_metadata::{BrokerRegistration, BrokersImage, PartitionState, TopicImage};
+use trimaran_types::diverged_origin;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, Timestamp, TopicId};
 
 use crate::cluster::BrokerAddresses;
@@ -45,7 +47,14 @@ pub(super) async fn handle(
         may_follow_disconnect: previous.elapsed() >= QUIET_PERIOD,
     };
     let (ops, caller) = (&context.ops, &request.context);
-    let metadata = ops.topics.cluster_metadata(caller, query).await;
+    let mut metadata = ops.topics.cluster_metadata(caller, query).await;
+    // Clients match their patterns against the list of all topics, and must not subscribe to diverged records.
+    if selected.is_none() && context.software.lock().name != MIRROR_SOFTWARE_NAME {
+        let is_diverged = |topic: &TopicImage| diverged_origin(topic.name.as_str()).is_some();
+        metadata
+            .topics
+            .retain(|topic| !topic.as_ref().is_ok_and(is_diverged));
+    }
     let addresses = BrokerAddresses::of(caller);
     let mut selectors = selected.into_iter().flatten();
     let topics = metadata.topics.iter().map(|topic| {

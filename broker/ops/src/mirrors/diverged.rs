@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use tokio::time::Instant;
 use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, MirrorEvent};
 use trimaran_data_plane::partition::PartitionHandle;
-use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::CopyEnd;
-use trimaran_metadata::settings::is_compacted;
+use trimaran_metadata::settings::{ORIGIN_TOPICS, is_compacted};
+use trimaran_metadata::{MetadataImage, MetadataVersion, origins_for_copy};
 use trimaran_mirror::rules::ending::{
     diverged_records, diverged_topic, last_saved_offset, track_transactions,
 };
@@ -156,7 +156,7 @@ impl MirrorOps {
                 ..duty.id
             }));
         }
-        let settings = [
+        let mut settings = vec![
             ("cleanup.policy", "delete".to_owned()),
             ("retention.ms", "-1".to_owned()),
             ("retention.bytes", "-1".to_owned()),
@@ -169,6 +169,11 @@ impl MirrorOps {
             .topics
             .get(duty.id.topic_id)
             .ok_or("the topic is deleted")?;
+        if image.metadata_version() >= MetadataVersion::V12 {
+            let inherited = image.effective_config(&original.name, ORIGIN_TOPICS);
+            let origins = origins_for_copy(name.as_str(), original.name.as_str(), inherited);
+            settings.extend(origins.map(|origins| (ORIGIN_TOPICS, origins)));
+        }
         // The same brokers have room for the records, which they are about to truncate.
         let assignments = original
             .partitions()
@@ -179,11 +184,12 @@ impl MirrorOps {
             replication_factor: None,
             assignments: Some(assignments.collect()),
             configs: settings
+                .into_iter()
                 .map(|(name, value)| ConfigEntry {
                     name: name.to_owned(),
                     value: Some(value),
                 })
-                .into(),
+                .collect(),
             validate_only: false,
         };
         let anywhere = CreateTopicRequest {

@@ -9,8 +9,10 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 
+use trimaran_api::controller::ConfigEntry;
 use trimaran_logging::AuditLog;
 use trimaran_metadata::MetadataImage;
+use trimaran_metadata::settings::ORIGIN_TOPICS;
 use trimaran_security::acl::{
     AclPolicy, Decision, Operation, Requester, Resource, ResourceType, WILDCARD,
 };
@@ -71,6 +73,8 @@ pub struct Security {
     pub bootstrap_admin: Option<String>,
     /// The settings of delegation tokens.
     pub delegation_tokens: DelegationTokenConfig,
+    /// `scoped.token.max.lifetime.ms`, if it is set.
+    pub scoped_token_lifetime_ms_max: Option<u64>,
     /// The audit log.
     pub audit: AuditLog,
     /// Whether `mode` is only Trimaran's default, in a Kafka configuration that names no authoriser.
@@ -185,7 +189,36 @@ impl Access<'_> {
         if self.is_granted(operation, resource) {
             return Ok(());
         }
-        self.deny(operation, resource, self.decide(operation, resource))
+        let Some(image) = &self.image else {
+            return Ok(());
+        };
+        let policy = &self.security.policy;
+        match image.decide_access(policy, self.requester(), operation, resource) {
+            (decision, None) => self.deny(operation, resource, decision),
+            (decision, Some(origin)) => {
+                let denial = self.deny(operation, Resource::topic(origin), decision);
+                denial.map_err(|error| OpError {
+                    message: format!(
+                        "{resource} is a copy of another topic, and {}, or detach the copy with \
+                         `trimaran topic alter {} --set {ORIGIN_TOPICS}=`",
+                        error.message, resource.name
+                    ),
+                    ..error
+                })
+            }
+        }
+    }
+
+    /// Checks that only an administrator of the cluster changes the origins of a topic. AlterConfigs on a
+    /// copy would otherwise open its records.
+    ///
+    /// # Errors
+    /// Fails as `Access::require` does.
+    pub(crate) fn require_for_origins(&self, configs: &[ConfigEntry]) -> OpResult<()> {
+        match configs.iter().any(|entry| entry.name == ORIGIN_TOPICS) {
+            true => self.require(Operation::Alter, Resource::CLUSTER),
+            false => Ok(()),
+        }
     }
 
     /// Checks that the caller may perform `operation` on at least one resource of this type.
@@ -214,7 +247,23 @@ impl Access<'_> {
         let Some(image) = &self.image else {
             return true;
         };
-        let decide = || self.decide(operation, resource).is_allowed();
+        let mut origins = image.guarding_origins(operation, resource);
+        self.acls_allow(image, operation, resource)
+            && origins.all(|origin| self.acls_allow(image, operation, Resource::topic(origin)))
+    }
+
+    /// Returns whether the ACLs of this one resource allow the operation.
+    fn acls_allow(
+        &self,
+        image: &MetadataImage,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        let decide = || {
+            let policy = &self.security.policy;
+            let decision = policy.decide(&image.acls, self.requester(), operation, resource);
+            decision.is_allowed()
+        };
         let is_frequent = matches!(operation, Operation::Read | Operation::Write);
         match is_frequent.then(|| self.context.connection.attachment::<Granted>()) {
             Some(Some(granted)) => {
@@ -247,14 +296,6 @@ impl Access<'_> {
             principal: &self.context.principal,
             address: self.context.peer_address.map(|address| address.ip()),
         }
-    }
-
-    fn decide(&self, operation: Operation, resource: Resource<'_>) -> Decision<'_> {
-        let Some(image) = &self.image else {
-            return Decision::SuperUser;
-        };
-        let policy = &self.security.policy;
-        policy.decide(&image.acls, self.requester(), operation, resource)
     }
 
     fn deny(

@@ -180,10 +180,11 @@ impl SecurityOps {
         }
         let address = request.address.or_else(|| caller_address(context));
         let (security, image) = (&self.authorizer.security, self.metadata.image());
-        let decision = (security.mode() != AuthorizerMode::Off).then(|| {
+        let decided = (security.mode() != AuthorizerMode::Off).then(|| {
             let (policy, requester) = (&security.policy, Requester { principal, address });
-            policy.decide(&image.acls, requester, request.operation, request.resource)
+            image.decide_access(policy, requester, request.operation, request.resource)
         });
+        let (decision, origin) = decided.unzip();
         Ok(AclCheck {
             principal: principal.to_string(),
             host: host_text(address),
@@ -193,6 +194,7 @@ impl SecurityOps {
             allowed: decision.is_none_or(Decision::is_allowed),
             reason: decision.map_or(AclCheckReason::AuthorizerOff, check_reason),
             acl: decision.and_then(Decision::acl).cloned().map(Into::into),
+            origin: origin.flatten().map(str::to_owned),
             mode: mode_data(security.mode()),
         })
     }

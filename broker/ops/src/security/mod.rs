@@ -19,7 +19,7 @@ mod granted;
 pub mod quotas;
 pub mod telemetry;
 mod throttle;
-mod tokens;
+pub mod tokens;
 pub mod users;
 
 use std::sync::Arc;

@@ -137,11 +137,13 @@ impl ClientTelemetry {
 }
 
 impl SecurityOps {
-    /// Returns whether to advertise the telemetry APIs to a client. A release with a defect learns of them
-    /// only if a subscription exists, because even a request for an empty one can trigger the defect.
+    /// Returns whether to advertise the telemetry APIs to a client, which needs a subscription. The built-in one
+    /// does not count for a release with a defect, because even a request for an empty one can trigger the defect.
     pub fn offers_telemetry(&self, software: &ClientSoftware) -> bool {
         let image = self.metadata.image();
-        !software.has_telemetry_defect() || image.configs.subscription_names().next().is_some()
+        let has_built_in = self.telemetry.config.default_interval_ms.is_some();
+        (has_built_in && !software.has_telemetry_defect())
+            || image.configs.subscription_names().next().is_some()
     }
 
     /// Returns the metrics that a client must push. An instance id of zero is replaced by a new one.

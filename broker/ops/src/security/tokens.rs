@@ -6,20 +6,72 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use serde_json::json;
 use trimaran_api::controller::{SecurityChanges, TokenChange};
 use trimaran_api::limits::Limit;
+use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_api::rest::tokens::{IssueTokenBody, TokenData, TokenPermission};
 use trimaran_broker_cluster::wall_clock;
-use trimaran_metadata::MetadataVersion;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_security::acl::{Operation, Resource, ResourceType};
 use trimaran_security::tokens::{TokenGrant, TokenId, new_token};
 use trimaran_types::{KafkaError, Timestamp, TopicName};
 
 use super::audit::request_fields;
-use super::{Authorizer, SecurityOps};
+use super::{Authorizer, Security, SecurityOps};
 use crate::{OpError, OpResult, Reason, RequestContext};
 
 const LIFETIME_MS_DEFAULT: u64 = 60 * 60 * 1_000;
-const LIFETIME_MS_MAX: u64 = 10 * 366 * 24 * LIFETIME_MS_DEFAULT;
+/// The longest lifetime that the setting can allow: ten years.
+pub const LIFETIME_MS_MAX: u64 = 10 * 366 * 24 * LIFETIME_MS_DEFAULT;
+/// The setting that bounds the lifetime of new tokens.
+pub const LIFETIME_SETTING: &str = "scoped.token.max.lifetime.ms";
 const KEY_BYTES_MAX: usize = 512;
+
+impl Security {
+    /// Returns the longest lifetime of a token. An identity provider cannot revoke the tokens of a person
+    /// whose access it ends, so by default they last no longer than a delegation token.
+    fn token_lifetime_ms_max(&self, uses_provider_token: bool) -> u64 {
+        let default = match uses_provider_token {
+            true => self.delegation_tokens.lifetime_ms_max.min(LIFETIME_MS_MAX),
+            false => LIFETIME_MS_MAX,
+        };
+        self.scoped_token_lifetime_ms_max.unwrap_or(default)
+    }
+
+    /// Reports the valid tokens that could not be issued today. A grant does not record its issuer's login, so
+    /// if this broker `accepts_provider_tokens`, every issuer that is not a stored user counts as a provider's.
+    pub fn long_lived_tokens(
+        &self,
+        image: &MetadataImage,
+        accepts_provider_tokens: bool,
+    ) -> Option<Problem> {
+        let now = wall_clock::now();
+        let mut beyond = image.tokens.iter().filter(|(_, grant)| {
+            let is_external =
+                accepts_provider_tokens && image.users.get(grant.issuer.name()).is_none();
+            let lifetime_ms = grant.expires_at.0.abs_diff(grant.issued_at.0);
+            now < grant.expires_at && lifetime_ms > self.token_lifetime_ms_max(is_external)
+        });
+        let (id, grant) = beyond.next()?;
+        let summary = match beyond.count() {
+            0 => format!("the scoped token {id} of {:?} lasts", grant.issuer),
+            others => format!(
+                "the scoped token {id} of {:?} and {others} more last",
+                grant.issuer
+            ),
+        };
+        Some(Problem {
+            kind: kinds::LONG_LIVED_TOKENS.to_owned(),
+            severity: Severity::Note,
+            summary: format!("{summary} longer than a new token may"),
+            cause: format!(
+                "a token keeps its expiry when {LIFETIME_SETTING} or its default becomes lower"
+            ),
+            remedy: format!(
+                "review `trimaran token list`, and run `trimaran token revoke ID`; or raise {LIFETIME_SETTING}"
+            ),
+            partitions: 0,
+        })
+    }
+}
 
 impl SecurityOps {
     /// Issues a token that acts as the caller. Only this result has the secret.
@@ -31,7 +83,9 @@ impl SecurityOps {
         context: &RequestContext,
         request: IssueTokenBody,
     ) -> OpResult<TokenData> {
-        let grant = to_grant(context, request, self.metadata.now())?;
+        let lifetime_ms_max =
+            (self.authorizer.security).token_lifetime_ms_max(context.uses_provider_token);
+        let grant = to_grant(context, request, self.metadata.now(), lifetime_ms_max)?;
         let access = self.authorizer.access(context);
         match grant.is_prefix {
             true => access.require_on_any(grant.operation, ResourceType::Topic)?,
@@ -201,6 +255,7 @@ fn to_grant(
     context: &RequestContext,
     request: IssueTokenBody,
     issued_at: Timestamp,
+    lifetime_ms_max: u64,
 ) -> OpResult<TokenGrant> {
     let invalid = |message: &str| Err(OpError::new(KafkaError::InvalidRequest, message));
     let (topic, is_prefix) = match (request.topic, request.topic_prefix) {
@@ -211,12 +266,19 @@ fn to_grant(
         }
         _ => return invalid("a token needs either `topic` or `topic_prefix`"),
     };
-    let lifetime_ms = request.expires_in_ms.unwrap_or(LIFETIME_MS_DEFAULT);
+    let lifetime_ms = request
+        .expires_in_ms
+        .unwrap_or_else(|| LIFETIME_MS_DEFAULT.min(lifetime_ms_max));
     if !(1..=LIFETIME_MS_MAX).contains(&lifetime_ms) {
         if lifetime_ms > 0 {
             Limit::ValueSize.report("a token was requested for more than ten years");
         }
         return invalid("`expires_in_ms` must be positive, and at most ten years");
+    }
+    if lifetime_ms > lifetime_ms_max {
+        return invalid(&format!(
+            "`expires_in_ms` may be at most {lifetime_ms_max} for this login; an operator can raise {LIFETIME_SETTING}"
+        ));
     }
     if request
         .key

@@ -16,9 +16,9 @@ use trimaran_api::controller::{
 use trimaran_api::paths;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{
-    CONTROLLER_SETTINGS, CORDONED, DEAD_LETTER_TOPIC, SettingScope, ValueType, broker_setting,
-    group_setting, is_static_broker_setting, parse_host_limit, removed_setting, topic_setting,
-    topic_setting_by_cluster_name, value_type,
+    CONTROLLER_SETTINGS, CORDONED, DEAD_LETTER_TOPIC, ORIGIN_TOPICS, SettingScope, ValueType,
+    broker_setting, group_setting, is_static_broker_setting, parse_host_limit, removed_setting,
+    topic_setting, topic_setting_by_cluster_name, value_type,
 };
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_telemetry::settings::is_setting as is_subscription_setting;
@@ -104,6 +104,11 @@ impl SettingsOps {
     ) -> OpResult<()> {
         if matches!(resource, SettingsResource::Group(_)) {
             self.require_dead_letter_write(context, &configs)?;
+        }
+        if matches!(resource, SettingsResource::Topic(_)) {
+            self.authorizer
+                .access(context)
+                .require_for_origins(&configs)?;
         }
         reject_own_exclusion(context, &configs)?;
         let mut details = json!({ "settings": audited_settings(&configs) });
@@ -398,7 +403,8 @@ fn is_invalid_request(entry: &ConfigEntry) -> bool {
     }
 }
 
-/// Returns the changes that replace the current `overrides` with `settings`.
+/// Returns the changes that replace the current `overrides` with `settings`. A tool that does not know the
+/// origins of a copy must not detach it, so they stay unless `settings` has other ones.
 fn replacement_entries(
     overrides: &BTreeMap<&str, &str>,
     settings: BTreeMap<String, String>,
@@ -407,6 +413,10 @@ fn replacement_entries(
     let mut entries: BTreeMap<String, Option<String>> = unset.collect();
     for (name, value) in settings {
         entries.insert(name, Some(value));
+    }
+    let origins = entries.get(ORIGIN_TOPICS).and_then(Option::as_deref);
+    if origins.is_none() || origins == overrides.get(ORIGIN_TOPICS).copied() {
+        entries.remove(ORIGIN_TOPICS);
     }
     let entries = entries.into_iter();
     entries

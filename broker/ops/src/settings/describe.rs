@@ -5,9 +5,12 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use trimaran_api::controller::TopicStatus;
 use trimaran_api::paths;
 use trimaran_api::rest::SettingData;
-use trimaran_metadata::{BrokerRegistration, MetadataImage};
+use trimaran_metadata::{
+    BrokerRegistration, MIN_INSYNC_REPLICAS_DEFAULT, MetadataImage, TopicImage,
+};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, TopicName};
 
@@ -68,7 +71,8 @@ impl SettingsOps {
         let resolved = self.topics.resolve_topic(topic).await?;
         let image = resolved.image();
         let inheritance = self.topic_inheritance(image, inherited_from);
-        Ok(inheritance.resolve(image.configs.topic(topic)))
+        let default_min_isr = resolved.topic().default_min_insync_replicas();
+        Ok(inheritance.resolve(default_min_isr, image.configs.topic(topic)))
     }
 
     /// Describes every setting of every topic that the caller may see, with the defaults of the cluster.
@@ -78,13 +82,19 @@ impl SettingsOps {
     ) -> Vec<(TopicName, Vec<SettingData>)> {
         let image = self.metadata.image();
         let inheritance = self.topic_inheritance(&image, InheritedFrom::Cluster);
-        let names = image.topics.iter().map(|topic| &topic.name);
         let access = self.authorizer.access(context);
-        names
-            .filter(|name| {
-                access.is_visible(Operation::DescribeConfigs, Resource::topic(name.as_str()))
+        (image.topics.iter())
+            .filter(|topic| {
+                access.is_visible(
+                    Operation::DescribeConfigs,
+                    Resource::topic(topic.name.as_str()),
+                )
             })
-            .map(|name| (name.clone(), inheritance.resolve(image.configs.topic(name))))
+            .map(|topic| {
+                let overrides = image.configs.topic(&topic.name);
+                let settings = inheritance.resolve(topic.default_min_insync_replicas(), overrides);
+                (topic.name.clone(), settings)
+            })
             .collect()
     }
 
@@ -93,12 +103,17 @@ impl SettingsOps {
     pub fn describe_new_topic_settings(
         &self,
         _context: &RequestContext,
-        _topic: &TopicName,
+        created: &TopicStatus,
         overrides: BTreeMap<&str, &str>,
     ) -> Vec<SettingData> {
         let image = self.metadata.image();
         let inheritance = self.topic_inheritance(&image, InheritedFrom::Cluster);
-        inheritance.resolve(overrides.into_iter())
+        let replicas = created.partitions.first().map_or(1, |it| it.replicas.len());
+        let default_min_isr = image.topics.get(created.topic_id).map_or_else(
+            || replicas.min(MIN_INSYNC_REPLICAS_DEFAULT),
+            TopicImage::default_min_insync_replicas,
+        );
+        inheritance.resolve(default_min_isr, overrides.into_iter())
     }
 
     /// Describes every setting of a broker. The values of its configuration file are missing if the

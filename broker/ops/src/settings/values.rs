@@ -7,8 +7,8 @@ use trimaran_api::rest::{ConfigSource, ConfigSynonym, SettingData};
 use trimaran_config::is_sensitive;
 use trimaran_data_plane::partition::honoured_value;
 use trimaran_metadata::settings::{
-    DIRECTORY_MOVE_RATE, GROUP_SETTINGS, MAINTENANCE_SETTINGS, TOPIC_SETTINGS, TopicSetting,
-    broker_setting, broker_settings, default_replication_factor, has_broker_default,
+    DIRECTORY_MOVE_RATE, GROUP_SETTINGS, MAINTENANCE_SETTINGS, MIN_INSYNC_REPLICAS, TOPIC_SETTINGS,
+    TopicSetting, broker_setting, broker_settings, default_replication_factor, has_broker_default,
     limited_replication_factor,
 };
 use trimaran_metadata::{ListenerEndpoint, MetadataImage};
@@ -25,9 +25,11 @@ pub(super) struct TopicInheritance<'a> {
 }
 
 impl TopicInheritance<'_> {
-    /// Describes every setting of a topic, sorted by name. `overrides` holds the values set on the topic.
+    /// Describes every setting of a topic, sorted by name. `overrides` holds the values set on the topic,
+    /// and `default_min_isr` is its default of `min.insync.replicas`, which depends on its replicas.
     pub(super) fn resolve<'a>(
         &self,
+        default_min_isr: usize,
         overrides: impl Iterator<Item = (&'a str, &'a str)>,
     ) -> Vec<SettingData> {
         let mut values = SettingValues::default();
@@ -37,6 +39,12 @@ impl TopicInheritance<'_> {
         for setting in TOPIC_SETTINGS.iter().filter(|it| !it.is_internal()) {
             let synonyms = values.0.entry(setting.name.to_owned()).or_default();
             synonyms.extend(self.inherited(setting));
+            if let Some(default) = synonyms
+                .last_mut()
+                .filter(|_| setting.name == MIN_INSYNC_REPLICAS)
+            {
+                default.value = Some(default_min_isr.to_string());
+            }
         }
         let described = values.0.iter().map(|(name, synonyms)| {
             let honoured = honoured_value(|key| values.effective(key), name);

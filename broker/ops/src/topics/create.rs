@@ -45,6 +45,9 @@ impl TopicOps {
         request: CreateTopicRequest,
     ) -> OpResult<TopicStatus> {
         self.require_creation(context, &request.name)?;
+        self.authorizer
+            .access(context)
+            .require_for_origins(&request.configs)?;
         self.check_mutation_quota(context)?;
         self.commit_topic(context, request).await
     }

@@ -1,7 +1,11 @@
 //! [`ListenersConfig`]: the broker's listeners and advertised addresses, and the controller
 //! addresses. Host names are not resolved until they are used.
 
-use trimaran_config::{Address, ConfigError, InvalidAddress, Resources, Settings, split_scheme};
+use std::num::NonZeroU32;
+
+use trimaran_config::{
+    Address, ConfigError, InvalidAddress, Resources, Settings, listener_prefix, split_scheme,
+};
 use trimaran_metadata::settings::parse_host_limit;
 use trimaran_security::SecurityProtocol;
 use trimaran_transport::{AllowedHost, AllowedOrigin, SocketBuffers};
@@ -10,7 +14,9 @@ use super::UnusedSettings;
 use super::listener_names::{
     HTTP_KEYS, INTER_NODE_KEYS, KAFKA_KEYS, NamedListener, NamedListeners, ProtocolMap, is_plain,
 };
-use super::listener_security::{self, ClientSecurityConfig, NodeSecurityConfig};
+use super::listener_security::{
+    self, ClientSecurityConfig, HTTP_AUTHENTICATION, NodeSecurityConfig,
+};
 
 const HTTP_PORT: u16 = 8082;
 const INTER_NODE_PORT: u16 = 8083;
@@ -63,6 +69,10 @@ pub struct ClientListenerConfig {
     pub addresses: ListenerAddresses,
     /// TLS and authentication.
     pub security: ClientSecurityConfig,
+    /// `max.connections` with the listener's prefix, which replaces the general limit.
+    pub connections_max: Option<usize>,
+    /// `max.connection.creation.rate` with the listener's prefix: the new connections per second.
+    pub accept_rate: Option<NonZeroU32>,
 }
 
 /// The addresses of one listener.
@@ -136,7 +146,7 @@ impl ListenersConfig {
         }
         let others = named.others.iter();
         let others = others.map(|other| client_listener(settings, other, &http_default));
-        let listeners = Self {
+        let mut listeners = Self {
             others: others.collect::<Result<_, _>>()?,
             http,
             kafka,
@@ -163,6 +173,9 @@ impl ListenersConfig {
             allowed_hosts: settings.list("http.allowed.hosts")?,
         };
         listener_security::find_unused(settings, &listeners, unused)?;
+        let login_key = settings.listener_key(&listeners.http.name, HTTP_AUTHENTICATION);
+        let has_http_login = settings.peek(&login_key).is_some_and(|it| !it.is_empty());
+        listeners.protect_undeclared(!listeners.http.addresses.is_default || has_http_login);
         listeners.check_exposure()?;
         listeners.check_ports()?;
         Ok(listeners)
@@ -267,7 +280,14 @@ fn client_listener(
     {
         advertised = Some(listen.with_port(advertised.as_ref().unwrap_or(&listen).port()));
     }
+    let own_limit = |key: &str| {
+        let key = format!("{}{key}", listener_prefix(&named.name));
+        let limit = settings.optional_bounded::<u32>(&key, 1, i32::MAX.unsigned_abs());
+        limit.map(|limit| limit.filter(|it| *it < i32::MAX.unsigned_abs()))
+    };
     Ok(ClientListenerConfig {
+        connections_max: own_limit("max.connections")?.map(|limit| limit as usize),
+        accept_rate: own_limit("max.connection.creation.rate")?.and_then(NonZeroU32::new),
         name: named.name.clone(),
         protocol: named.protocol,
         addresses: ListenerAddresses {

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use trimaran_broker_ops::security::AuthorizerMode;
 use trimaran_broker_ops::security::bootstrap::BootstrapAdmin;
 use trimaran_broker_ops::security::delegation_tokens::DelegationTokenConfig;
+use trimaran_broker_ops::security::tokens;
 use trimaran_config::{ConfigError, Settings};
 use trimaran_logging::AuditDestination;
 use trimaran_security::acl::AclPolicy;
@@ -38,6 +39,8 @@ pub struct AuthorizationConfig {
     pub bootstrap_admin: Option<BootstrapAdmin>,
     /// `delegation.token.*`: the key and the lifetimes of delegation tokens.
     pub delegation_tokens: DelegationTokenConfig,
+    /// `scoped.token.max.lifetime.ms`: by default, the bound depends on the issuer's login.
+    pub scoped_token_lifetime_ms_max: Option<u64>,
     /// `audit.log`: the default is `stdout` if the broker authenticates or authorises anything, and
     /// `off` otherwise.
     pub audit_log: AuditDestination,
@@ -94,6 +97,11 @@ impl AuthorizationConfig {
             policy,
             bootstrap_admin,
             delegation_tokens: delegation_tokens(settings)?,
+            scoped_token_lifetime_ms_max: settings.optional_bounded(
+                tokens::LIFETIME_SETTING,
+                1,
+                tokens::LIFETIME_MS_MAX,
+            )?,
             audit_log: settings.or("audit.log", audit_default)?,
         })
     }

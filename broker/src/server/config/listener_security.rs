@@ -33,7 +33,8 @@ const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const SASL_FRAME: &str = "sasl.server.max.receive.size";
 const REAUTHENTICATION: &str = "connections.max.reauth.ms";
 const FAILURE_DELAY: &str = "connection.failed.authentication.delay.ms";
-const HTTP_AUTHENTICATION: &str = "http.authentication";
+/// The setting with the logins of HTTP listeners.
+pub const HTTP_AUTHENTICATION: &str = "http.authentication";
 const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const JWKS_REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
 const JWKS_CA: &str = "sasl.oauthbearer.jwks.endpoint.ca.location";
@@ -84,8 +85,13 @@ impl ClientSecurityConfig {
                 .collect();
             let lifetime = reader.duration(REAUTHENTICATION, 0, 0, NEVER_MS)?;
             config.session_lifetime_max = Some(lifetime).filter(|it| !it.is_zero());
-            config.sasl_frame_bytes_max =
-                settings.limit(SASL_FRAME, config.sasl_frame_bytes_max, 1_024, 16 * MIB)?;
+            config.mechanism_lifetimes = reader.mechanism_lifetimes(&config.sasl_mechanisms)?;
+            config.sasl_frame_bytes_max = settings.limit(
+                &reader.key(SASL_FRAME),
+                config.sasl_frame_bytes_max,
+                1_024,
+                16 * MIB,
+            )?;
         }
         if protocol.is_http() {
             config.http_schemes = reader.http_schemes(protocol)?;
@@ -114,10 +120,14 @@ impl ClientSecurityConfig {
         self.authentication.allows_plaintext
     }
 
-    /// Returns whether clients must prove their identity.
-    pub fn authenticates(&self) -> bool {
+    pub(super) fn requires_certificate(&self) -> bool {
         let tls = self.tls.as_ref();
         tls.is_some_and(|tls| tls.client_auth == ClientAuth::Required)
+    }
+
+    /// Returns whether clients must prove their identity.
+    pub fn authenticates(&self) -> bool {
+        self.requires_certificate()
             || !self.authentication.sasl_mechanisms.is_empty()
             || !self.authentication.http_schemes.is_empty()
     }
@@ -341,6 +351,26 @@ impl ListenerSettings<'_> {
         Ok(mechanisms)
     }
 
+    /// Reads the values of `connections.max.reauth.ms` that have the prefix of a mechanism.
+    fn mechanism_lifetimes(
+        &self,
+        mechanisms: &[SaslMechanism],
+    ) -> Result<Vec<(SaslMechanism, Option<Duration>)>, ConfigError> {
+        let mut lifetimes = Vec::new();
+        for &mechanism in mechanisms {
+            let key = format!(
+                "{}.{REAUTHENTICATION}",
+                mechanism.name().to_ascii_lowercase()
+            );
+            if self.has_override(&key) {
+                let key = format!("{}{key}", listener_prefix(self.name));
+                let lifetime = duration_setting(self.settings, &key, 0, 0, NEVER_MS)?;
+                lifetimes.push((mechanism, Some(lifetime).filter(|it| !it.is_zero())));
+            }
+        }
+        Ok(lifetimes)
+    }
+
     fn kerberos(
         &self,
         mechanisms: &[SaslMechanism],
@@ -494,7 +524,7 @@ pub(super) fn find_unused(
         let mut groups = CONDITIONAL_SETTINGS.iter();
         if let Some((_, condition)) = groups.find(|(keys, _)| keys.contains(&setting)) {
             let cause = match for_listener {
-                Some(SASL_FRAME | FAILURE_DELAY) => {
+                Some(FAILURE_DELAY) => {
                     "it applies to all listeners; remove the listener's prefix".to_owned()
                 }
                 _ => format!(
@@ -503,6 +533,9 @@ pub(super) fn find_unused(
                 ),
             };
             unused.add(settings, unusable(key, &cause))?;
+        } else if for_listener.is_some() && matches!(unused, UnusedSettings::Report(_)) {
+            let cause = "neither Kafka nor Trimaran reads it for this listener or mechanism";
+            unused.add(settings, unusable(key, cause))?;
         }
     }
     let is_requested = settings

@@ -4,7 +4,7 @@
 //! a [`Duration`] here.
 //!
 //! `kafka` first translates the Kafka settings that have another name or form in Trimaran.
-//! `addresses` reads the listeners, with the help of `listener_names` and `listener_security`.
+//! `addresses` reads the listeners, with the help of `listener_names`, `listener_security` and `undeclared`.
 //! `authorization`, `logs`, `remote`, `topic_defaults` and `coordinators` read the settings of their subject, and
 //! this file reads the rest.
 
@@ -18,6 +18,7 @@ mod listener_security;
 mod logs;
 mod remote;
 pub(super) mod topic_defaults;
+mod undeclared;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -34,7 +35,7 @@ pub use addresses::{
 pub use authorization::AuthorizationConfig;
 pub use kerberos::KerberosSettings;
 pub use listener_names::INTER_NODE;
-pub use listener_security::{ClientSecurityConfig, NodeSecurityConfig};
+pub use listener_security::{ClientSecurityConfig, HTTP_AUTHENTICATION, NodeSecurityConfig};
 pub use logs::LogsConfig;
 pub use remote::RemoteConfig;
 pub use trimaran_metadata::settings::{descriptions, group_setting};

@@ -176,6 +176,45 @@ fn listener_settings_override_the_general_ones() {
 }
 
 #[test]
+fn mechanism_has_its_own_session_lifetime() {
+    use trimaran_security::sasl::SaslMechanism;
+    let config = secure_config(
+        "connections.max.reauth.ms = 5000\nlistener.name.sasl_ssl.plain.connections.max.reauth.ms = 0\n\
+         listener.name.sasl_ssl.scram-sha-256.connections.max.reauth.ms = 7000\n",
+    );
+    let logins = config.unwrap().listeners.kafka.security.authentication;
+    let [plain, sha_256, sha_512, ..] = SaslMechanism::ALL.map(|it| logins.session_lifetime(it));
+    let seconds = [plain, sha_256, sha_512].map(|it| it.map(|it| it.as_secs()));
+    assert_eq!(seconds, [None, Some(7), Some(5)]);
+}
+
+#[test]
+fn undeclared_listener_inherits_only_the_logins_that_suffice_on_a_declared_one() {
+    let provider = "sasl.oauthbearer.jwks.endpoint.url = 'file:/k'\nsasl.oauthbearer.expected.issuer = 'i'\n\
+                    sasl.oauthbearer.expected.audience = 'a'\nsasl.enabled.mechanisms = 'OAUTHBEARER'";
+    let certificates = "listener.name.sasl_ssl.ssl.client.auth = 'required'";
+    for (listeners, extra, schemes) in [
+        ("SASL_SSL://localhost:1", "", Some("basic")),
+        ("SASL_SSL://localhost:1", provider, Some("bearer")),
+        ("SASL_SSL://localhost:1", certificates, Some("")),
+        (
+            "SASL_SSL://localhost:1",
+            "http.authentication = 'none'",
+            None,
+        ),
+        ("SASL_SSL://localhost:1", "ssl.allow.plaintext = true", None),
+        ("SASL_SSL://localhost:1,SSL://localhost:2", "", None),
+        ("SASL_SSL://localhost:1,HTTP://localhost:2", "", None),
+    ] {
+        let config =
+            parse_config(&format!("listeners = '{listeners}'\n{KEYSTORE}{extra}")).unwrap();
+        let logins = &config.listeners.http.security.authentication;
+        let inherited = logins.is_inherited.then(|| joined(&logins.http_schemes));
+        assert_eq!(inherited.as_deref(), schemes, "{listeners} {extra}");
+    }
+}
+
+#[test]
 fn overriding_an_address_keeps_the_protocol() {
     let text = format!(
         "node.id = 1\nlog.dirs = '/d'\ncontroller.quorum.voters = '1@c:1'\n{SECURE_LISTENERS}{KEYSTORE}"

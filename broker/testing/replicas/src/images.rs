@@ -28,10 +28,7 @@ pub fn image_with(name: &str, leaders: &[Option<u32>], configs: &[(&str, &str)])
     let mut records: Vec<MetadataRecord> = (1..=3).map(|id| broker(id).into()).collect();
     let topic_id = TopicId::from_uuid(uuid(1));
     let name = TopicName::new(name).expect("a legal name");
-    let topic = Topic {
-        name: name.clone(),
-        topic_id,
-    };
+    let topic = Topic::new(name.clone(), topic_id);
     records.push(topic.into());
     for (number, leader) in (0..).zip(leaders) {
         records.push(partition_record(topic_id, number, *leader).into());
@@ -63,10 +60,7 @@ pub fn image_with(name: &str, leaders: &[Option<u32>], configs: &[(&str, &str)])
 /// Returns `image` with an additional topic whose partitions broker 1 leads.
 pub fn with_topic(image: &MetadataImage, name: &str, id: u128, partitions: u32) -> MetadataImage {
     let topic_id = TopicId::from_uuid(uuid(id));
-    let topic = Topic {
-        name: TopicName::new(name).expect("a legal name"),
-        topic_id,
-    };
+    let topic = Topic::new(TopicName::new(name).expect("a legal name"), topic_id);
     let mut records: Vec<MetadataRecord> = vec![topic.into()];
     records
         .extend((0..partitions).map(|number| partition_record(topic_id, number, Some(1)).into()));

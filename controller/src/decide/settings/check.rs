@@ -4,9 +4,10 @@ use trimaran_api::controller::ConfigEntry;
 use trimaran_api::limits::Limit;
 use trimaran_metadata::settings;
 use trimaran_metadata::settings::{
-    BrokerSetting, DELETION_PROTECTION, GROUP_SETTINGS, InvalidValue, STATIC_BROKER_SETTINGS,
-    SchemaValidation, SettingScope, TOPIC_SETTINGS, TopicSetting, broker_setting, broker_settings,
-    group_setting, removed_setting, topic_setting, topic_setting_by_cluster_name,
+    BrokerSetting, DELETION_PROTECTION, GROUP_SETTINGS, InvalidValue, ORIGIN_TOPICS,
+    STATIC_BROKER_SETTINGS, SchemaValidation, SettingScope, TOPIC_SETTINGS, TopicSetting,
+    broker_setting, broker_settings, group_setting, removed_setting, topic_setting,
+    topic_setting_by_cluster_name,
 };
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_types::{BrokerId, KafkaError};
@@ -56,12 +57,16 @@ pub(in crate::decide) fn check_metadata_version(
     view: &MetadataImage,
     changes: &[Change],
 ) -> Result<(), DecisionError> {
-    if changes
-        .iter()
-        .any(|it| it.value.is_some() && it.name == DELETION_PROTECTION)
-    {
-        require_level(view, MetadataVersion::V8, "protected topics")
-            .map_err(|error| invalid(error.message))?;
+    for (name, level, items) in [
+        (DELETION_PROTECTION, MetadataVersion::V8, "protected topics"),
+        (ORIGIN_TOPICS, MetadataVersion::V12, "the origins of topics"),
+    ] {
+        if changes
+            .iter()
+            .any(|it| it.value.is_some() && it.name == name)
+        {
+            require_level(view, level, items).map_err(|error| invalid(error.message))?;
+        }
     }
     let is_new = |it: &Change| it.value.is_some() && SchemaValidation::is_setting(&it.name);
     if !changes.iter().any(is_new) {

@@ -3,6 +3,7 @@
 use trimaran_api::controller::{CreateTopicRequest, CreateTopicResponse};
 use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{Config, ConfigResourceType, Partition, ReplicaHistory, Topic};
+use trimaran_metadata::settings::MIN_INSYNC_REPLICAS;
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::{BrokerId, DirectoryId, KafkaError, PartitionIndex, TopicId, TopicName};
 
@@ -32,10 +33,7 @@ pub(crate) fn create_topic(
     check_metadata_version(view, &settings)?;
     let changes_lag_settings = touches_lags(&settings);
     let assignments = assignment::assign(view, request, seed)?;
-    let mut records = vec![MetadataRecord::from(Topic {
-        name: name.clone(),
-        topic_id,
-    })];
+    let mut records = vec![MetadataRecord::from(Topic::new(name.clone(), topic_id))];
     let mut load = DirectoryLoad::new(view);
     for (partition, replicas) in (0..).map(PartitionIndex).zip(assignments) {
         records.push(new_partition(&mut load, topic_id, partition, replicas)?.into());
@@ -70,6 +68,29 @@ pub(crate) fn create_topic(
         records.clear();
     }
     Ok(Decision { records, response })
+}
+
+/// Gives the topic that `decision` creates Kafka's default of `min.insync.replicas`, if `has_kafka_defaults`.
+/// That concerns only two replicas, with which Trimaran's default lets no broker stop (ADR 0076).
+pub(crate) fn with_kafka_min_isr<T>(
+    view: &MetadataImage,
+    has_kafka_defaults: bool,
+    mut decision: Decision<T>,
+) -> Decision<T> {
+    let is_eligible = |record: &MetadataRecord| match record {
+        MetadataRecord::Partition(partition) => partition.replicas.len() == 2,
+        MetadataRecord::Config(config) => config.name != MIN_INSYNC_REPLICAS,
+        _ => true,
+    };
+    if has_kafka_defaults
+        && view.metadata_version() >= MetadataVersion::V12
+        && view.configs.cluster_value(MIN_INSYNC_REPLICAS).is_none()
+        && decision.records.iter().all(is_eligible)
+        && let Some(MetadataRecord::Topic(topic)) = decision.records.first_mut()
+    {
+        topic.has_kafka_min_isr = true;
+    }
+    decision
 }
 
 fn check_name(view: &MetadataImage, name: &str) -> Result<TopicName, DecisionError> {

@@ -238,10 +238,10 @@ mod tests {
 
     fn image(topics: u128) -> MetadataImage {
         let topic = |number: u128| {
-            MetadataRecord::Topic(Topic {
-                name: TopicName::new(&format!("topic-{number}")).unwrap(),
-                topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(number)),
-            })
+            MetadataRecord::Topic(Topic::new(
+                TopicName::new(&format!("topic-{number}")).unwrap(),
+                TopicId::from_uuid(uuid::Uuid::from_u128(number)),
+            ))
         };
         let records: Vec<_> = (1..=topics).map(topic).collect();
         MetadataImage::default().replay_pending(&records).unwrap()

@@ -273,6 +273,9 @@ pub struct RestoreRequest {
     /// Restores the intact rest of a damaged backup, and accepts an inconsistent checkpoint.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
+    /// Also restores the users, passwords, tokens and ACLs that were revoked after the checkpoint.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undo_revocations: bool,
     /// Checks the restore and returns its `preview`, without any change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,

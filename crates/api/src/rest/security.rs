@@ -404,6 +404,9 @@ pub struct AclCheck {
     pub reason: AclCheckReason,
     /// The ACL that decides; null unless the reason is `allowed_by_acl` or `denied_by_acl`.
     pub acl: Option<AclBinding>,
+    /// The topic of which the resource is a copy, if its rules deny the read. `reason` and `acl` then concern it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// This broker's `authorizer.mode`.
     pub mode: AuthorizerModeData,
 }

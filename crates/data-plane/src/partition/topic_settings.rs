@@ -257,10 +257,7 @@ mod tests {
             reason: FenceReason::Registered,
             origin: None,
         };
-        let topic = Topic {
-            name: name.clone(),
-            topic_id,
-        };
+        let topic = Topic::new(name.clone(), topic_id);
         let partition = Partition {
             topic_id,
             partition: PartitionIndex(0),

@@ -123,7 +123,7 @@ impl ConfigsImage {
 
     /// Returns the topic's own value, or else the cluster-wide value.
     pub(super) fn effective_topic_value(&self, topic: &TopicName, key: &str) -> Option<&str> {
-        self.topic_value(topic, key)
+        self.topic_value(topic.as_str(), key)
             .or_else(|| self.cluster_value(cluster_key(key)))
     }
 
@@ -134,7 +134,7 @@ impl ConfigsImage {
         topic: &TopicName,
         key: &str,
     ) -> Option<&str> {
-        self.topic_value(topic, key)
+        self.topic_value(topic.as_str(), key)
             .or_else(|| self.effective_broker_value(broker, cluster_key(key)))
     }
 
@@ -144,7 +144,8 @@ impl ConfigsImage {
         own.map(String::as_str).or_else(|| self.cluster_value(key))
     }
 
-    fn topic_value(&self, topic: &TopicName, key: &str) -> Option<&str> {
+    /// Returns the topic's own value.
+    pub fn topic_value(&self, topic: &str, key: &str) -> Option<&str> {
         let own = self.topics.get(topic)?.get(key);
         own.map(String::as_str)
     }

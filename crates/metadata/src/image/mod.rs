@@ -12,6 +12,7 @@ mod deleted_topics;
 mod features;
 mod log_directories;
 mod mirrors;
+mod origins;
 mod partition;
 mod partition_ref;
 mod producer_ids;
@@ -33,6 +34,7 @@ use trimaran_types::{
 };
 
 use crate::metadata_version::MetadataVersion;
+use crate::settings::MIN_INSYNC_REPLICAS;
 
 pub use broker_index::ReplicaCounts;
 pub use brokers::{BrokerRegistration, BrokersImage, RegistrationLastChange};
@@ -41,6 +43,7 @@ pub use configs::{ConfigsImage, MIN_INSYNC_REPLICAS_DEFAULT};
 pub use deleted_topics::{DeletedTopic, DeletedTopicsImage};
 pub use features::FeaturesImage;
 pub use mirrors::{MirroredTopic, MirrorsImage};
+pub use origins::{origins_for_copy, origins_of};
 pub use partition::{InvalidPartition, PartitionLastChange, PartitionState};
 pub use partition_ref::PartitionRef;
 pub use producer_ids::{ProducerIdBlockOwner, ProducerIdsImage};
@@ -247,16 +250,17 @@ impl MetadataImage {
     /// Returns the number of replicas that must be in sync for `acks=all` writes to be acknowledged
     /// and for the high watermark to advance.
     ///
-    /// This is `min.insync.replicas` (default [`MIN_INSYNC_REPLICAS_DEFAULT`]), capped at the
+    /// This is `min.insync.replicas` or the topic's default, capped at the
     /// partition's replica count (KIP-497). Controllers and brokers must both use this function,
     /// because eligible leader replicas are safe only if both compute the same number (KIP-966).
     /// During a reassignment, the cap is the smaller of the original and the target replica count,
     /// because new replicas hold no data yet.
     pub fn min_insync_replicas(&self, topic: &TopicName, partition: &PartitionState) -> usize {
         let configured = self
-            .effective_config(topic, "min.insync.replicas")
+            .effective_config(topic, MIN_INSYNC_REPLICAS)
             .and_then(|value| value.parse::<usize>().ok())
             .filter(|minimum| *minimum >= 1)
+            .or_else(|| Some(self.topics.by_name(topic)?.uncapped_default_min_isr()))
             .unwrap_or(MIN_INSYNC_REPLICAS_DEFAULT);
         configured.min(partition.settled_replicas())
     }

@@ -6,7 +6,7 @@ use imbl::OrdMap;
 use serde::Serialize;
 use trimaran_types::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName};
 
-use super::PartitionState;
+use super::{MIN_INSYNC_REPLICAS_DEFAULT, PartitionState};
 use crate::record::{DeferredMarker, RemotePartition, RemoteState, TopicGrowth};
 
 /// One topic and its partitions, numbered from 0 without a gap.
@@ -16,6 +16,9 @@ pub struct TopicImage {
     pub topic_id: TopicId,
     /// The topic's name.
     pub name: TopicName,
+    /// Whether the default of `min.insync.replicas` is Kafka's 1.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_kafka_min_isr: bool,
     partitions: OrdMap<PartitionIndex, Arc<PartitionState>>,
     #[serde(skip)]
     deferred_markers: OrdMap<MarkerKey, DeferredMarker>,
@@ -40,9 +43,24 @@ impl TopicImage {
         Self {
             topic_id,
             name,
+            has_kafka_min_isr: false,
             partitions: OrdMap::new(),
             deferred_markers: OrdMap::new(),
             remote_partitions: OrdMap::new(),
+        }
+    }
+
+    /// Returns the value of `min.insync.replicas` that applies if no layer of the settings has one.
+    pub fn default_min_insync_replicas(&self) -> usize {
+        let replicas = self.partitions().map(|(_, state)| state.settled_replicas());
+        let most = replicas.max().unwrap_or(1);
+        self.uncapped_default_min_isr().min(most)
+    }
+
+    pub(super) const fn uncapped_default_min_isr(&self) -> usize {
+        match self.has_kafka_min_isr {
+            true => 1,
+            false => MIN_INSYNC_REPLICAS_DEFAULT,
         }
     }
 

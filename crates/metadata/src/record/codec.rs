@@ -101,7 +101,7 @@ metadata_records! {
     /// A broker was fenced, unfenced, began to shut down or lost a directory.
     BrokerRegistrationChange = 0;
     /// A topic was created.
-    Topic = 0;
+    Topic = 1;
     /// A topic was deleted, with its partitions and its configuration.
     RemoveTopic = 0;
     /// A partition was created.
@@ -225,6 +225,7 @@ impl MetadataRecord {
             Self::Config(record) if matches!(record.resource_type, ConfigResourceType::Group) => 1,
             Self::Config(record) if record.resource_type == ConfigResourceType::ClientMetrics => 2,
             Self::FeatureLevel(record) if record.origin.is_some() => 1,
+            Self::Topic(record) => record.has_kafka_min_isr.into(),
             Self::Partition(record)
                 if record.history.needs_version_12() || record.reason.needs_version_12() =>
             {
@@ -288,12 +289,12 @@ impl MetadataRecord {
                 | RecordType::ClientQuota,
                 _,
             ) => MetadataVersion::V4,
-
-            (RecordType::FileDefaults, _) => MetadataVersion::V12,
             (RecordType::Config, 1) => MetadataVersion::V6,
             (RecordType::Config, 2) => MetadataVersion::V11,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
-            (RecordType::Partition, 2) | (RecordType::PartitionChange, 1) => MetadataVersion::V12,
+            (RecordType::Partition, 2)
+            | (RecordType::FileDefaults, _)
+            | (RecordType::PartitionChange | RecordType::Topic, 1) => MetadataVersion::V12,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)
             | (RecordType::Mirror | RecordType::MirrorTopic | RecordType::MirrorPartition, 1)
             | (RecordType::DelegationToken, _)

@@ -653,6 +653,13 @@ fn file_defaults() -> MetadataRecord {
     record.into()
 }
 
+fn topic_with_kafka_min_isr() -> MetadataRecord {
+    MetadataRecord::from(Topic {
+        has_kafka_min_isr: true,
+        ..Topic::new("flights".parse().unwrap(), topic_id())
+    })
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
     let groups = vec![
         ("config-group", group_config()),
@@ -677,6 +684,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
             ("scoped-token", scoped_token()),
             ("delegation-token", delegation_token()),
             ("file-defaults", file_defaults()),
+            ("topic-kafka-min-isr", topic_with_kafka_min_isr()),
             (
                 "purge-backup",
                 crate::record::PurgeBackup {
@@ -709,14 +717,7 @@ fn earlier_samples() -> Vec<(&'static str, MetadataRecord)> {
         ),
         ("broker-registration-change", registration_change(false)),
         ("broker-registration-change-full", registration_change(true)),
-        (
-            "topic",
-            Topic {
-                name,
-                topic_id: topic_id(),
-            }
-            .into(),
-        ),
+        ("topic", Topic::new(name, topic_id()).into()),
         (
             "remove-topic",
             RemoveTopic {

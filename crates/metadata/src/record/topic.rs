@@ -11,4 +11,18 @@ pub struct Topic {
     pub name: TopicName,
     /// The topic's id. Ids are never reused.
     pub topic_id: TopicId,
+    /// Whether the default of `min.insync.replicas` is Kafka's 1, from `metadata.version` 12.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_kafka_min_isr: bool,
+}
+
+impl Topic {
+    /// Returns the record of a topic with Trimaran's defaults.
+    pub const fn new(name: TopicName, topic_id: TopicId) -> Self {
+        Self {
+            name,
+            topic_id,
+            has_kafka_min_isr: false,
+        }
+    }
 }

@@ -63,6 +63,7 @@ pub(super) fn set_feature_level(
     image.schemas.set_metadata_version(image.metadata_version());
     if image.metadata_version() < MetadataVersion::V12 {
         image.configs.merge_file_defaults();
+        super::topics::store_kafka_min_isr(image);
     }
     if image.metadata_version() < MetadataVersion::V11 {
         super::topics::clear_deletion_marks(image);

@@ -50,11 +50,7 @@ fn change(reason: ChangeReason) -> PartitionChange {
 }
 
 fn topic(name: &str, id: TopicId) -> MetadataRecord {
-    Topic {
-        name: TopicName::new(name).unwrap(),
-        topic_id: id,
-    }
-    .into()
+    Topic::new(TopicName::new(name).unwrap(), id).into()
 }
 
 fn config(resource_type: ConfigResourceType, owner: &str, value: Option<&str>) -> MetadataRecord {

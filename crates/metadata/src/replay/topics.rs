@@ -9,6 +9,7 @@ use crate::image::{ConfigResource, MetadataImage, PartitionState, TopicImage};
 use crate::record::{
     DeferredMarker, RemotePartition, RemoveTopic, RestoreTopic, SoftDeleteTopic, Topic,
 };
+use crate::settings::MIN_INSYNC_REPLICAS;
 use crate::{DeletedTopic, MetadataVersion};
 
 pub(super) fn create(image: &mut MetadataImage, record: &Topic) -> Result<(), InvalidRecord> {
@@ -20,10 +21,35 @@ pub(super) fn create(image: &mut MetadataImage, record: &Topic) -> Result<(), In
         let (name, existing) = (record.name.clone(), existing.clone());
         return Err(InvalidRecord::TopicNameTaken { name, existing });
     }
-    image
-        .topics
-        .insert(TopicImage::new(topic_id, record.name.clone()));
+    let mut topic = TopicImage::new(topic_id, record.name.clone());
+    topic.has_kafka_min_isr = record.has_kafka_min_isr;
+    image.topics.insert(topic);
     Ok(())
+}
+
+/// Turns Kafka's default of `min.insync.replicas`, which a snapshot below `metadata.version` 12 cannot hold, into
+/// a setting of its topics. No effective value changes.
+pub(super) fn store_kafka_min_isr(image: &mut MetadataImage) {
+    let has_cluster_value = image.configs.cluster_value(MIN_INSYNC_REPLICAS).is_some();
+    let deleted = image.deleted_topics.iter().map(|deleted| &deleted.topic);
+    let marked = (image.topics.iter().chain(deleted)).filter(|topic| topic.has_kafka_min_isr);
+    for id in marked.map(|topic| topic.topic_id).collect::<Vec<_>>() {
+        if let Some(topic) = image.topics.get_mut(id) {
+            topic.has_kafka_min_isr = false;
+            let name = topic.name.clone();
+            if image.effective_config(&name, MIN_INSYNC_REPLICAS).is_none() {
+                let resource = ConfigResource::Topic(name);
+                image.configs.set(&resource, MIN_INSYNC_REPLICAS, Some("1"));
+            }
+        } else if let Some(deleted) = image.deleted_topics.by_id.get_mut(&id) {
+            let deleted = Arc::make_mut(deleted);
+            deleted.topic.has_kafka_min_isr = false;
+            if !has_cluster_value {
+                let entry = deleted.configs.entry(MIN_INSYNC_REPLICAS.to_owned());
+                entry.or_insert_with(|| "1".to_owned());
+            }
+        }
+    }
 }
 
 pub(super) fn remove(image: &mut MetadataImage, record: &RemoveTopic) -> Result<(), InvalidRecord> {

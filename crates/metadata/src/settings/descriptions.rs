@@ -165,6 +165,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("sasl.oauthbearer.jwks.endpoint.url", "The URL of the keys that sign tokens."),
     ("sasl.oauthbearer.sub.claim.name", "The claim of a token that contains the user's name."),
     ("sasl.server.max.receive.size", "Maximum size of a request before the login, in bytes."),
+    ("scoped.token.max.lifetime.ms", "The longest lifetime of a new scoped token. By default it is 10 years, or that of delegation tokens after a login with a provider's token."),
     ("security.inter.broker.protocol", "Whether nodes connect to each other with mutual TLS (SSL) or in PLAINTEXT."),
     ("ssl.allow.plaintext", "Whether a TLS port also accepts anonymous plaintext connections, during a migration."),
     ("ssl.cipher.suites", "The cipher suites that are accepted, in order of preference."),

@@ -44,7 +44,8 @@ pub use replication_factor::{
 pub use schema_validation::{FieldValidation, SchemaValidation, SubjectNameStrategy};
 pub use streams_group::{StreamsGroupSettings, is_streams_setting};
 pub use topic::{
-    SettingClass, TOPIC_SETTINGS, TopicSetting, topic_setting, topic_setting_by_cluster_name,
+    MIN_INSYNC_REPLICAS, ORIGIN_TOPICS, SettingClass, TOPIC_SETTINGS, TopicSetting, topic_setting,
+    topic_setting_by_cluster_name,
 };
 pub use value_type::{ValueType, value_type};
 pub use values::{AllowedValues, InvalidValue, parse_host_limit};

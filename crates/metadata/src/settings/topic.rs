@@ -4,6 +4,11 @@ use self::SettingClass::{Explicit, Local, Observable, Placement, Retention};
 use super::schema_validation::{DEFAULT_STRATEGY, STRATEGY_NAMES};
 use super::{AllowedValues, DELETION_PROTECTION, SchemaValidation, SettingScope};
 
+/// The smallest ISR that accepts a write with `acks=all`. The topic's and the cluster's setting share the name.
+pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+/// The topic setting that names the topics whose readers alone may read this copy of their records.
+pub const ORIGIN_TOPICS: &str = "acl.origin.topics";
+
 /// Whether a setting follows its topic to another cluster, whose defaults may differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingClass {
@@ -46,7 +51,7 @@ impl TopicSetting {
     pub fn is_internal(&self) -> bool {
         self.name.starts_with("internal.")
             || SchemaValidation::is_setting(self.name)
-            || self.name == DELETION_PROTECTION
+            || [DELETION_PROTECTION, ORIGIN_TOPICS].contains(&self.name)
     }
 }
 
@@ -125,6 +130,8 @@ const TIMES: AllowedValues = AllowedValues::OneOf(&["CreateTime", "LogAppendTime
 /// topic decides whether a group may use it.
 #[rustfmt::skip]
 pub const TOPIC_SETTINGS: &[TopicSetting] = &[
+    topic_only(ORIGIN_TOPICS, AllowedValues::TopicNames, None, Explicit,
+        "The topics from which this one was copied; a reader needs Read on them too. An empty list detaches it."),
     cluster_wide("cleanup.policy", "log.cleanup.policy", POLICIES, Some("delete"), Retention,
         "What happens to old segments: 'delete' removes them, 'compact' keeps the last record of each key, an empty list keeps everything."),
     cluster_wide("compression.gzip.level", "compression.gzip.level", GZIP_LEVELS, Some("-1"), Explicit,

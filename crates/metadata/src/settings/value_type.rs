@@ -57,6 +57,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "remote.log.backup.interval.ms", "remote.log.cache.bytes", "remote.log.manager.task.interval.ms",
         "remote.log.upload.interval.ms",
         "connections.max.idle.ms", "connections.max.reauth.ms", "sasl.oauthbearer.jwks.endpoint.refresh.ms",
+        "scoped.token.max.lifetime.ms",
     ]),
     (ValueType::List, &[
         "match", "metrics",
@@ -77,9 +78,12 @@ pub fn value_type(name: &str) -> ValueType {
         Some(AllowedValues::Integer { high, .. }) if high > i32::MAX.into() => ValueType::Long,
         Some(AllowedValues::Integer { .. } | AllowedValues::Level { .. }) => ValueType::Int,
         Some(AllowedValues::Ratio | AllowedValues::Rate { .. }) => ValueType::Double,
-        Some(AllowedValues::ListOf(_) | AllowedValues::Replicas | AllowedValues::LogDirs) => {
-            ValueType::List
-        }
+        Some(
+            AllowedValues::ListOf(_)
+            | AllowedValues::Replicas
+            | AllowedValues::LogDirs
+            | AllowedValues::TopicNames,
+        ) => ValueType::List,
         None => {
             let row = READ_ONLY.iter().find(|(_, names)| names.contains(&name));
             row.map_or(ValueType::String, |(value_type, _)| *value_type)

@@ -1,5 +1,7 @@
 //! [`AllowedValues`]: validation and normalisation of setting values.
 
+use trimaran_types::TopicName;
+
 /// Maximum number of characters of an invalid value to include in an error.
 const SHOWN_CHARACTERS_MAX: usize = 64;
 
@@ -39,6 +41,8 @@ pub enum AllowedValues {
     LogDirs,
     /// A possibly empty list of `host:limit` pairs.
     HostLimits,
+    /// A possibly empty list of topic names.
+    TopicNames,
 }
 
 /// The error returned for a value that a setting does not accept.
@@ -97,6 +101,11 @@ impl AllowedValues {
                 let is_valid = |pair: &str| parse_host_limit(pair).is_some();
                 (text.is_empty() || text.split(',').all(is_valid)).then(|| text.to_owned())
             }
+            Self::TopicNames => {
+                let names: Vec<&str> = text.split(',').map(str::trim).collect();
+                let is_valid = |name: &&str| TopicName::new(name).is_ok();
+                (text.is_empty() || names.iter().all(is_valid)).then(|| names.join(","))
+            }
             Self::Boolean => {
                 let text = text.to_ascii_lowercase();
                 matches!(text.as_str(), "true" | "false").then_some(text)
@@ -114,6 +123,7 @@ impl AllowedValues {
             Self::Ratio => "0 to 1".to_owned(),
             Self::LogDirs => "'*', or a comma-separated list of absolute paths".to_owned(),
             Self::HostLimits => "host:limit pairs such as 10.0.0.7:500,[::1]:9".to_owned(),
+            Self::TopicNames => "a comma-separated list of topic names".to_owned(),
             Self::Rate { low } => format!("a number of at least {low}"),
             Self::Replicas => "'*', or partition:broker pairs such as 0:1,0:2".to_owned(),
             Self::Boolean => "'true' or 'false'".to_owned(),

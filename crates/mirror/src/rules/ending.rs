@@ -6,6 +6,7 @@ use trimaran_commit_log::SnapshotProducer;
 use trimaran_metadata::ProducerIdsImage;
 use trimaran_metadata::record::{CopyEnd, MirrorTopic};
 use trimaran_records::{BatchBuilder, Record, RecordBatch, TimestampType};
+use trimaran_types::DIVERGED_INFIX;
 use trimaran_types::limits::{BATCH_BYTES_MAX, TOPIC_NAME_LENGTH_MAX};
 use trimaran_types::replica::AbortedRange;
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
@@ -73,7 +74,7 @@ pub fn diverged_topic(link: &MirrorTopic) -> String {
     let seconds = link.rewind.map_or(joined, |rewind| {
         (rewind.started_at.0 / 1_000).max(joined + 1)
     });
-    let suffix = format!(".diverged-{seconds}");
+    let suffix = format!("{DIVERGED_INFIX}{seconds}");
     let room = TOPIC_NAME_LENGTH_MAX - suffix.len();
     match link.name.as_str() {
         name if name.len() <= room => format!("{name}{suffix}"),

@@ -2,8 +2,10 @@
 
 use std::error::Error as _;
 use std::fmt;
+use std::fs::DirBuilder;
 use std::fs::File;
 use std::ops::Range;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path as FilePath, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -106,7 +108,9 @@ impl StoreClient {
     }
 
     fn in_directory(path: &FilePath) -> Result<Self, String> {
-        std::fs::create_dir_all(path).map_err(|error| error.to_string())?;
+        // A backup has the users' credentials, which every other file keeps from the machine's other users.
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
+        created.map_err(|error| error.to_string())?;
         let files = LocalFileSystem::new_with_prefix(path).map_err(|error| describe(&error))?;
         Ok(Self {
             objects: Arc::new(files.with_fsync(true).with_automatic_cleanup(true)),

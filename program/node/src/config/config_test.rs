@@ -5,7 +5,7 @@ use trimaran_broker::server::config::ListenerAddresses;
 use super::*;
 
 /// A machine whose name is `broker`, with the given files.
-struct FakeHost(&'static [&'static str]);
+pub(super) struct FakeHost(pub(super) &'static [&'static str]);
 
 impl Host for FakeHost {
     fn exists(&self, path: &Path) -> bool {

@@ -6,7 +6,7 @@
 //! that the operator declared.
 
 use trimaran_broker::server::config::{
-    INTER_NODE, ListenerAddresses, ListenersConfig, NodeSecurityConfig,
+    HTTP_AUTHENTICATION, INTER_NODE, ListenerAddresses, ListenersConfig, NodeSecurityConfig,
 };
 use trimaran_config::{Address, ConfigError, listener_prefix, split_scheme};
 use trimaran_security::SecurityProtocol;
@@ -94,6 +94,8 @@ pub(super) struct Listeners {
 pub(super) struct Implied {
     is_single_node: bool,
     has_http: bool,
+    /// Whether the operator has chosen the logins of the HTTP listener.
+    has_http_logins: bool,
     has_inter_node: bool,
     /// The advertised address of the inter-broker listener, if the inter-node listener follows it.
     inter_broker: Option<Address>,
@@ -424,6 +426,8 @@ impl Listeners {
             return;
         }
         implied.has_http = true;
+        let own_key = format!("{}{HTTP_AUTHENTICATION}", listener_prefix("HTTP"));
+        implied.has_http_logins = settings.has(HTTP_AUTHENTICATION) || settings.has(&own_key);
         if self.kafka_listeners().next().is_none() {
             // The broker's own default applies, and determines the Kafka listener's.
             return;
@@ -502,9 +506,12 @@ impl Listeners {
 }
 
 impl Implied {
-    /// Lets the undeclared listeners move to a free port, and chooses their advertised hosts. Returns a
+    /// Protects the undeclared listeners, lets them move to a free port, and chooses their advertised hosts. Returns a
     /// note if other brokers may not be able to reach this one.
     pub(super) fn complete(self, config: &mut ListenersConfig, host: &dyn Host) -> Option<String> {
+        if self.has_http && !self.has_http_logins {
+            config.protect_undeclared(false);
+        }
         let (http, inter_node) = (&mut config.http.addresses, &mut config.inter_node);
         http.may_change_port = self.has_http;
         inter_node.may_change_port = self.has_inter_node;

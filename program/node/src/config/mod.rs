@@ -268,3 +268,5 @@ fn describe_skipped(variables: Vec<(String, &'static str)>) -> impl Iterator<Ite
 
 #[cfg(test)]
 mod config_test;
+#[cfg(test)]
+mod kafka_settings_test;

@@ -150,6 +150,7 @@ impl Node<'_> {
         let settings = std::mem::take(&mut topology.controller).into_settings();
         let mut config = ControllerConfig::from_settings(settings)?;
         config.founds_open_cluster = is_open;
+        config.has_kafka_defaults = !self.is_toml;
         let count = |key| topology.broker.get(key)?.parse().ok().filter(|it| *it > 0);
         config.default_partitions = count("num.partitions");
         config.default_replication_factor = count("default.replication.factor");
@@ -174,8 +175,10 @@ impl Node<'_> {
         };
         config.is_combined = is_combined;
         nodes.apply(&mut config.listeners.node_security);
-        let has_http_logins =
-            |it: &ClientListenerConfig| !it.security.authentication.http_schemes.is_empty();
+        let has_http_logins = |it: &ClientListenerConfig| {
+            let logins = &it.security.authentication;
+            !logins.http_schemes.is_empty() && !logins.is_inherited
+        };
         config.authorization.follows_cluster =
             is_open && !config.listeners.clients().any(has_http_logins);
         if self.is_consent_waived {
@@ -287,6 +290,11 @@ impl Distributor<'_> {
         let Some(setting) = key.strip_prefix(&prefix) else {
             return false;
         };
+        if !self.is_toml && !setting.starts_with("ssl.") {
+            self.ignored
+                .push(format!("{key}: the controller's listener has fixed limits"));
+            return true;
+        }
         self.topology.controller.insert(key, entry.clone());
         let node_key = format!("{}{setting}", listener_prefix(INTER_NODE));
         // Keys arrive in order, so an explicit one either is there already or replaces this one.

@@ -1,11 +1,12 @@
 //! Restores a backup into this cluster.
 //!
-//! The first request saves a `plan`. The order is then the `ownership` of the prefix, the users and ACLs, each
-//! `topic`, and the offsets. Each part skips what is done, so a request does a bounded amount of work, and
+//! The first request saves a `plan`. The order is then the `ownership` of the prefix, the users and ACLs with their
+//! `revocations`, each `topic`, and the offsets. Each part skips what is done, so a request does a bounded amount of work, and
 //! repeating it continues even on another broker.
 
 mod ownership;
 mod plan;
+mod revocations;
 mod topic;
 
 use std::collections::BTreeSet;
@@ -30,6 +31,7 @@ use crate::security::AuthorizerMode;
 use crate::{OpResult, RequestContext};
 use ownership::Ownership;
 use plan::{Job, user_of};
+use revocations::Revocations;
 
 /// After this time, a request begins no further object, topic or group.
 const STEP: Duration = Duration::from_secs(5);
@@ -63,6 +65,7 @@ impl BackupOps {
         let details = json!({
             "from": from, "topics": request.topics, "force": request.force, "at": request.at,
             "latest": request.latest, "new_name": request.new_name, "partial": request.partial,
+            "undo_revocations": request.undo_revocations,
         });
         self.authorizer.audit_change(
             context,
@@ -106,6 +109,9 @@ impl BackupOps {
                 job.assess(&backup, request)?;
             }
             if request.dry_run {
+                if request.topics.is_empty() && !job.plan.has_metadata {
+                    result.warnings.extend(self.select_records(&job, request).1);
+                }
                 result.warnings.extend(job.plan.warnings);
                 result.preview = Some(RestorePreview {
                     backup,
@@ -173,17 +179,39 @@ impl BackupOps {
         })
     }
 
+    /// Returns the metadata of a whole restore, and a warning for each revocation since its checkpoint.
+    fn select_records(
+        &self,
+        job: &Job,
+        request: &RestoreRequest,
+    ) -> (Vec<MetadataRecord>, Vec<String>) {
+        let (selected, latest) = (job.source.backup(), &job.source.latest);
+        let mut records = selected.records.clone();
+        records.retain(|record| {
+            user_of(record).is_none_or(|name| !job.plan.existing_users.contains(&name))
+        });
+        // A checkpoint can be newer than the metadata that is saved with its list.
+        if latest.metadata_end <= selected.metadata_end && latest.taken_at <= selected.taken_at {
+            return (records, Vec::new());
+        }
+        let is_open_without_acls = self.authorizer.security.policy.allow_if_no_acl;
+        let revocations = Revocations::find(&records, latest, is_open_without_acls);
+        let warnings = revocations.warnings(request.undo_revocations);
+        match request.undo_revocations {
+            true => (records, warnings),
+            false => (revocations.into_records(), warnings),
+        }
+    }
+
     async fn restore_metadata(
         &self,
         context: &RequestContext,
         job: &mut Job,
-        is_whole: bool,
+        request: &RestoreRequest,
     ) -> OpResult<()> {
-        if is_whole {
-            let mut records = job.source.backup().records.clone();
-            records.retain(|record| {
-                user_of(record).is_none_or(|name| !job.plan.existing_users.contains(&name))
-            });
+        if request.topics.is_empty() {
+            let (records, warnings) = self.select_records(job, request);
+            job.record_warnings(self.bucket()?, warnings).await?;
             self.restore_records(context, &records).await?;
         }
         if !job.source.is_own() {
@@ -202,8 +230,7 @@ impl BackupOps {
         result: &mut Restoration,
     ) -> OpResult<()> {
         if !job.plan.has_metadata {
-            self.restore_metadata(context, job, request.topics.is_empty())
-                .await?;
+            self.restore_metadata(context, job, request).await?;
         }
         let deadline = Instant::now() + STEP;
         let mut restored = RestoredTopics::default();

@@ -15,14 +15,17 @@ use trimaran_api::rest::backup::{
     BackupRecords, BackupTopic, BackupTransaction, Restoration, RestoreRequest,
 };
 use trimaran_metadata::record::RemoteState;
+use trimaran_metadata::settings::ORIGIN_TOPICS;
+use trimaran_metadata::{MetadataVersion, origins_for_copy};
 use trimaran_remote_log::{Bucket, Inventory, Manifest, ManifestKind, RemoteError, RemoteSegment};
-use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicIdPartition};
+use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicIdPartition, TopicName};
 
 use super::plan::{Job, damage_error};
 use crate::backup::document::SavedTopic;
 use crate::backup::settings::{restored_settings, suspend_retention};
 use crate::backup::status::describe_topic;
 use crate::backup::{BackupOps, MANIFESTS_AT_ONCE};
+use crate::security::AuthorizerMode;
 use crate::{OpResult, RequestContext};
 
 /// The most objects that a step copies at once.
@@ -74,11 +77,11 @@ impl BackupOps {
             return Ok(());
         };
         let name = request.new_name.as_ref().unwrap_or(&topic.name);
-        let renamed = SavedTopic {
+        let mut renamed = SavedTopic {
             name: name.clone(),
             ..topic.clone()
         };
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.attach_to_origin(&mut renamed, &topic.name));
         let creation = self.creation(job, &renamed, &manifests, &mut warnings);
         if !warnings.is_empty() {
             job.record_warnings(restore.own, warnings).await?;
@@ -102,6 +105,31 @@ impl BackupOps {
             ..describe_topic(&renamed, described.collect())
         });
         Ok(())
+    }
+
+    /// Closes a copy under another name to those who may not read `source`. Returns what the operator must
+    /// know about that, if this cluster has ACLs.
+    fn attach_to_origin(&self, copy: &mut SavedTopic, source: &TopicName) -> Option<String> {
+        let name = &copy.name;
+        let inherited = copy.configs.get(ORIGIN_TOPICS).map(String::as_str);
+        let origins = origins_for_copy(name.as_str(), source.as_str(), inherited);
+        let warning = if name == source {
+            return None;
+        } else if self.metadata.image().metadata_version() < MetadataVersion::V12 {
+            format!(
+                "the ACLs of '{source}' do not cover '{name}', because that needs metadata.version 12; \
+                 add ACLs for the new name"
+            )
+        } else {
+            copy.configs.remove(ORIGIN_TOPICS);
+            copy.configs
+                .extend(origins.map(|origins| (ORIGIN_TOPICS.to_owned(), origins)));
+            format!(
+                "a reader of '{name}' needs an ACL for it, and must also be allowed to read '{source}'; to \
+                 detach the copy: trimaran topic alter {name} --set {ORIGIN_TOPICS}="
+            )
+        };
+        (self.authorizer.security.mode() != AuthorizerMode::Off).then_some(warning)
     }
 
     /// Returns the request that creates the topic in a cluster that may be smaller and have other defaults.

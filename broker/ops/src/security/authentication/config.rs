@@ -18,6 +18,9 @@ pub struct AuthenticationConfig {
     pub sasl_mechanisms: Vec<SaslMechanism>,
     /// `http.authentication`: empty for `none`.
     pub http_schemes: Vec<HttpScheme>,
+    /// Whether the listener is undeclared, and demands the logins of the declared ones. It admits no client if
+    /// its protocol has none of them.
+    pub is_inherited: bool,
     /// How tokens are verified, if OAUTHBEARER or Bearer is enabled.
     pub tokens: Option<TokenConfig>,
     /// How tickets are verified, if GSSAPI is enabled.
@@ -26,6 +29,8 @@ pub struct AuthenticationConfig {
     pub principal_mapping: PrincipalMapping,
     /// `connections.max.reauth.ms`: the time after which a SASL client must log in again.
     pub session_lifetime_max: Option<Duration>,
+    /// The mechanisms whose own `connections.max.reauth.ms` replaces that of the listener.
+    pub mechanism_lifetimes: Vec<(SaslMechanism, Option<Duration>)>,
     /// `connection.failed.authentication.delay.ms`: how long the response to a failed login is
     /// delayed; default 100.
     pub failure_delay: Duration,
@@ -45,16 +50,29 @@ impl Default for AuthenticationConfig {
         Self {
             sasl_mechanisms: Vec::new(),
             http_schemes: Vec::new(),
+            is_inherited: false,
             tokens: None,
             kerberos: None,
             principal_mapping: PrincipalMapping::default(),
             session_lifetime_max: None,
+            mechanism_lifetimes: Vec::new(),
             failure_delay: Duration::from_millis(100),
             sasl_frame_bytes_max: 512 * 1024,
             allows_plaintext: false,
             plain_users: BTreeMap::new(),
             idle_timeout: Duration::from_secs(600),
         }
+    }
+}
+
+impl AuthenticationConfig {
+    /// Returns the time after which a client of `mechanism` must log in again.
+    pub fn session_lifetime(&self, mechanism: SaslMechanism) -> Option<Duration> {
+        let own = self
+            .mechanism_lifetimes
+            .iter()
+            .find(|(it, _)| *it == mechanism);
+        own.map_or(self.session_lifetime_max, |(_, lifetime)| *lifetime)
     }
 }
 

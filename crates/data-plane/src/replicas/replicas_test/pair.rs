@@ -535,10 +535,7 @@ pub(super) fn create_topic(
     let topic_id = TopicId::from_uuid(quorum.fresh_uuid());
     let partition = PartitionIndex(0);
     quorum.change(&[
-        MetadataRecord::Topic(Topic {
-            name: TopicName::new(name).unwrap(),
-            topic_id,
-        }),
+        MetadataRecord::Topic(Topic::new(TopicName::new(name).unwrap(), topic_id)),
         MetadataRecord::Partition(Partition {
             topic_id,
             partition,

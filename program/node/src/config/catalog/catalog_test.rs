@@ -9,7 +9,7 @@ use trimaran_controller::ControllerConfig;
 
 use super::*;
 
-fn kafka_defaults() -> impl Iterator<Item = (&'static str, &'static str)> {
+pub(in crate::config) fn kafka_defaults() -> impl Iterator<Item = (&'static str, &'static str)> {
     let lines = include_str!("kafka-defaults.properties").lines();
     let lines = lines.filter(|line| !line.starts_with('#'));
     lines.map(|line| line.split_once('=').unwrap())

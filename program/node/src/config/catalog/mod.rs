@@ -72,6 +72,11 @@ pub(crate) fn classify(key: &str, value: &str) -> Treatment {
     if value.is_empty() && !keeps_empty {
         return Treatment::Replace(Vec::new());
     }
+    if setting != key
+        && let Some(treatment) = classify_for_listener(setting, rule)
+    {
+        return treatment;
+    }
     // Kafka also reads the OAuth and Kerberos settings of a listener with the mechanism's prefix.
     let with_mechanism = (key.split_once(".oauthbearer.sasl.oauthbearer."))
         .or_else(|| key.split_once(".gssapi.sasl.kerberos."))
@@ -98,6 +103,25 @@ pub(crate) fn classify(key: &str, value: &str) -> Treatment {
         }
         Rule::Reject(advice) => Treatment::Reject(advice.to_owned()),
         Rule::Convert(convert) => convert(key, value),
+    }
+}
+
+/// Returns the treatment of a setting with a listener's prefix, unless it is that of the general setting.
+/// Kafka accepts the prefix on every key, and reads it only on those that concern a connection.
+fn classify_for_listener(setting: &str, rule: Rule) -> Option<Treatment> {
+    match setting {
+        "max.connections" | "max.connection.creation.rate" | "connections.max.reauth.ms" => {
+            Some(Treatment::Broker)
+        }
+        "num.network.threads" => Some(Treatment::Skip(
+            "all listeners share the broker's network threads",
+        )),
+        "http.authentication" | "principal.builder.class" => None,
+        _ if setting.starts_with("ssl.") || setting.starts_with("sasl.") => None,
+        _ if matches!(rule, Rule::Skip(_)) => None,
+        _ => Some(Treatment::Report(
+            "as in Kafka, it has no effect with a listener's prefix",
+        )),
     }
 }
 
@@ -365,4 +389,4 @@ fn server_callback_handler(_key: &str, value: &str) -> Treatment {
 }
 
 #[cfg(test)]
-mod catalog_test;
+pub(super) mod catalog_test;

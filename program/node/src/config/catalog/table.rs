@@ -87,7 +87,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "allow.everyone.if.no.acl.found authorizer.class.name authorizer.mode
         bootstrap.admin.password bootstrap.admin.password.file bootstrap.admin.user
         delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
-        delegation.token.max.lifetime.ms delegation.token.secret.key
+        delegation.token.max.lifetime.ms delegation.token.secret.key scoped.token.max.lifetime.ms
         connection.failed.authentication.delay.ms connections.max.reauth.ms http.authentication
         sasl.enabled.mechanisms sasl.oauthbearer.clock.skew.seconds
         sasl.oauthbearer.expected.audience sasl.oauthbearer.expected.issuer
@@ -286,7 +286,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         session.timeout.ms"),
 
     // Settings for which Trimaran has one behaviour.
-    (Only(INT_MAX, "the rate of all new connections cannot be limited"),
+    (Only(INT_MAX, "only one listener's new connections can be limited, with the prefix listener.name.NAME."),
         "max.connection.creation.rate"),
     (Only(INT_MAX, "group.max.size limits the groups of both protocols"),
         "group.consumer.max.size"),

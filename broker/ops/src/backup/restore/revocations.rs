@@ -1,0 +1,284 @@
+//! [`Revocations`]: the access that a checkpoint has, and that its cluster withdrew later. Performs no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use trimaran_metadata::MetadataRecord;
+use trimaran_metadata::record::AccessControlEntry;
+use trimaran_security::acl::{Acl, Permission};
+
+use crate::backup::document::Backup;
+
+/// The most revocations that a restore lists.
+const LISTED_MAX: usize = 1_000;
+
+/// The difference in access between a checkpoint and the newest metadata of the same backup.
+#[derive(Debug, Default)]
+pub(super) struct Revocations {
+    /// The checkpoint's records with the revocations applied.
+    records: Vec<MetadataRecord>,
+    descriptions: BTreeSet<String>,
+    /// The deleted ACLs without which their resources would be open to everyone.
+    last_acls: Vec<String>,
+}
+
+/// What identifies a record that grants or denies access, whatever its value.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum AccessKey<'a> {
+    Acl(&'a Acl),
+    Password(&'a str, &'static str),
+    ScopedToken(&'a str),
+    DelegationToken(&'a str),
+}
+
+impl<'a> AccessKey<'a> {
+    fn of(record: &'a MetadataRecord) -> Option<Self> {
+        Some(match record {
+            MetadataRecord::AccessControlEntry(entry) => Self::Acl(&entry.acl),
+            MetadataRecord::UserScramCredential(user) => {
+                Self::Password(&user.name, user.mechanism.name())
+            }
+            MetadataRecord::ScopedToken(token) => Self::ScopedToken(&token.id.0),
+            MetadataRecord::DelegationToken(token) => Self::DelegationToken(&token.id),
+            _ => return None,
+        })
+    }
+}
+
+fn index(records: &[MetadataRecord]) -> BTreeMap<AccessKey<'_>, &MetadataRecord> {
+    let keyed = records.iter().map(|it| Some((AccessKey::of(it)?, it)));
+    keyed.flatten().collect()
+}
+
+fn acls(records: &[MetadataRecord]) -> impl Iterator<Item = &Acl> {
+    records.iter().filter_map(|record| match record {
+        MetadataRecord::AccessControlEntry(entry) => Some(&entry.acl),
+        _ => None,
+    })
+}
+
+/// Returns the time from which a token is rejected.
+fn expiry_ms(record: &MetadataRecord) -> Option<i64> {
+    match record {
+        MetadataRecord::ScopedToken(token) => Some(token.grant.as_ref()?.expires_at.0),
+        MetadataRecord::DelegationToken(token) => Some(token.token.as_ref()?.expires_at.0),
+        _ => None,
+    }
+}
+
+impl Revocations {
+    /// Compares the `records` of a checkpoint with `latest`. `is_open_without_acls` is this cluster's
+    /// `allow.everyone.if.no.acl.found`.
+    pub(super) fn find(
+        records: &[MetadataRecord],
+        latest: &Backup,
+        is_open_without_acls: bool,
+    ) -> Self {
+        let mut found = Self::default();
+        let current = index(&latest.records);
+        for record in records {
+            let Some(key) = AccessKey::of(record) else {
+                found.records.push(record.clone());
+                continue;
+            };
+            let newer = current.get(&key).copied();
+            let has_expired = expiry_ms(record).is_some_and(|it| it <= latest.taken_at.0);
+            let description = match (&key, newer) {
+                (AccessKey::Password(name, _), Some(newer)) if newer != record => {
+                    format!("the password of user {name:?} was changed")
+                }
+                (AccessKey::DelegationToken(id), Some(newer))
+                    if expiry_ms(newer) < expiry_ms(record) =>
+                {
+                    format!("delegation token {id} got an earlier expiry")
+                }
+                (AccessKey::Password(name, mechanism), None) => {
+                    format!("the {mechanism} credential of user {name:?} was deleted")
+                }
+                (AccessKey::ScopedToken(id), None) if !has_expired => {
+                    format!("scoped token {id} was revoked")
+                }
+                (AccessKey::DelegationToken(id), None) if !has_expired => {
+                    format!("delegation token {id} was revoked")
+                }
+                (AccessKey::Acl(acl), None) if acl.permission == Permission::Allow => {
+                    format!("the ACL {acl} was deleted")
+                }
+                _ => {
+                    found.records.push(record.clone());
+                    continue;
+                }
+            };
+            found.descriptions.insert(description);
+            found.records.extend(newer.cloned());
+        }
+        let earlier: BTreeSet<&Acl> = acls(records).collect();
+        for acl in acls(&latest.records) {
+            if acl.permission == Permission::Deny && !earlier.contains(acl) {
+                found
+                    .descriptions
+                    .insert(format!("the ACL {acl} was added"));
+                found
+                    .records
+                    .push(AccessControlEntry { acl: acl.clone() }.into());
+            }
+        }
+        if is_open_without_acls {
+            found.keep_resources_covered(&earlier);
+        }
+        found
+    }
+
+    /// Puts back the ACLs of each pattern that would have none left.
+    fn keep_resources_covered(&mut self, earlier: &BTreeSet<&Acl>) {
+        let pattern = |acl: &Acl| {
+            (
+                acl.resource_type,
+                acl.pattern_type,
+                acl.resource_name.clone(),
+            )
+        };
+        let covered: BTreeSet<_> = acls(&self.records).map(pattern).collect();
+        for &acl in earlier
+            .iter()
+            .filter(|acl| !covered.contains(&pattern(acl)))
+        {
+            self.descriptions
+                .remove(&format!("the ACL {acl} was deleted"));
+            self.last_acls.push(acl.to_string());
+            self.records
+                .push(AccessControlEntry { acl: acl.clone() }.into());
+        }
+    }
+
+    /// Returns one line for each revocation, which says whether the restore keeps it.
+    pub(super) fn warnings(&self, are_undone: bool) -> Vec<String> {
+        let effect = match are_undone {
+            true => "the restore undoes that",
+            false => "the restore keeps that, unless it has --undo-revocations",
+        };
+        let revoked = (self.descriptions.iter())
+            .map(|description| format!("after the checkpoint, {description}; {effect}"));
+        let last_acls = self.last_acls.iter().map(|acl| {
+            format!(
+                "after the checkpoint, the ACL {acl} was deleted; the restore undoes that, because \
+                 allow.everyone.if.no.acl.found would open the resource"
+            )
+        });
+        let mut warnings: Vec<String> = last_acls.chain(revoked).take(LISTED_MAX).collect();
+        let omitted = self.descriptions.len() + self.last_acls.len() - warnings.len();
+        warnings.extend((omitted > 0).then(|| {
+            format!("after the checkpoint, access was revoked in {omitted} further ways; {effect}")
+        }));
+        warnings
+    }
+
+    pub(super) fn into_records(self) -> Vec<MetadataRecord> {
+        self.records
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use trimaran_metadata::MetadataImage;
+    use trimaran_metadata::record::DelegationToken;
+    use trimaran_security::Principal;
+    use trimaran_security::acl::{Operation, PatternType, ResourceType};
+    use trimaran_security::delegation::TokenInformation;
+    use trimaran_types::Timestamp;
+
+    use super::*;
+
+    fn acl(topic: &str, user: &str, permission: Permission) -> MetadataRecord {
+        let acl = Acl {
+            resource_type: ResourceType::Topic,
+            resource_name: topic.to_owned(),
+            pattern_type: PatternType::Literal,
+            principal: format!("User:{user}"),
+            host: "*".to_owned(),
+            operation: Operation::Read,
+            permission,
+        };
+        AccessControlEntry { acl }.into()
+    }
+
+    fn token(id: &str, expires_at: i64) -> MetadataRecord {
+        let token = TokenInformation {
+            owner: Principal::user("a"),
+            requester: Principal::user("a"),
+            renewers: Vec::new(),
+            issued_at: Timestamp(0),
+            expires_at: Timestamp(expires_at),
+            expires_at_max: Timestamp(100),
+        };
+        let (id, token) = (id.to_owned(), Some(Arc::new(token)));
+        DelegationToken { id, token }.into()
+    }
+
+    fn latest(records: &[MetadataRecord]) -> Backup {
+        Backup {
+            records: records.to_vec(),
+            ..Backup::of(&MetadataImage::default(), Timestamp(10))
+        }
+    }
+
+    #[test]
+    fn later_changes_of_acls_apply_only_if_they_withdraw_access() {
+        use Permission::{Allow, Deny};
+        let earlier = [
+            acl("t", "kept", Allow),
+            acl("t", "gone", Allow),
+            acl("t", "pardoned", Deny),
+        ];
+        let later = [
+            acl("t", "kept", Allow),
+            acl("t", "new", Allow),
+            acl("t", "banned", Deny),
+        ];
+        let found = Revocations::find(&earlier, &latest(&later), false);
+        let warnings = found.warnings(false);
+        assert!(
+            warnings.len() == 2
+                && warnings[0].contains("User:gone")
+                && warnings[1].contains("User:banned"),
+            "{warnings:?}"
+        );
+        assert_eq!(
+            found.into_records(),
+            [&earlier[0], &earlier[2], &later[2]].map(Clone::clone)
+        );
+    }
+
+    #[test]
+    fn last_acl_of_a_resource_stays_if_its_deletion_would_open_the_resource() {
+        let earlier = [acl("t", "a", Permission::Allow)];
+        let found = Revocations::find(&earlier, &latest(&[]), true);
+        assert!(matches!(&found.warnings(false)[..], [only] if only.contains("undoes")));
+        assert_eq!(found.into_records(), earlier);
+        assert_eq!(
+            Revocations::find(&earlier, &latest(&[]), false).into_records(),
+            []
+        );
+    }
+
+    #[test]
+    fn token_gets_the_earlier_of_its_expiries() {
+        let earlier = ["revoked", "shortened", "renewed"].map(|id| token(id, 50));
+        let earlier = [&earlier[..], &[token("expired", 5)]].concat();
+        let found = Revocations::find(
+            &earlier,
+            &latest(&[token("shortened", 20), token("renewed", 90)]),
+            false,
+        );
+        assert_eq!(found.warnings(false).len(), 2);
+        assert_eq!(
+            found.into_records(),
+            [
+                token("shortened", 20),
+                token("renewed", 50),
+                token("expired", 5)
+            ]
+        );
+    }
+}
