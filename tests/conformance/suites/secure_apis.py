@@ -1,8 +1,8 @@
 """The permissions that each API needs, and where each version of its response reports a denial.
 
 `@needs` makes a case of a function that builds a request. The case sends it as one user for each subset of the listed
-permissions, and as users that may do everything except one of them. Every version gets the first list of names, and the
-oldest and the newest get all lists.
+permissions, as users that may do everything except one of them, and as a user that may only describe the topics. Every
+version gets the first list of names, and the oldest and the newest get all lists.
 """
 
 import functools
@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from harness import RETRY_COORDINATOR, Connection, Login, Message, Record, Session, batch, case
+from harness import RETRY_COORDINATOR, Connection, Login, Message, Record, Session, Topic, batch, case
 
 from .configs import BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, HARMLESS, TOPIC
 from .group_clients import TIMEOUT_MS, join_fields, offsets, with_topic_ids
@@ -30,7 +30,7 @@ from .security_setup import (
     require_success,
     upsertion,
 )
-from .share_clients import EPOCHS, FETCH_LIMITS, ShareGroup, ShareMember, fetch_view, start_offsets
+from .share_clients import ACCEPT, EPOCHS, FETCH_LIMITS, ShareGroup, ShareMember, fetch_view, start_offsets
 from .streams_groups import joining, part
 from .telemetry import OWN_CHOICES
 from .transactions import RETRY_PRODUCE
@@ -159,6 +159,9 @@ def acls_by_user(s: Session, permissions: Sequence[Permission]) -> dict[str, lis
     everything = [acl_for(s, (Operation.ALL, resource)) for resource in Resource]
     for permission in permissions:
         users[f"all but {title([permission])}"] = [*everything, acl_for(s, permission)._replace(permission=DENY)]
+    others = [permission for permission in permissions if permission[1] != T]
+    if len(others) < len(permissions) and (DESCRIBE, T) not in permissions:
+        users[title([*others, (DESCRIBE, T)])] = [acl_for(s, permission) for permission in [*others, (DESCRIBE, T)]]
     return users
 
 
@@ -501,7 +504,14 @@ def streams_group_describe(f: Fixture, names: list[str]) -> Fields:
     return {"GroupIds": names, "IncludeAuthorizedOperations": True}
 
 
-@needs("StreamsGroupTopologyDescriptionUpdate", (READ, G), names=[EXISTING, ("other",)])
+@needs("StreamsGroupDescribe", (DESCRIBE, G), (DESCRIBE, T), names=[("own-missing",), ("other-missing",)], harmless=False)
+def describe_streams_group_of_a_missing_topic(f: Fixture, names: list[str]) -> Fields:
+    group = f.unused_name(f.names[0])
+    require_success(f.s.call("StreamsGroupHeartbeat", GroupId=group, MemberId="member", **joining(part(0, names))))
+    return {"GroupIds": [group]}
+
+
+@needs("StreamsGroupTopologyDescriptionUpdate", (READ, G), names=[EXISTING, ("other",), ("own-missing",)])
 def streams_group_topology_description_update(f: Fixture, names: list[str]) -> Fields:
     return {"GroupId": names[0], "MemberId": "member"}
 
@@ -562,6 +572,25 @@ def share_fetch(f: Fixture, names: list[str]) -> Fields:
         **FETCH_LIMITS,
         "MaxWaitMs": 0,
     }
+
+
+@needs("ShareAcknowledge", (READ, G), (READ, T), names=[EXISTING], harmless=False)
+def share_acknowledge(f: Fixture, names: list[str]) -> Fields:
+    """Accepts a new record, which the super user has acquired for the member."""
+    member = {"GroupId": f.share_group.id, "MemberId": f.unused_name("member")}
+    topic = Topic(f.names[0], f.topic_ids[f.names[0]], [(1,)])
+    offset = f.s.produce(topic, [Record()])
+    wanted = [{"TopicId": topic.id, "Partitions": [{"PartitionIndex": 0}]}]
+
+    def is_acquired() -> bool:
+        response = f.s.call("ShareFetch", Topics=wanted, **member, **FETCH_LIMITS)
+        return any(acquired[0] == offset for it in fetch_view(response)["Responses"] for acquired in it["Deliveries"])
+
+    f.s.until("the record", is_acquired)
+    batches = [{"FirstOffset": offset, "LastOffset": offset, "AcknowledgeTypes": [ACCEPT]}]
+    acknowledged = [{"PartitionIndex": 0, "AcknowledgementBatches": batches}]
+    topics = [{"TopicId": f.s.topic_id(name), "Partitions": acknowledged} for name in names]
+    return {**member, "ShareSessionEpoch": 1, "Topics": topics}
 
 
 @needs("ShareAcknowledge", (READ, G), names=[("own",), ("other",)], harmless=False)

@@ -5,7 +5,9 @@ from collections.abc import Sequence
 from harness import Connection, Login, Record, Session, batch, case
 
 from . import secure_apis as requests
-from .group_clients import ClassicMember, ConsumerMember, Group, join_fields, subscription
+from .configs import TOPIC, own_values, settings_of
+from .group_clients import ClassicMember, ConsumerMember, Group, join_fields, offsets, subscription, with_topic_ids
+from .reads import EARLIEST, LATEST
 from .secure_apis import DESCRIBE, MIXED, READ, REQUESTS, WRITE, C, Fixture, G, T, X
 from .security_setup import (
     ALLOW,
@@ -20,6 +22,7 @@ from .security_setup import (
     create_users,
     delete_acls,
     principal,
+    wait_for_broker,
 )
 
 # The suite connects from 127.0.0.1. These are only texts in ACLs.
@@ -166,6 +169,33 @@ def classic_member_loses_its_permission(s: Session) -> None:
     member.heartbeat(to=member.connection)
     member.join()
     group.describe_classic()
+
+
+@case(secure=True)
+def denied_changes_have_no_effect(s: Session) -> None:
+    """The suite about APIs only validates these changes, or repeats them. Here the state shows whether one was applied."""
+    fixture, alice = Fixture(s), Login(s.name("alice"))
+    name = fixture.names[0]
+    (connection,) = create_users(s, [alice], [acl._replace(principal=principal(alice)) for acl in on_all(s, DESCRIBE)])
+    settings = {"AlterConfigs": "retention.bytes", "IncrementalAlterConfigs": "retention.ms"}
+    changes = {
+        "Produce": requests.produce(fixture, [name]),
+        "DeleteRecords": {"Topics": requests.partitions([name], item={"PartitionIndex": 0, "Offset": 1}), "TimeoutMs": 30_000},
+        "OffsetCommit": {"GroupId": name, "Topics": with_topic_ids(s, [offsets(name, offset=2)])},
+        "CreatePartitions": {**requests.create_partitions(fixture, [name]), "ValidateOnly": False},
+        **{api: {"Resources": [settings_of(TOPIC, name, (key, "1000000000"))]} for api, key in settings.items()},
+    }
+    for label in ("may only describe", "may do everything"):
+        for api, fields in changes.items():
+            s.send(api, to=connection, label=label, **fields)
+        wait_for_broker(s)
+        s.observe(f"settings: {label}", own_values(s, name))
+        s.observe(f"partitions: {label}", len(s.call("Metadata", Topics=[{"Name": name}]).Topics[0].Partitions))
+        for timestamp in (EARLIEST, LATEST):
+            topics = requests.partitions([name], item={"PartitionIndex": 0, "Timestamp": timestamp})
+            s.send("ListOffsets", label=label, ReplicaId=-1, Topics=topics)
+        s.send("OffsetFetch", label=label, **requests.offset_fetch(fixture, [name]))
+        create_acls(s, [acl._replace(principal=principal(alice)) for acl in on_all(s, Operation.ALL)])
 
 
 @case(secure=True)
