@@ -15,9 +15,10 @@ from pathlib import Path
 
 from launcher import exit_on_sigterm, scratch_directory
 
-from .cases import Case, load_cases
+from .cases import Case, ClusterKind, load_cases
 from .clusters import Cluster, run_kafka, run_trimaran
 from .compare import Difference, Mismatch, documented_apis, load_differences, mismatches, update_differences_page
+from .restartable_clusters import start_restartable_pair
 from .secure_clusters import connect_secure, run_secure_kafka, run_secure_trimaran
 from .session import Session, Step
 
@@ -43,7 +44,7 @@ class Outcome:
 class Pair:
     """A Kafka and a Trimaran cluster with the same configuration."""
 
-    secure: bool
+    kind: ClusterKind
     # The command-line option that names a running Kafka.
     option: str
     connect: Callable[[str, str], Cluster]
@@ -55,19 +56,17 @@ class Pair:
 
     @contextlib.contextmanager
     def start(self, parent: Path) -> Iterator[tuple[Cluster, Cluster]]:
-        folder = self.folder(parent)
+        folder = parent / self.kind
         with contextlib.ExitStack() as stack:
             kafka = self.connect("Kafka", self.kafka or stack.enter_context(self.run_kafka(folder / "kafka")))
             yield kafka, self.connect("Trimaran", self.trimaran or stack.enter_context(self.run_trimaran(folder / "trimaran")))
 
-    def folder(self, parent: Path) -> Path:
-        return parent / ("secure" if self.secure else "open")
-
 
 def _pairs(options: argparse.Namespace) -> list[Pair]:
+    secure = (connect_secure, run_secure_kafka, run_secure_trimaran)
     return [
-        Pair(False, "--kafka", Cluster.connect, run_kafka, run_trimaran, options.kafka, options.trimaran),
-        Pair(True, "--secure-kafka", connect_secure, run_secure_kafka, run_secure_trimaran, options.secure_kafka, None),
+        Pair(ClusterKind.OPEN, "--kafka", Cluster.connect, run_kafka, run_trimaran, options.kafka, options.trimaran),
+        Pair(ClusterKind.SECURE, "--secure-kafka", *secure, options.secure_kafka, None),
     ]
 
 
@@ -76,7 +75,7 @@ def _serve_kafka(pairs: list[Pair], parent: Path) -> None:
     with contextlib.ExitStack() as stack:
         arguments = []
         for pair in pairs:
-            address = stack.enter_context(pair.run_kafka(pair.folder(parent)))
+            address = stack.enter_context(pair.run_kafka(parent / pair.kind))
             pair.connect("Kafka", address)
             arguments += [pair.option, address]
         print("Kafka is ready:", *arguments, flush=True)
@@ -203,15 +202,17 @@ def main() -> int:
     cases = [case for case in cases if not options.filters or any(text in case.name for text in options.filters)]
     if not cases:
         raise SystemExit(f"no case matches {options.filters}")
-    pairs = [pair for pair in _pairs(options) if any(case.secure == pair.secure for case in cases)]
+    kinds = [kind for kind in ClusterKind if any(case.kind == kind for case in cases)]
+    pairs = [pair for pair in _pairs(options) if pair.kind in kinds]
+    starters = {ClusterKind.RESTARTABLE: start_restartable_pair, **{pair.kind: pair.start for pair in pairs}}
     with scratch_directory() as folder:
         if options.serve_kafka:
             _serve_kafka(pairs, folder)
         outcomes = []
-        for pair in pairs:
-            with pair.start(folder) as (kafka, trimaran):
+        for kind in kinds:
+            with starters[kind](folder) as (kafka, trimaran):
                 runner = Runner(kafka, trimaran, load_differences(), options)
-                outcomes += runner.run_all([case for case in cases if case.secure == pair.secure])
+                outcomes += runner.run_all([case for case in cases if case.kind == kind])
     problems = [] if options.filters else _suite_problems(runner, outcomes, options.short)
     print(*problems, f"{sum(len(outcome.steps) for outcome in outcomes)} responses compared", sep="\n")
     failed = sum(not outcome.passed() for outcome in outcomes)

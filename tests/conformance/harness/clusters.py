@@ -3,9 +3,11 @@
 import base64
 import contextlib
 import os
+import signal
 import time
 import uuid
 from collections.abc import Collection, Iterator, Sequence
+from concurrent.futures import Executor
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -49,6 +51,23 @@ JVM_OPTIONS = ["-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
 
 @dataclass(frozen=True)
+class BrokerProcess:
+    """A broker that cases may stop and start."""
+
+    process: Process
+    # Starts the process. Its thread outlives the cases, because the kernel kills a process when its parent thread ends.
+    starter: Executor
+
+    def start(self) -> None:
+        self.starter.submit(self.process.start).result()
+
+    def stop(self) -> None:
+        """Waits for a controlled shutdown. The exit status is not checked, because Java reports SIGTERM in it."""
+        self.process.send_signal(signal.SIGTERM)
+        self.process.wait()
+
+
+@dataclass(frozen=True)
 class Cluster:
     name: str
     brokers: dict[int, tuple[str, int]]
@@ -56,6 +75,8 @@ class Cluster:
     admin: Login | None = None
     # The named listeners of broker 1.
     listeners: dict[str, tuple[str, int]] = field(default_factory=dict)
+    # The brokers that a case may stop, by id.
+    restartable: dict[int, BrokerProcess] = field(default_factory=dict)
 
     @staticmethod
     def connect(name: str, bootstrap: str, broker_ids: Collection[int] = BROKER_IDS, admin: Login | None = None) -> "Cluster":
@@ -105,7 +126,7 @@ def random_id() -> str:
 
 
 @contextlib.contextmanager
-def run_kafka_nodes(configs: Sequence[Path], quorum: Sequence[str], jvm_options: Sequence[str] = ()) -> Iterator[None]:
+def run_kafka_nodes(configs: Sequence[Path], quorum: Sequence[str], jvm_options: Sequence[str] = ()) -> Iterator[list[Process]]:
     """Formats and runs a node for each configuration file. `quorum` has the storage tool's options for the first voters."""
     java = ["java", *JVM_OPTIONS, *jvm_options, "-cp", os.environ["KAFKA_JARS"] + "/*"]
     format_storage = ["kafka.tools.StorageTool", "format", "-t", random_id(), *quorum, "-c"]
@@ -116,8 +137,7 @@ def run_kafka_nodes(configs: Sequence[Path], quorum: Sequence[str], jvm_options:
 
         if failed := [tool for tool in start_all(*format_storage) if tool.wait() != 0]:
             raise ClusterError(f"Kafka's storage tool failed\n{failed[0].log_tail()}")
-        start_all("kafka.Kafka")
-        yield
+        yield start_all("kafka.Kafka")
 
 
 @contextlib.contextmanager

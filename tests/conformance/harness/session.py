@@ -1,5 +1,6 @@
 """`Session`: what a case uses to talk to one cluster. It records each response for the comparison."""
 
+import contextlib
 import random
 import time
 import uuid
@@ -50,7 +51,8 @@ class Topic:
 class Session:
     """Both clusters have the brokers 1, 2 and 3. A case gets the same `prefix`, `now` and `random` on both.
 
-    In a `secure` case there is only broker 1, and a request acts as the super user unless it is sent to a `connect_as`.
+    In a `secure` case there is only broker 1, and a request acts as the super user unless it is sent to a `connect_as`. A
+    case that `restarts` brokers may stop brokers 2 and 3.
     """
 
     def __init__(self, cluster: Cluster, served: dict[str, range], prefix: str, now: int, seed: int) -> None:
@@ -201,14 +203,39 @@ class Session:
             raise RuntimeError(f"FindCoordinator failed: {response}")
         return int(response.NodeId)
 
+    def stop_broker(self, broker: int, *, crash: bool = False) -> None:
+        """Shuts a broker down, or kills it if `crash` is set, and waits until the controller has fenced it."""
+        target = self._cluster.restartable[broker]
+        if crash:
+            target.process.kill()
+        else:
+            target.stop()
+        if broker in self._shared:
+            self._shared[broker].close()
+        self.until(f"broker {broker} to be fenced", lambda: broker not in self._unfenced_brokers(1))
+
+    def start_broker(self, broker: int) -> None:
+        """Starts a stopped broker with its data, and waits until it is unfenced and serves requests."""
+        target = self._cluster.restartable[broker]
+        target.start()
+        target.process.wait_until("unfenced", lambda: all(broker in self._unfenced_brokers(it) for it in (1, broker)))
+
     def close(self) -> None:
-        """Closes all connections and deletes the topics of this case."""
+        """Starts the brokers that this case left stopped, closes all connections and deletes the topics of this case."""
+        for broker, target in self._cluster.restartable.items():
+            if not target.process.is_started:
+                self.start_broker(broker)
         for connection in self._connections:
             connection.close()
         names = [topic.Name for topic in self.call("Metadata", 9, Topics=None).Topics if self.prefix in topic.Name]
         if names:
             self.call("DeleteTopics", 5, TopicNames=names, TimeoutMs=30_000)
         self._connection(1).close()
+
+    def _unfenced_brokers(self, asked: int) -> set[int]:
+        with contextlib.closing(self._cluster.connection(asked)) as connection:
+            brokers = connection.call("DescribeCluster", 2, IncludeFencedBrokers=True).get("Brokers", [])
+        return {broker.BrokerId for broker in brokers if not broker.IsFenced}
 
     def _version(self, api: str, version: int | None) -> int:
         return self._served[api][-1] if version is None else version
