@@ -63,7 +63,7 @@ RUN ln -sf bash /usr/bin/sh \
     && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin \
     && ln -s /usr/local/bin/trimaran /usr/bin/cub \
     && for script in acls broker-api-versions cluster configs console-consumer console-producer consumer-groups \
-        metadata-quorum server-start storage topics; do \
+        get-offsets metadata-quorum server-start storage topics; do \
         ln -s /usr/local/bin/trimaran "/opt/kafka/bin/kafka-$script.sh" \
         && ln -s /usr/local/bin/trimaran "/usr/bin/kafka-$script" || exit; \
     done

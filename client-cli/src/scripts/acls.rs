@@ -18,17 +18,31 @@ pub(super) const SCRIPT: Script = Script {
     options: "bootstrap-server= bootstrap-controller= command-config= add list remove topic=* group=* \
               transactional-id=* user-principal=* delegation-token=* cluster \
               resource-pattern-type= operation=* producer consumer \
-              idempotent allow-principal=* allow-host=* deny-principal=* deny-host=* force",
+              idempotent allow-principal=* allow-host=* deny-principal=* deny-host=* \
+              principal=* force",
     alternative: "'trimaran acl'",
     run: |options| Box::pin(run(options)),
 };
 
 /// The code with which a filter matches every value.
 const ANY: i8 = 1;
+/// The code of the pattern type that selects every pattern that applies to a name.
+const MATCH: i8 = 2;
 
-type Pattern<'a> = (ResourceType, &'a str, PatternType);
+/// A resource's type and name, and the code of a pattern type. Only filters use `ANY` and `MATCH`.
+type Pattern<'a> = (ResourceType, &'a str, i8);
 
 async fn run(options: &Options) -> Result {
+    match execute(options).await {
+        Err(ScriptError::Failed(message)) => {
+            print_line!("Error while executing ACL command: {message}");
+            Err(ScriptError::Reported)
+        }
+        result => result,
+    }
+}
+
+async fn execute(options: &Options) -> Result {
     let action = options.action(&["add", "list", "remove"])?;
     let of_add = [
         "producer",
@@ -39,15 +53,13 @@ async fn run(options: &Options) -> Result {
         "deny-host",
     ];
     options.exclude("list", &of_add)?;
+    options.exclude("principal", &["add", "remove"])?;
+    if options.has("idempotent") {
+        options.required("producer")?;
+    }
     let patterns = patterns(options)?;
     if action == "list" {
-        for resource in existing(&mut connect(options)?).await? {
-            if patterns.is_empty() || patterns.iter().any(|it| is_pattern(&resource, *it)) {
-                let (pattern, acls) = (pattern_text(&resource), entries_text(&resource.acls));
-                print_line!("Current ACLs for resource `{pattern}`:\n{acls}");
-            }
-        }
-        return Ok(());
+        return list(options, &patterns).await;
     }
     let requested = requested(options, &patterns)?;
     let client = &mut connect(options)?;
@@ -59,11 +71,10 @@ async fn run(options: &Options) -> Result {
         }
         return Ok(());
     }
-    let existing = existing(client).await?;
     for (pattern, mut resource) in requested {
         let text = pattern_text(&resource);
-        let known = existing.iter().filter(|it| is_pattern(it, pattern));
-        for entry in known.flat_map(|it| &it.acls) {
+        let existing = describe(client, Some(pattern)).await?;
+        for entry in existing.iter().flat_map(|it| &it.acls) {
             if resource.acls.contains(entry) {
                 let entry_text = entry_text(entry);
                 print_line!("Acl (pattern={text}, entry={entry_text}) already exists.");
@@ -79,9 +90,69 @@ async fn run(options: &Options) -> Result {
     Ok(())
 }
 
+async fn list(options: &Options, patterns: &[Pattern<'_>]) -> Result {
+    let principals = principals(options, "principal")?;
+    let client = &mut connect(options)?;
+    let mut resources = Vec::new();
+    if patterns.is_empty() {
+        resources = describe(client, None).await?;
+    }
+    for pattern in patterns {
+        resources.extend(describe(client, Some(*pattern)).await?);
+    }
+    // Several filters may match the same pattern.
+    let resources: BTreeMap<_, _> = resources
+        .into_iter()
+        .map(|it| (pattern_text(&it), it.acls))
+        .collect();
+    let print = |principal: Option<&str>| {
+        for (pattern, acls) in &resources {
+            let mut acls = acls.clone();
+            acls.retain(|acl| principal.is_none_or(|principal| acl.principal == principal));
+            if !acls.is_empty() {
+                print_line!(
+                    "Current ACLs for resource `{pattern}`:\n{}",
+                    entries_text(&acls)
+                );
+            }
+        }
+    };
+    if principals.is_empty() {
+        print(None);
+    }
+    for principal in principals {
+        print_line!("ACLs for principal `{principal}`");
+        print(Some(principal));
+    }
+    Ok(())
+}
+
+fn principals<'a>(options: &'a Options, option: &str) -> Result<BTreeSet<&'a str>> {
+    let check = |text: &'a str| match text.contains(':') {
+        true => Ok(text.trim()),
+        false => Err(ScriptError::Failed(format!(
+            "'{text}' is not a principal such as User:alice"
+        ))),
+    };
+    options.values(option).into_iter().map(check).collect()
+}
+
+fn pattern_type(options: &Options) -> Result<i8> {
+    let text = options.value("resource-pattern-type").unwrap_or("literal");
+    match text.to_ascii_lowercase().as_str() {
+        "literal" => Ok(PatternType::Literal.code()),
+        "prefixed" => Ok(PatternType::Prefixed.code()),
+        "any" if !options.has("add") => Ok(ANY),
+        "match" if !options.has("add") => Ok(MATCH),
+        _ => Err(ScriptError::Usage(
+            "the pattern type must be literal or prefixed; --list and --remove also accept any and match"
+                .to_owned(),
+        )),
+    }
+}
+
 fn patterns(options: &Options) -> Result<Vec<Pattern<'_>>> {
-    let pattern_type = options.value("resource-pattern-type").unwrap_or("literal");
-    let pattern_type = pattern_type.parse().map_err(ScriptError::Usage)?;
+    let (pattern_type, literal) = (pattern_type(options)?, PatternType::Literal.code());
     let mut patterns = Vec::new();
     for (option, resource_type) in [
         ("topic", ResourceType::Topic),
@@ -93,9 +164,8 @@ fn patterns(options: &Options) -> Result<Vec<Pattern<'_>>> {
         let names = options.values(option).into_iter();
         patterns.extend(names.map(|name| (resource_type, name.trim(), pattern_type)));
     }
-    if options.has("idempotent") || (options.has("cluster") && pattern_type == PatternType::Literal)
-    {
-        patterns.push((ResourceType::Cluster, CLUSTER_NAME, PatternType::Literal));
+    if options.has("idempotent") || (options.has("cluster") && pattern_type == literal) {
+        patterns.push((ResourceType::Cluster, CLUSTER_NAME, literal));
     }
     Ok(patterns)
 }
@@ -139,17 +209,18 @@ fn requested<'a>(
         options.exclude(role, &["operation", "deny-principal", "deny-host"])?;
         options.required("topic")?;
     }
-    for (option, companion) in [("consumer", "group"), ("idempotent", "producer")] {
-        if options.has(option) {
-            options.required(companion)?;
+    if options.has("consumer") {
+        options.required("group")?;
+        if !options.has("producer") {
+            options.exclude("consumer", &["cluster", "transactional-id"])?;
         }
     }
     let mut subjects = Vec::new();
     for (prefix, permission) in [("allow", Permission::Allow), ("deny", Permission::Deny)] {
         let hosts = Some(options.values(&format!("{prefix}-host"))).filter(|it| !it.is_empty());
-        for principal in options.values(&format!("{prefix}-principal")) {
+        for principal in principals(options, &format!("{prefix}-principal"))? {
             let hosts = hosts.as_deref().unwrap_or(&["*"]).iter();
-            subjects.extend(hosts.map(|host| (principal.trim(), host.trim(), permission)));
+            subjects.extend(hosts.map(|host| (principal, host.trim(), permission)));
         }
     }
     if patterns.is_empty() {
@@ -176,7 +247,7 @@ fn requested<'a>(
         let mut resource = ResponseResource {
             resource_type: pattern.0.code(),
             resource_name: pattern.1.to_owned(),
-            pattern_type: pattern.2.code(),
+            pattern_type: pattern.2,
             acls: Vec::new(),
         };
         for operation in operations(options, pattern.0)? {
@@ -196,10 +267,15 @@ fn requested<'a>(
     Ok(requested)
 }
 
-async fn existing(client: &mut Client) -> Result<Vec<ResponseResource>> {
+/// Returns the ACLs that match `pattern`, or else all.
+async fn describe(
+    client: &mut Client,
+    pattern: Option<Pattern<'_>>,
+) -> Result<Vec<ResponseResource>> {
     let request = DescribeAclsRequest {
-        resource_type_filter: ANY,
-        pattern_type_filter: ANY,
+        resource_type_filter: pattern.map_or(ANY, |it| it.0.code()),
+        resource_name_filter: pattern.map(|it| it.1.to_owned()),
+        pattern_type_filter: pattern.map_or(ANY, |it| it.2),
         operation: ANY,
         permission_type: ANY,
         ..Default::default()
@@ -279,17 +355,16 @@ async fn remove(client: &mut Client, resource: ResponseResource) -> Result {
     Ok(removed.await.map(drop)?)
 }
 
-fn is_pattern(resource: &ResponseResource, (kind, name, pattern): Pattern<'_>) -> bool {
-    (resource.resource_type, resource.pattern_type) == (kind.code(), pattern.code())
-        && resource.resource_name == name
-}
-
 fn pattern_text(resource: &ResponseResource) -> String {
     format!(
         "ResourcePattern(resourceType={}, name={}, patternType={})",
         ResourceType::from_code(resource.resource_type).map_or("UNKNOWN", ResourceType::name),
         resource.resource_name,
-        PatternType::from_code(resource.pattern_type).map_or("UNKNOWN", PatternType::name),
+        match resource.pattern_type {
+            ANY => "ANY",
+            MATCH => "MATCH",
+            code => PatternType::from_code(code).map_or("UNKNOWN", PatternType::name),
+        },
     )
 }
 

@@ -1,6 +1,6 @@
-//! `kafka-configs`: changes and describes the settings of topics, brokers and groups.
+//! `kafka-configs`: changes and describes the settings of topics, brokers, loggers and groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_kafka_client::{Client, ClientError, Properties, Target, check};
 use trimaran_kafka_wire::settings::describe_configs::{
@@ -12,6 +12,7 @@ use trimaran_kafka_wire::settings::incremental_alter_configs::{
 use trimaran_kafka_wire::settings::list_config_resources::ListConfigResourcesRequest;
 use trimaran_types::KafkaError;
 
+use super::groups::list_all as list_groups;
 use super::topics::name_of;
 use super::{Options, Result, Script, ScriptError, connect, split_setting, user_configs};
 
@@ -20,7 +21,8 @@ pub(super) const SCRIPT: Script = Script {
     commands: &[],
     options: "bootstrap-server= command-config= alter describe all add-config= add-config-file= \
               delete-config=* entity-type=* entity-name=* entity-default topic= broker= group= user= \
-              client= broker-defaults user-defaults client-defaults",
+              client= ip= broker-logger= client-metrics= broker-defaults user-defaults client-defaults \
+              ip-defaults",
     alternative: "'trimaran config', 'trimaran user', 'trimaran quota' or 'trimaran log-level'",
     run: |options| Box::pin(run(options)),
 };
@@ -28,6 +30,7 @@ pub(super) const SCRIPT: Script = Script {
 /// The resource types of the protocol.
 pub(super) const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 /// The source of a setting that has its default.
@@ -58,20 +61,32 @@ async fn run(options: &Options) -> Result {
     )?;
     options.exclude("add-config", &["add-config-file"])?;
     let (entities, changes) = (entities(options)?, changes(options)?);
-    let is_client = |(kind, _): &Entity<'_>| matches!(*kind, "user" | "client");
     let resource = match entities[..] {
         [("topic", _)] => Some(TOPIC),
         [("broker", _)] => Some(BROKER),
+        [("broker-logger", Some(_))] => Some(BROKER_LOGGER),
+        [("broker-logger", None)] => return usage("broker-loggers requires --entity-name"),
         [("group", _)] => Some(GROUP),
         [("client-metric", _)] => Some(CLIENT_METRICS),
-        [_] | [_, _] if entities.iter().all(is_client) => None,
+        [("user" | "client" | "ip", _)]
+        | [("user", _), ("client", _)]
+        | [("client", _), ("user", _)] => None,
         _ => {
             return usage(
-                "the entity type must be topics, brokers, groups, client-metrics, or users and clients",
+                "the entity type must be topics, brokers, broker-loggers, groups, client-metrics, ips, \
+                 or users and clients",
             );
         }
     };
     let (kind, name) = entities[0];
+    match (resource, name) {
+        (None, _) | (_, None) | (Some(BROKER), Some("")) => {}
+        (_, Some("")) => return usage("only brokers, users, clients and ips have a default"),
+        (Some(BROKER | BROKER_LOGGER), Some(id)) if id.parse::<i32>().is_err() => {
+            return usage("the name of a broker must be its id");
+        }
+        _ => {}
+    }
     let client = &mut connect(options)?;
     if action == "describe" {
         return match resource {
@@ -99,22 +114,37 @@ fn usage<T>(message: &str) -> Result<T> {
 }
 
 fn entities(options: &Options) -> Result<Vec<Entity<'_>>> {
+    // Kafka's order decides which of two entities the confirmation names.
+    const SHORTHANDS: [&str; 12] = [
+        "topic",
+        "client",
+        "user",
+        "broker",
+        "broker-logger",
+        "ip",
+        "client-metrics",
+        "group",
+        "client-defaults",
+        "user-defaults",
+        "broker-defaults",
+        "ip-defaults",
+    ];
     let (mut kinds, mut names) = (Vec::new(), Vec::new());
-    for (option, value) in &options.given {
-        let kind = option.strip_suffix("-defaults").unwrap_or(option);
-        match *option {
-            "entity-name" | "topic" | "broker" | "group" | "user" | "client"
-                if value.is_empty() =>
-            {
+    let mut given: Vec<_> = options.given.iter().collect();
+    given.sort_by_key(|(option, _)| SHORTHANDS.iter().position(|it| it == option));
+    for (option, value) in given {
+        let (is_shorthand, is_default) = (SHORTHANDS.contains(option), option.contains("-default"));
+        if is_shorthand {
+            options.exclude(option, &["entity-type", "entity-name", "entity-default"])?;
+            kinds.push(option.trim_end_matches("-defaults").trim_end_matches('s'));
+        } else if *option == "entity-type" {
+            kinds.push(value.strip_suffix('s').unwrap_or_default());
+        }
+        if is_shorthand || is_default || *option == "entity-name" {
+            if value.is_empty() && !is_default {
                 return usage("the name of an entity must not be empty; use --entity-default");
             }
-            "entity-type" => kinds.push(value.strip_suffix('s').unwrap_or_default()),
-            "entity-name" | "entity-default" => names.push(value.as_str()),
-            _ if ["topic", "broker", "group", "user", "client"].contains(&kind) => {
-                kinds.push(kind);
-                names.push(value.as_str());
-            }
-            _ => {}
+            names.push(value.as_str());
         }
     }
     if names.len() > kinds.len() {
@@ -144,10 +174,10 @@ fn changes(options: &Options) -> Result<Changes> {
     Ok(changes)
 }
 
-/// Only a broker knows its own static settings.
+/// Only a broker knows its own static settings and loggers.
 fn target(resource_type: i8, name: &str) -> Target {
     match name.parse() {
-        Ok(id) if resource_type == BROKER => Target::Broker(id),
+        Ok(id) if matches!(resource_type, BROKER | BROKER_LOGGER) => Target::Broker(id),
         _ => Target::Any,
     }
 }
@@ -200,35 +230,23 @@ pub(super) async fn describe_resource(
 
 async fn describe(client: &mut Client, resource: i8, entity: Entity<'_>, all: bool) -> Result {
     let (kind, name) = entity;
-    let names: Vec<String> = match (name, resource) {
-        (Some(name), _) => vec![name.to_owned()],
-        (None, TOPIC) => {
-            let topics = client.metadata(None).await?.topics;
-            topics.iter().map(|it| name_of(it).to_owned()).collect()
+    let names = match name {
+        Some(name) if all || may_exist(client, resource, name).await? => vec![name.to_owned()],
+        Some(name) => {
+            print_line!("The {kind} '{name}' doesn't exist and doesn't have dynamic config.");
+            return Ok(());
         }
-        (None, BROKER) => {
-            let brokers = client.metadata(Some(&[])).await?.brokers;
-            let ids = brokers.iter().map(|it| it.node_id.to_string());
-            ids.chain([String::new()]).collect()
-        }
-        (None, CLIENT_METRICS) => list_subscriptions(client).await?,
-        (None, _) => return usage("--entity-name is required for groups"),
+        None => list_names(client, resource).await?.0,
     };
     for name in names {
-        let configs = match describe_resource(client, resource, &name).await {
-            Err(error) if error.kafka_error() == Some(KafkaError::UnknownTopicOrPartition) => {
-                print_line!("The {kind} '{name}' doesn't exist and doesn't have dynamic config.");
-                continue;
-            }
-            configs => configs?,
-        };
+        let configs = describe_resource(client, resource, &name).await?;
         match (name.as_str(), all) {
             ("", _) => print_line!("Default configs for {kind}s in the cluster are:"),
             (_, true) => print_line!("All configs for {kind} {name} are:"),
             (_, false) => print_line!("Dynamic configs for {kind} {name} are:"),
         }
         let level = if name.is_empty() { "default_" } else { "" };
-        let source = kind.replace("client-metric", "client_metrics");
+        let source = kind.replace("metric", "metrics").replace('-', "_");
         let own = format!("dynamic_{level}{source}_config").to_ascii_uppercase();
         let is_shown = |it: &&ResponseConfig| all || source_name(it.config_source) == own;
         configs.iter().filter(is_shown).for_each(print_setting);
@@ -236,9 +254,50 @@ async fn describe(client: &mut Client, resource: i8, entity: Entity<'_>, all: bo
     Ok(())
 }
 
-async fn list_subscriptions(client: &mut Client) -> Result<Vec<String>> {
+async fn may_exist(client: &mut Client, resource: i8, name: &str) -> Result<bool> {
+    let (names, is_complete) = list_names(client, resource).await?;
+    Ok(!is_complete || names.iter().any(|it| it == name))
+}
+
+/// Returns the names of all resources of a type, and whether the list is known to be complete.
+async fn list_names(client: &mut Client, resource: i8) -> Result<(Vec<String>, bool)> {
+    let names = match resource {
+        TOPIC => {
+            let topics = client.metadata(None).await?.topics;
+            topics.iter().map(|it| name_of(it).to_owned()).collect()
+        }
+        BROKER | BROKER_LOGGER => {
+            let brokers = client.metadata(Some(&[])).await?.brokers;
+            let ids = brokers.iter().map(|it| it.node_id.to_string());
+            ids.chain([String::new()]).collect()
+        }
+        GROUP => return list_group_names(client).await,
+        _ => list_configured(client, resource).await?,
+    };
+    Ok((names, true))
+}
+
+/// A group may have settings before it exists. Listing those needs a permission on the cluster.
+async fn list_group_names(client: &mut Client) -> Result<(Vec<String>, bool)> {
+    let mut names: BTreeSet<String> = list_groups(client).await?.into_keys().collect();
+    let is_complete = match list_configured(client, GROUP).await {
+        Ok(configured) => {
+            names.extend(configured);
+            true
+        }
+        Err(ClientError::Unsupported(_)) => false,
+        Err(error) if error.kafka_error() == Some(KafkaError::ClusterAuthorizationFailed) => false,
+        Err(error) => return Err(error.into()),
+    };
+    Ok((names.into_iter().collect(), is_complete))
+}
+
+async fn list_configured(
+    client: &mut Client,
+    resource: i8,
+) -> std::result::Result<Vec<String>, ClientError> {
     let request = ListConfigResourcesRequest {
-        resource_types: vec![CLIENT_METRICS],
+        resource_types: vec![resource],
     };
     let response = client.call(&Target::Any, &request, |response| {
         check(response.error_code, &None)

@@ -17,10 +17,11 @@ use super::topics::name_of;
 use super::{Options, Result};
 
 /// The options that limit the output to partitions with a problem.
-pub(super) const FILTERS: [&str; 3] = [
+pub(super) const FILTERS: [&str; 4] = [
     "under-replicated-partitions",
     "unavailable-partitions",
     "under-min-isr-partitions",
+    "at-min-isr-partitions",
 ];
 
 pub(super) async fn describe(
@@ -30,6 +31,8 @@ pub(super) async fn describe(
 ) -> Result {
     let filters = FILTERS.map(|it| options.has(it));
     let shows_all = !filters.contains(&true);
+    let only_overrides = options.has("topics-with-overrides");
+    let page_size = options.positive("partition-size-limit-per-response")?;
     let moving = reassignments(client).await?;
     for topic in topics {
         check(topic.error_code, &None)?;
@@ -37,12 +40,20 @@ pub(super) async fn describe(
         let configs = describe_resource(client, TOPIC, name).await?;
         let min_isr = configs.iter().find(|it| it.name == "min.insync.replicas");
         let min_isr = min_isr.and_then(|it| it.value.as_ref()?.parse().ok());
+        let min_isr = min_isr.unwrap_or(1);
         let changed = (configs
             .iter()
             .filter(|it| it.config_source != DEFAULT_SOURCE))
         .map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or("null")));
         let changed = changed.collect::<Vec<_>>().join(",");
-        let eligible = eligible_leaders(client, name).await?;
+        if only_overrides && changed.is_empty() {
+            continue;
+        }
+        // Kafka describes a topic id with `Metadata`, which lacks the eligible leaders.
+        let eligible = match options.has("topic-id") {
+            true => BTreeMap::new(),
+            false => eligible_leaders(client, name, page_size).await?,
+        };
         let partitions = topic.partitions.iter().map(|it| (it.partition_index, it));
         for (index, partition) in partitions.collect::<BTreeMap<_, _>>() {
             let mut moves =
@@ -58,9 +69,17 @@ pub(super) async fn describe(
                      ReplicationFactor: {factor}\tConfigs: {changed}"
                 );
             }
+            if only_overrides {
+                break;
+            }
             let leader = Some(partition.leader_id).filter(|it| *it >= 0);
-            let is_under_min_isr = leader.is_none() || isr.len() < min_isr.unwrap_or(1);
-            let problems = [isr.len() < factor, leader.is_none(), is_under_min_isr];
+            let is_under_min_isr = leader.is_none() || isr.len() < min_isr;
+            let problems = [
+                isr.len() < factor,
+                leader.is_none(),
+                is_under_min_isr,
+                isr.len() == min_isr,
+            ];
             if shows_all || filters.iter().zip(problems).any(|(a, b)| *a && b) {
                 let movement = movement.map(|it| {
                     let (adding, removing) = (ids(&it.adding_replicas), ids(&it.removing_replicas));
@@ -98,9 +117,16 @@ async fn reassignments(client: &mut Client) -> Result<Vec<MovingTopic>> {
 }
 
 /// Returns the last two columns of each partition, or nothing if the broker is too old to know them.
-async fn eligible_leaders(client: &mut Client, name: &str) -> Result<BTreeMap<i32, String>> {
+async fn eligible_leaders(
+    client: &mut Client,
+    name: &str,
+    page_size: Option<i32>,
+) -> Result<BTreeMap<i32, String>> {
     let mut request = DescribeTopicPartitionsRequest::default();
     request.topics.push(RequestTopic { name: name.into() });
+    if let Some(limit) = page_size {
+        request.response_partition_limit = limit;
+    }
     let mut columns = BTreeMap::new();
     loop {
         let page = match client.call(&Target::Any, &request, |_| Ok(())).await {

@@ -14,6 +14,7 @@ mod configs;
 mod consumer;
 mod cub;
 mod describe_topics;
+mod get_offsets;
 mod groups;
 mod offsets;
 mod options;
@@ -69,7 +70,7 @@ struct Script {
     run: fn(&Options) -> Pin<Box<dyn Future<Output = Result> + '_>>,
 }
 
-const SCRIPTS: [&Script; 11] = [
+const SCRIPTS: [&Script; 12] = [
     &acls::SCRIPT,
     &cluster::API_VERSIONS,
     &cluster::CLUSTER,
@@ -77,6 +78,7 @@ const SCRIPTS: [&Script; 11] = [
     &configs::SCRIPT,
     &consumer::SCRIPT,
     &cub::SCRIPT,
+    &get_offsets::SCRIPT,
     &groups::SCRIPT,
     &producer::SCRIPT,
     &storage::SCRIPT,

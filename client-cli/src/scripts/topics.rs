@@ -6,7 +6,7 @@ use trimaran_kafka_wire::topics::create_partitions::{self, CreatePartitionsReque
 use trimaran_kafka_wire::topics::create_topics::{self, CreateTopicsRequest};
 use trimaran_kafka_wire::topics::delete_topics::{self, DeleteTopicsRequest};
 use trimaran_kafka_wire::topics::metadata::ResponseTopic;
-use trimaran_types::KafkaError;
+use trimaran_types::{KafkaError, TopicId};
 
 use super::describe_topics::{FILTERS, describe};
 use super::{Options, Result, Script, ScriptError, connect, split_setting, timeout_ms};
@@ -16,10 +16,13 @@ pub(super) const SCRIPT: Script = Script {
     commands: &[],
     options: "bootstrap-server= command-config= list describe create alter delete topic= partitions= \
               replication-factor= replica-assignment= config=* if-exists if-not-exists exclude-internal \
-              under-replicated-partitions unavailable-partitions under-min-isr-partitions",
+              under-replicated-partitions unavailable-partitions under-min-isr-partitions \
+              at-min-isr-partitions topics-with-overrides topic-id= partition-size-limit-per-response=",
     alternative: "'trimaran topic'",
     run: |options| Box::pin(run(options)),
 };
+
+const NO_TOPIC_ID: &str = "AAAAAAAAAAAAAAAAAAAAAA";
 
 async fn run(options: &Options) -> Result {
     let action = options.action(&["list", "describe", "create", "alter", "delete"])?;
@@ -39,19 +42,22 @@ async fn run(options: &Options) -> Result {
 
 fn check_options(options: &Options, action: &str) -> Result {
     if action != "create" {
-        let of_create = [
-            "config",
-            "replication-factor",
-            "replica-assignment",
-            "if-not-exists",
-        ];
+        let of_create = ["config", "replication-factor", "if-not-exists"];
         options.exclude(action, &of_create)?;
     }
     if action != "describe" {
         options.exclude(action, &FILTERS)?;
+        let of_describe = [
+            "topics-with-overrides",
+            "topic-id",
+            "partition-size-limit-per-response",
+        ];
+        options.exclude(action, &of_describe)?;
+    } else if options.has("if-exists") && !options.has("topic-id") {
+        options.required("topic")?;
     }
     if !matches!(action, "create" | "alter") {
-        options.exclude(action, &["partitions"])?;
+        options.exclude(action, &["partitions", "replica-assignment"])?;
     }
     if !matches!(action, "list" | "describe") {
         options.exclude(action, &["exclude-internal"])?;
@@ -60,8 +66,11 @@ fn check_options(options: &Options, action: &str) -> Result {
     if action == "alter" {
         options.required("partitions")?;
     }
-    options.exclude("if-exists", &["create", "list"])?;
-    options.exclude("replica-assignment", &["partitions", "replication-factor"])
+    if action == "create" {
+        options.exclude("replica-assignment", &["partitions", "replication-factor"])?;
+    }
+    options.exclude("topics-with-overrides", &FILTERS)?;
+    options.exclude("if-exists", &["create", "list"])
 }
 
 async fn create(client: &mut Client, options: &Options) -> Result {
@@ -78,13 +87,10 @@ async fn create(client: &mut Client, options: &Options) -> Result {
         topic.configs.retain(|it| it.name != name);
         (topic.configs).push(create_topics::RequestConfig { name, value });
     }
-    let assignment = options.value("replica-assignment").unwrap_or_default();
-    for (partition_index, replicas) in (0..).zip(assignment.split_terminator(',')) {
-        let ids = replicas.split(':').map(|it| it.trim().parse().ok());
-        let invalid = || ScriptError::Failed(format!("'{replicas}' is not a list such as 1:2:3"));
+    for (partition_index, broker_ids) in (0..).zip(replica_assignment(options)?) {
         topic.assignments.push(create_topics::ReplicaAssignment {
             partition_index,
-            broker_ids: ids.collect::<Option<_>>().ok_or_else(invalid)?,
+            broker_ids,
         });
     }
     if name.contains(['.', '_']) {
@@ -116,26 +122,41 @@ async fn create(client: &mut Client, options: &Options) -> Result {
     Ok(())
 }
 
+/// Returns the replicas of each partition, or nothing without `--replica-assignment`.
+fn replica_assignment(options: &Options) -> Result<Vec<Vec<i32>>> {
+    let parse = |replicas: &str| {
+        let ids: Option<_> = replicas
+            .split(':')
+            .map(|it| it.trim().parse().ok())
+            .collect();
+        ids.ok_or_else(|| ScriptError::Failed(format!("'{replicas}' is not a list such as 1:2:3")))
+    };
+    let assignment = options.value("replica-assignment").unwrap_or_default();
+    assignment.split_terminator(',').map(parse).collect()
+}
+
 async fn apply_to_existing(client: &mut Client, options: &Options, action: &str) -> Result {
     let filter = options.value("topic").map(topic_filter).transpose()?;
+    // An id takes precedence over a name, unless it is Kafka's placeholder for no id.
+    let id = options.value("topic-id").filter(|id| *id != NO_TOPIC_ID);
     let mut topics = client.metadata(None).await?.topics;
-    topics.retain(|it| {
-        filter
-            .as_ref()
-            .is_none_or(|filter| filter.is_match(name_of(it)))
+    topics.retain(|topic| match id {
+        Some(id) => TopicId::from_uuid(topic.topic_id).to_string() == id,
+        None => (filter.as_ref()).is_none_or(|filter| filter.is_match(name_of(topic))),
     });
     topics.retain(|it| !(it.is_internal && options.has("exclude-internal")));
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let names: Vec<_> = topics.iter().map(name_of).collect();
-    match (action, options.value("topic")) {
+    match (action, id.or(options.value("topic"))) {
         ("list", _) => print_line!("{}", names.join("\n")),
         (_, Some(topic)) if names.is_empty() && !topic.is_empty() && !options.has("if-exists") => {
-            let message = format!("Topic '{topic}' does not exist as expected");
+            let kind = if id.is_some() { "TopicId" } else { "Topic" };
+            let message = format!("{kind} '{topic}' does not exist as expected");
             return Err(ScriptError::Failed(message));
         }
         _ if names.is_empty() => {}
         ("describe", _) => describe(client, options, &topics).await?,
-        ("alter", _) => add_partitions(client, options, &names).await?,
+        ("alter", _) => add_partitions(client, options, &topics).await?,
         _ => delete(client, &names).await?,
     }
     Ok(())
@@ -146,22 +167,32 @@ pub(super) fn name_of(topic: &ResponseTopic) -> &str {
 }
 
 /// Kafka reads `--topic` as regular expressions that are separated by commas.
-fn topic_filter(text: &str) -> Result<Regex> {
+pub(super) fn topic_filter(text: &str) -> Result<Regex> {
     let pattern = text.replace(',', "|").replace(' ', "");
     let pattern = pattern.trim_matches(['"', '\'']);
     Regex::new(&format!("^(?:{pattern})$"))
         .map_err(|_| ScriptError::Failed(format!("{pattern} is an invalid regex.")))
 }
 
-async fn add_partitions(client: &mut Client, options: &Options, names: &[&str]) -> Result {
+async fn add_partitions(
+    client: &mut Client,
+    options: &Options,
+    topics: &[ResponseTopic],
+) -> Result {
     let count = options.positive("partitions")?.unwrap_or_default();
-    let topic = |name: &&str| create_partitions::RequestTopic {
-        name: (*name).to_owned(),
-        count,
-        assignments: None,
+    let assignment = replica_assignment(options)?;
+    let topic = |topic: &ResponseTopic| {
+        // The option also lists the existing partitions, whose replicas do not change.
+        let added = assignment.iter().skip(topic.partitions.len()).cloned();
+        let added = added.map(|broker_ids| create_partitions::ReplicaAssignment { broker_ids });
+        create_partitions::RequestTopic {
+            name: name_of(topic).to_owned(),
+            count,
+            assignments: (!assignment.is_empty()).then(|| added.collect()),
+        }
     };
     let request = CreatePartitionsRequest {
-        topics: names.iter().map(topic).collect(),
+        topics: topics.iter().map(topic).collect(),
         timeout_ms: timeout_ms(client),
         validate_only: false,
     };

@@ -1,4 +1,4 @@
-//! `kafka-configs` for users and clients: SCRAM credentials and quotas.
+//! `kafka-configs` for users, clients and IP addresses: SCRAM credentials and quotas.
 
 use trimaran_kafka_client::{Client, Target, check};
 use trimaran_kafka_wire::security::alter_client_quotas::{
@@ -8,7 +8,7 @@ use trimaran_kafka_wire::security::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 use trimaran_kafka_wire::security::describe_client_quotas::{
-    DescribeClientQuotasRequest, EntityComponent, FilterComponent,
+    DescribeClientQuotasRequest, EntityComponent, FilterComponent, QuotaEntry,
 };
 use trimaran_kafka_wire::security::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, UserName,
@@ -114,6 +114,23 @@ async fn alter_quotas(client: &mut Client, entities: &[Entity<'_>], changes: Cha
         entity: entity.collect(),
         ops: Vec::new(),
     };
+    if changes.values().any(Option::is_none) {
+        let entries = describe_quotas(client, entities).await?;
+        let is_set = |key: &str| {
+            entries
+                .iter()
+                .flat_map(|it| &it.values)
+                .any(|it| it.key == key)
+        };
+        if let Some((key, _)) = changes
+            .iter()
+            .find(|(key, value)| value.is_none() && !is_set(key))
+        {
+            return Err(ScriptError::Failed(format!(
+                "cannot delete {key}, which is not set"
+            )));
+        }
+    }
     for (key, text) in changes {
         let value = text.as_deref().map_or(Ok(0.0), str::parse);
         let value = value.map_err(|_| ScriptError::Failed(format!("{key} must be a number")))?;
@@ -130,7 +147,7 @@ async fn alter_quotas(client: &mut Client, entities: &[Entity<'_>], changes: Cha
     Ok(altered.await.map(drop)?)
 }
 
-pub(super) async fn describe(client: &mut Client, entities: &[Entity<'_>]) -> Result {
+async fn describe_quotas(client: &mut Client, entities: &[Entity<'_>]) -> Result<Vec<QuotaEntry>> {
     let components = entities.iter().map(|(kind, name)| FilterComponent {
         entity_type: entity_type(kind),
         // The codes select an exact name, the default, or any name.
@@ -144,8 +161,16 @@ pub(super) async fn describe(client: &mut Client, entities: &[Entity<'_>]) -> Re
     let response = client.call(&Target::Any, &request, |it| {
         check(it.error_code, &it.error_message)
     });
-    for entry in response.await?.entries.unwrap_or_default() {
-        let labels = [("user", "user-principal"), ("client-id", "client-id")];
+    Ok(response.await?.entries.unwrap_or_default())
+}
+
+pub(super) async fn describe(client: &mut Client, entities: &[Entity<'_>]) -> Result {
+    for entry in describe_quotas(client, entities).await? {
+        let labels = [
+            ("user", "user-principal"),
+            ("client-id", "client-id"),
+            ("ip", "ip"),
+        ];
         let parts = labels.iter().filter_map(|(kind, label)| {
             let part = entry.entity.iter().find(|it| it.entity_type == *kind)?;
             Some(match &part.entity_name {

@@ -46,6 +46,13 @@ async fn topics_are_created_listed_extended_and_deleted() -> Result<()> {
         output(&format!("{describe} --under-replicated-partitions")).await?,
         ""
     );
+    let summary = text.lines().next().unwrap_or_default();
+    assert_eq!(
+        output(&format!("{describe} --topics-with-overrides")).await?,
+        format!("{summary}\n")
+    );
+    let at_minimum = output(&format!("{describe} --at-min-isr-partitions")).await?;
+    assert_eq!(format!("{summary}\n{at_minimum}"), text);
     output(&format!("{topics} --delete --topic orders")).await?;
     assert_fails(&describe, "Topic 'orders' does not exist as expected").await?;
     output(&format!("{topics} --delete --topic orders --if-exists")).await?;
@@ -99,6 +106,17 @@ async fn settings_users_and_quotas_are_changed_and_described() -> Result<()> {
     ))
     .await?;
     assert_eq!(output(&format!("{user} --describe")).await?, "");
+    let groups = format!("kafka-configs {address} --entity-type groups");
+    let timeout = "consumer.session.timeout.ms=50000";
+    output(&format!(
+        "{groups} --entity-name g --alter --add-config {timeout}"
+    ))
+    .await?;
+    let listing = output(&format!("{groups} --describe")).await?;
+    assert!(
+        listing.starts_with(&format!("Dynamic configs for group g are:\n  {timeout} ")),
+        "{listing}"
+    );
     let subscriptions = format!("kafka-configs {address} --entity-type client-metrics");
     let subscription = format!("{subscriptions} --entity-name lag --alter");
     output(&format!("{subscription} --add-config interval.ms=5000")).await?;
@@ -174,7 +192,7 @@ async fn unsupported_options_name_the_command_to_use() -> Result<()> {
             "use 'trimaran consume'",
         ),
         (
-            "kafka-configs --describe --entity-type ips",
+            "kafka-configs --describe --entity-type quotas",
             "'trimaran quota'",
         ),
         (

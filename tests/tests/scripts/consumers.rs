@@ -87,7 +87,7 @@ fn group_commits_only_printed_records_and_its_offsets_can_be_moved() {
         let reset = format!("{groups} --reset-offsets --group g --topic events");
         check_dry_runs(&reset).await?;
         let plan = output(&format!("{reset} --to-offset 8 --export")).await?;
-        assert_eq!(plan, "events,0,8\n");
+        assert_eq!(plan, "events,0,8\n\n");
         let file = cluster.path().join("plan.csv");
         std::fs::write(&file, plan)?;
         output(&format!("{reset} --from-file {} --execute", file.display())).await?;

@@ -93,6 +93,24 @@ fn passwords_come_from_the_settings_or_a_jaas_file() -> Result<()> {
             "Current ACLs for resource `ResourcePattern(resourceType=GROUP, name=g, patternType=LITERAL)`:\n\
              \t(principal=User:zed, host=*, operation=READ, permissionType=ALLOW)\n\n"
         );
+        run("--add --allow-principal User:yan --group g --resource-pattern-type prefixed").await?;
+        let matching = "--group g --resource-pattern-type match";
+        assert_eq!(
+            run(&format!("--list {matching}"))
+                .await?
+                .matches("principal=")
+                .count(),
+            2
+        );
+        let own = run(&format!("--list {matching} --principal User:yan")).await?;
+        assert!(
+            own.contains("PREFIXED") && !own.contains("LITERAL"),
+            "{own}"
+        );
+        run(&format!(
+            "--remove {matching} --allow-principal User:yan --force"
+        ))
+        .await?;
         let remove =
             format!("{acls} --remove --topic t --allow-principal User:zed --operation Read");
         for (input, status, remaining) in [("", 1, 2), ("n\n", 0, 2), ("Y\n", 0, 1)] {

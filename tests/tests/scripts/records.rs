@@ -1,12 +1,12 @@
-//! `kafka-console-producer`, and the client's search for leaders and coordinators.
+//! `kafka-console-producer`, `kafka-get-offsets`, and the client's search for leaders and coordinators.
 
 use anyhow::Context as _;
 use trimaran_kafka_client::{Client, ClientConfig, Properties, Target, check};
 use trimaran_kafka_wire::groups::describe_groups::DescribeGroupsRequest;
 use trimaran_records::partition_for_key;
-use trimaran_tests::cluster::{ClusterSpec, NodeName, scenario};
+use trimaran_tests::cluster::{ClusterSpec, NodeName, Server, scenario};
 
-use super::{Call, output};
+use super::{Call, assert_fails, output};
 
 #[test]
 fn lines_reach_their_leaders_after_a_broker_has_failed() {
@@ -52,6 +52,38 @@ fn lines_reach_their_leaders_after_a_broker_has_failed() {
             .await?;
         Ok(())
     });
+}
+
+#[tokio::test]
+async fn compressed_records_keep_their_headers_and_advance_the_offsets() -> anyhow::Result<()> {
+    let mut server = Server::combined()?;
+    server.start().await?;
+    let topic = format!("--bootstrap-server {} --topic lines", server.address);
+    output(&format!(
+        "kafka-topics {topic} --create --config max.message.bytes=1000"
+    ))
+    .await?;
+    let produce = format!("kafka-console-producer {topic} --sync --property parse.headers=true");
+    // The topic accepts this line only if it is compressed.
+    let line = format!("trace:1,span:2\t{}\n", "x".repeat(2_000));
+    Call::new(&produce)?.run(&line, 1).await?;
+    for codec in ["gzip", "snappy", "lz4", "zstd"] {
+        Call::new(&format!("{produce} --compression-codec {codec}"))?
+            .run(&line, 0)
+            .await?;
+    }
+    let consume = format!("kafka-console-consumer {topic} --from-beginning --max-messages 4");
+    assert_eq!(
+        output(&format!("{consume} --property print.headers=true")).await?,
+        line.repeat(4)
+    );
+    let offsets = format!("kafka-get-offsets {topic}");
+    assert_eq!(output(&offsets).await?, "lines:0:4\n");
+    assert_eq!(
+        output(&format!("{offsets} --time -2")).await?,
+        "lines:0:0\n"
+    );
+    assert_fails(&format!("{offsets} --partitions 1"), "no partition matches").await
 }
 
 #[test]

@@ -181,11 +181,8 @@ fn cell(value: Option<impl Display>) -> String {
 /// A column's title, its width, and whether it is shown.
 type Column = (&'static str, usize, bool);
 
-/// Prints an empty line and a table, unless there are no rows.
+/// Prints an empty line and a table.
 fn print_table<const N: usize>(columns: [Column; N], rows: Vec<[String; N]>) {
-    if rows.is_empty() {
-        return;
-    }
     let widths: Vec<usize> = columns.iter().filter(|it| it.2).map(|it| it.1).collect();
     print_line!("");
     for cells in [columns.map(|it| it.0.to_owned())].into_iter().chain(rows) {
@@ -256,7 +253,9 @@ async fn print_offsets(
         ("HOST", width(8), true),
         ("CLIENT-ID", 0, true),
     ];
-    print_table(columns, rows);
+    if !rows.is_empty() {
+        print_table(columns, rows);
+    }
     Ok(())
 }
 
@@ -294,7 +293,8 @@ fn print_members(group: &Group, is_verbose: bool) {
         ("GROUP-INSTANCE-ID", width(2).max(17), has_instances),
         ("HOST", width(3), true),
         ("CLIENT-ID", width(4), true),
-        ("#PARTITIONS", 15, true),
+        // Kafka prints the separator even if no column follows.
+        ("#PARTITIONS", if is_verbose { 15 } else { 16 }, true),
         ("CURRENT-EPOCH", 15, is_verbose),
         ("CURRENT-ASSIGNMENT", width(7).max(20), is_verbose),
         ("TARGET-EPOCH", 15, is_verbose),

@@ -41,6 +41,22 @@ async fn run(options: &Options) -> Result {
     let action = options.action(&actions)?;
     options.exclude("delete", &["topic"])?;
     options.exclude("delete-offsets", &["all-groups"])?;
+    for (option, actions) in [
+        ("members", &["describe"][..]),
+        ("offsets", &["describe"]),
+        ("verbose", &["describe"]),
+        ("state", &["describe", "list"]),
+        ("type", &["list"]),
+    ] {
+        if !actions.contains(&action) {
+            options.exclude(action, &[option])?;
+        }
+    }
+    if action == "describe" && options.value("state").is_some_and(|it| !it.is_empty()) {
+        return Err(ScriptError::Usage(
+            "--state takes a value only with --list".into(),
+        ));
+    }
     match action {
         "list" => options.exclude("list", &["group", "topic"])?,
         _ => drop(options.action(&["group", "all-groups"])?),
@@ -83,14 +99,19 @@ async fn execute(client: &mut Client, options: &Options, action: &str) -> Result
 
 /// Returns the consumer groups of all brokers, by name.
 async fn list(client: &mut Client) -> Result<BTreeMap<String, ListedGroup>> {
+    let mut groups = list_all(client).await?;
+    groups.retain(|_, group| ["", "consumer"].contains(&group.protocol_type.as_str()));
+    Ok(groups)
+}
+
+/// Returns the groups of every type, by name.
+pub(super) async fn list_all(client: &mut Client) -> Result<BTreeMap<String, ListedGroup>> {
     let (mut groups, request) = (BTreeMap::new(), ListGroupsRequest::default());
     for broker in client.metadata(Some(&[])).await?.brokers {
         let target = Target::Broker(broker.node_id);
         let response = client.call(&target, &request, |it| check(it.error_code, &None));
         for group in response.await?.groups {
-            if ["", "consumer"].contains(&group.protocol_type.as_str()) {
-                groups.insert(group.group_id.clone(), group);
-            }
+            groups.insert(group.group_id.clone(), group);
         }
     }
     Ok(groups)

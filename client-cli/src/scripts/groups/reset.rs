@@ -136,7 +136,11 @@ pub(super) async fn run(
         let written = rows
             .iter()
             .try_for_each(|cells| writer.write_record(&cells[first..]));
-        return written.map_err(|error| ScriptError::Failed(error.to_string()));
+        written.map_err(|error| ScriptError::Failed(error.to_string()))?;
+        // Dropping the writer flushes it. Kafka ends the plan with an empty line.
+        drop(writer);
+        print_line!("");
+        return Ok(());
     }
     let width = |index: usize| name_width(rows.iter().map(|cells| &cells[index]));
     let widths = [width(0), width(1), 10];

@@ -1,35 +1,40 @@
-//! `kafka-console-producer`: sends each line of standard input as a record. It is idempotent, and
-//! always waits for all in-sync replicas.
+//! `kafka-console-producer`: sends each line of standard input as a record.
+//!
+//! `line_format` parses the lines, and `settings` reads the producer's properties.
 
+mod line_format;
+mod settings;
+
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader};
 use std::time::SystemTime;
 
-use trimaran_kafka_client::{Client, ClientError, Properties, Target, check};
-use trimaran_kafka_wire::records::produce::{self, ProduceRequest};
+use trimaran_kafka_client::{Client, ClientError, Target, check};
+use trimaran_kafka_wire::records::produce::{self, ProduceRequest, ProduceResponse};
 use trimaran_kafka_wire::topics::metadata::{self, MetadataRequest};
 use trimaran_kafka_wire::transactions::init_producer_id::InitProducerIdRequest;
-use trimaran_records::{BatchBuilder, BatchProducer, TimestampType, partition_for_key};
+use trimaran_records::{
+    BatchBuilder, BatchProducer, Codec, DecompressLimits, RecordBatch, TimestampType, compress,
+    partition_for_key,
+};
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId, Timestamp};
 
-use super::{Options, Result, Script, ScriptError, client_config, client_properties};
-use super::{split_setting, timeout_ms};
+use super::{Options, Result, Script, ScriptError, client_config, timeout_ms};
+use line_format::{LineFormat, Record};
+use settings::{Acks, Settings};
 
 pub(super) const SCRIPT: Script = Script {
     name: "kafka-console-producer",
     commands: &[],
     options: "bootstrap-server|broker-list= command-config|producer.config= \
               command-property|producer-property=* reader-property|property=* topic= sync \
-              max-block-ms= request-required-acks=",
+              reader-config= line-reader= compression-codec=? batch-size= max-partition-memory-bytes= \
+              request-required-acks= message-send-max-retries= request-timeout-ms= max-block-ms= \
+              timeout= metadata-expiry-ms= socket-buffer-size=",
     alternative: "'trimaran produce'",
     run: |options| Box::pin(run(options)),
 };
-
-/// Kafka's default `batch.size`, after which records without a key also move to another partition.
-const BATCH_BYTES: usize = 16 * 1024;
-
-/// A record's key and value.
-type Record = (Option<String>, Option<String>);
 
 async fn run(options: &Options) -> Result {
     let format = LineFormat::new(options)?;
@@ -53,48 +58,9 @@ async fn run(options: &Options) -> Result {
     Ok(())
 }
 
-/// The properties of Kafka's `LineMessageReader`.
-struct LineFormat {
-    key_separator: Option<String>,
-    null_marker: Option<String>,
-    ignores_errors: bool,
-}
-
-impl LineFormat {
-    fn new(options: &Options) -> Result<Self> {
-        let mut properties = Properties::default();
-        for setting in options.values("reader-property") {
-            let (key, value) = split_setting(setting)?;
-            properties.set(key, value);
-        }
-        let is_set = |key| (properties.get(key)).is_some_and(|it| it.eq_ignore_ascii_case("true"));
-        if is_set("parse.headers") {
-            return Err(ScriptError::Usage("parse.headers is not supported".into()));
-        }
-        let separator = properties.0.get("key.separator").map_or("\t", |it| it);
-        Ok(Self {
-            key_separator: is_set("parse.key").then(|| separator.to_owned()),
-            null_marker: properties.0.get("null.marker").cloned(),
-            ignores_errors: is_set("ignore.error"),
-        })
-    }
-
-    fn parse(&self, line: &str, number: u64) -> Result<Record> {
-        let line = line.strip_suffix('\n').unwrap_or(line);
-        let line = line.strip_suffix('\r').unwrap_or(line);
-        let field = |text: &str| (self.null_marker.as_deref() != Some(text)).then(|| text.into());
-        match self.key_separator.as_deref().map(|it| line.split_once(it)) {
-            Some(Some((key, value))) => Ok((field(key), field(value))),
-            Some(None) if !self.ignores_errors => Err(ScriptError::Failed(format!(
-                "No key separator found on line number {number}: '{line}'"
-            ))),
-            _ => Ok((None, field(line))),
-        }
-    }
-}
-
 struct Producer {
     client: Client,
+    settings: Settings,
     topic: String,
     /// Whether a record that cannot be delivered ends the script. Without `--sync`, Kafka only logs it.
     stops_on_error: bool,
@@ -106,16 +72,8 @@ struct Producer {
 
 impl Producer {
     fn new(options: &Options) -> Result<Self> {
-        let mut properties = client_properties(options)?;
-        for setting in options.values("command-property") {
-            let (key, value) = split_setting(setting)?;
-            properties.set(key, value);
-        }
-        if let Some(limit) = options.value("max-block-ms") {
-            properties.set("max.block.ms", limit);
-        }
-        let client_id = properties.0.entry("client.id".to_owned());
-        client_id.or_insert_with(|| "console-producer".to_owned());
+        let properties = settings::properties(options)?;
+        let settings = Settings::new(options, &properties)?;
         let mut config = client_config(&properties)?;
         config.retry_timeout = properties.duration("max.block.ms", 60_000)?;
         Ok(Self {
@@ -123,7 +81,8 @@ impl Producer {
             topic: options.required("topic")?.to_owned(),
             stops_on_error: options.has("sync"),
             session: None,
-            keyless_bytes: usize::from(rand::random::<u16>()) * BATCH_BYTES,
+            keyless_bytes: usize::from(rand::random::<u16>()).wrapping_mul(settings.batch_bytes),
+            settings,
         })
     }
 
@@ -136,25 +95,24 @@ impl Producer {
             Err(error) => return self.report(records.len(), &error.into()),
         };
         let count = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
+        let batch_bytes = self.settings.batch_bytes;
         // The batches of each partition, with their sizes.
         let mut batches: BTreeMap<u32, Vec<(usize, Vec<Record>)>> = BTreeMap::new();
         for record in records {
-            let bytes: usize = [&record.0, &record.1]
-                .into_iter()
-                .flatten()
-                .map(String::len)
-                .sum();
-            let keyed = (record.0.as_ref()).and_then(|it| partition_for_key(it.as_bytes(), count));
-            let sticky = (self.keyless_bytes / BATCH_BYTES) as u32 % count;
-            self.keyless_bytes += if keyed.is_none() { bytes } else { 0 };
+            let bytes = record.bytes();
+            let key = record.key.as_ref();
+            let keyed = key.and_then(|it| partition_for_key(it.as_bytes(), count));
+            let sticky = (self.keyless_bytes / batch_bytes) as u32 % count;
+            if keyed.is_none() {
+                self.keyless_bytes = self.keyless_bytes.wrapping_add(bytes);
+            }
             let batches = batches.entry(keyed.map_or(sticky, |it| it.0)).or_default();
-            // A record's framing takes about ten bytes.
             match batches.last_mut() {
-                Some((size, batch)) if *size + bytes + 10 <= BATCH_BYTES => {
-                    *size += bytes + 10;
+                Some((size, batch)) if *size + bytes <= batch_bytes => {
+                    *size += bytes;
                     batch.push(record);
                 }
-                _ => batches.push((bytes + 10, vec![record])),
+                _ => batches.push((bytes, vec![record])),
             }
         }
         for (index, batches) in batches {
@@ -162,7 +120,10 @@ impl Producer {
                 if let Err(error) = self.append(&topic, index.cast_signed(), &batch).await {
                     // The batch may have been written, so its sequence numbers must not be reused.
                     self.session = None;
-                    self.report(batch.len(), &error)?;
+                    let reported = self.report(batch.len(), &error);
+                    if self.settings.acks != Acks::None {
+                        reported?;
+                    }
                 }
             }
         }
@@ -213,26 +174,16 @@ impl Producer {
         index: i32,
         records: &[Record],
     ) -> Result {
-        let (mut producer, mut sequences) = match self.session.take() {
-            Some(session) => session,
-            None => (self.new_producer().await?, BTreeMap::new()),
-        };
-        let sequence = sequences.entry(index).or_default();
-        producer.base_sequence = *sequence;
-        let mut builder = BatchBuilder::new(TimestampType::CreateTime).producer(producer);
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let now = Timestamp(now.as_millis().try_into().unwrap_or(i64::MAX));
-        for (key, value) in records {
-            let [key, value] = [key, value].map(|it| it.as_deref().map(str::as_bytes));
-            let pushed = builder.push(now, key, value, &[]);
-            pushed.map_err(|error| ScriptError::Failed(error.to_string()))?;
-            *sequence = sequence.checked_add(1).unwrap_or(0);
-        }
-        let records = builder.build().map(|it| it.into_bytes().into());
-        let records = records.unwrap_or_default();
+        let producer = self.reserve_sequences(index, records.len()).await?;
+        let batch = encode(records, producer, self.settings.codec)?;
+        let records = batch.map(|it| it.into_bytes().into()).unwrap_or_default();
         let request = ProduceRequest {
             transactional_id: None,
-            acks: -1,
+            acks: if self.settings.acks == Acks::All {
+                -1
+            } else {
+                1
+            },
             timeout_ms: timeout_ms(&self.client),
             topic_data: vec![produce::RequestTopic {
                 name: self.topic.clone(),
@@ -241,16 +192,37 @@ impl Producer {
             }],
         };
         let leader = Target::Leader(self.topic.clone(), index);
+        let retries_left = Cell::new(self.settings.retries);
         let appended = self.client.call(&leader, &request, |response| {
-            let mut partitions = response
-                .responses
-                .iter()
-                .flat_map(|it| &it.partition_responses);
-            partitions.try_for_each(|it| check(it.error_code, &it.error_message))
+            // Accepting a response is the only way to end the client's retries.
+            let Some(left) = retries_left.get().checked_sub(1) else {
+                return Ok(());
+            };
+            retries_left.set(left);
+            check_partitions(response)
         });
-        appended.await?;
-        self.session = Some((producer, sequences));
-        Ok(())
+        Ok(check_partitions(&appended.await?)?)
+    }
+
+    /// Returns the producer fields of a partition's next batch, or `None` without idempotence.
+    async fn reserve_sequences(
+        &mut self,
+        index: i32,
+        count: usize,
+    ) -> Result<Option<BatchProducer>> {
+        if self.settings.is_idempotent && self.session.is_none() {
+            self.session = Some((self.new_producer().await?, BTreeMap::new()));
+        }
+        Ok(self.session.as_mut().map(|(producer, sequences)| {
+            let next = sequences.entry(index).or_default();
+            let base_sequence = *next;
+            // Sequence numbers continue at 0 after the largest one.
+            *next = next.wrapping_add(count as i32) & i32::MAX;
+            BatchProducer {
+                base_sequence,
+                ..*producer
+            }
+        }))
     }
 
     async fn new_producer(&mut self) -> Result<BatchProducer> {
@@ -263,4 +235,38 @@ impl Producer {
             base_sequence: 0,
         })
     }
+}
+
+/// Returns the batch with `records`, unless there are none.
+fn encode(
+    records: &[Record],
+    producer: Option<BatchProducer>,
+    codec: Option<Codec>,
+) -> Result<Option<RecordBatch>> {
+    let mut builder = BatchBuilder::new(TimestampType::CreateTime);
+    if let Some(producer) = producer {
+        builder = builder.producer(producer);
+    }
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let now = Timestamp(now.as_millis().try_into().unwrap_or(i64::MAX));
+    for record in records {
+        let [key, value] = [&record.key, &record.value].map(|it| it.as_deref().map(str::as_bytes));
+        let headers = record.headers.iter();
+        let headers =
+            headers.map(|(key, value)| (key.as_str(), value.as_deref().map(str::as_bytes)));
+        let pushed = builder.push(now, key, value, &headers.collect::<Vec<_>>());
+        pushed.map_err(|error| ScriptError::Failed(error.to_string()))?;
+    }
+    match (builder.build(), codec) {
+        (Some(batch), Some(codec)) => compress(&batch, codec, &DecompressLimits::default())
+            .map(Some)
+            .map_err(|error| ScriptError::Failed(error.to_string())),
+        (batch, _) => Ok(batch),
+    }
+}
+
+fn check_partitions(response: &ProduceResponse) -> std::result::Result<(), ClientError> {
+    let topics = response.responses.iter();
+    let mut partitions = topics.flat_map(|topic| &topic.partition_responses);
+    partitions.try_for_each(|it| check(it.error_code, &it.error_message))
 }
