@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader};
 use std::time::SystemTime;
 
-use trimaran_kafka_client::{Client, ClientError, Target, check};
+use trimaran_kafka_client::{Client, ClientError, Properties, Target, check};
 use trimaran_kafka_wire::records::produce::{self, ProduceRequest, ProduceResponse};
 use trimaran_kafka_wire::topics::metadata::{self, MetadataRequest};
 use trimaran_kafka_wire::transactions::init_producer_id::InitProducerIdRequest;
@@ -60,6 +60,7 @@ async fn run(options: &Options) -> Result {
 
 struct Producer {
     client: Client,
+    properties: Properties,
     settings: Settings,
     topic: String,
     /// Whether a record that cannot be delivered ends the script. Without `--sync`, Kafka only logs it.
@@ -74,10 +75,9 @@ impl Producer {
     fn new(options: &Options) -> Result<Self> {
         let properties = settings::properties(options)?;
         let settings = Settings::new(options, &properties)?;
-        let mut config = client_config(&properties)?;
-        config.retry_timeout = properties.duration("max.block.ms", 60_000)?;
         Ok(Self {
-            client: Client::new(config),
+            client: new_client(&properties)?,
+            properties,
             topic: options.required("topic")?.to_owned(),
             stops_on_error: options.has("sync"),
             session: None,
@@ -201,7 +201,12 @@ impl Producer {
             retries_left.set(left);
             check_partitions(response)
         });
-        Ok(check_partitions(&appended.await?)?)
+        let result = check_partitions(&appended.await?);
+        if result.is_err() {
+            // The client has accepted the response, so it would keep using a former leader.
+            self.client = new_client(&self.properties)?;
+        }
+        Ok(result?)
     }
 
     /// Returns the producer fields of a partition's next batch, or `None` without idempotence.
@@ -235,6 +240,12 @@ impl Producer {
             base_sequence: 0,
         })
     }
+}
+
+fn new_client(properties: &Properties) -> Result<Client> {
+    let mut config = client_config(properties)?;
+    config.retry_timeout = properties.duration("max.block.ms", 60_000)?;
+    Ok(Client::new(config))
 }
 
 /// Returns the batch with `records`, unless there are none.
