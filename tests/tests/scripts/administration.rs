@@ -13,7 +13,10 @@ async fn topics_are_created_listed_extended_and_deleted() -> Result<()> {
         "/opt/kafka/bin/kafka-topics.sh --bootstrap-server={}",
         server.address
     );
-    let create = format!("{topics} --create -topic orders --part 2 --config retention.ms=9000000");
+    let create = format!(
+        "{topics} --create -topic orders --partitions 2 --conf retention.ms=9000000 \
+         --config min.insync.replicas=1"
+    );
     assert_eq!(output(&create).await?, "Created topic orders.\n");
     let (out, _) = Call::new(&create)?.run("", 1).await?;
     assert_eq!(
