@@ -4,7 +4,6 @@
 //! a failure the client moves on to the next address. Retries pause only after each round over all
 //! addresses, so that one dead controller costs no delay.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -49,8 +48,6 @@ pub struct ControllerClient {
     has_joined: AtomicBool,
     /// The cluster that every request names, once it is set.
     cluster_id: OnceLock<ClusterId>,
-    /// The addresses at which a controller has had another cluster or another metadata log.
-    foreign_addresses: Mutex<BTreeSet<String>>,
 }
 
 /// The controller that receives the next request.
@@ -100,7 +97,6 @@ impl ControllerClient {
             informed_client: None,
             has_joined: AtomicBool::new(false),
             cluster_id: OnceLock::new(),
-            foreign_addresses: Mutex::default(),
         }
     }
 
@@ -125,8 +121,26 @@ impl ControllerClient {
 
     /// Returns the address for the next request.
     pub fn address(&self) -> String {
-        let rotation = self.known.rotation();
-        self.target.lock().address(&rotation.addresses).to_owned()
+        let (rotation, mut target) = (self.known.rotation(), self.target.lock());
+        if self.known.is_foreign(target.address(&rotation.addresses)) {
+            self.avoid_foreign(&mut target, &rotation.addresses);
+        }
+        target.address(&rotation.addresses).to_owned()
+    }
+
+    /// Moves on to a controller of this cluster. After all of those have failed, the others are tried too, because
+    /// they may have been repaired.
+    fn avoid_foreign(&self, target: &mut Target, addresses: &[String]) {
+        let indexes = (0..addresses.len()).map(|step| (target.index + step) % addresses.len());
+        let is_own = |index: &usize| {
+            addresses
+                .get(*index)
+                .is_some_and(|it| !self.known.is_foreign(it))
+        };
+        let own: Vec<usize> = indexes.filter(is_own).collect();
+        if let Some(&index) = own.first().filter(|_| target.failures < own.len()) {
+            (target.active, target.index) = (None, index);
+        }
     }
 
     /// Switches to the next controller, unless the client has already moved on from `address`.
@@ -415,9 +429,11 @@ impl ControllerClient {
     /// Takes note of the voters that a response from `responder` names. Only a controller with this broker's
     /// metadata log may be trusted, because one with an emptied disk can have the same cluster id.
     pub(crate) fn learn_voters(&self, responder: &str, response_headers: &HeaderMap) {
-        if active_address(responder, response_headers).is_none() {
+        self.known.set_foreign(responder, false);
+        let Some(active) = active_address(responder, response_headers) else {
             return;
-        }
+        };
+        self.known.set_foreign(active, false);
         match response_headers.get(headers::VOTERS).map(|it| it.to_str()) {
             Some(_) if response_headers.contains_key(headers::SOLE_VOTER) => {
                 self.known.learn(responder, std::iter::once(responder));
@@ -435,15 +451,19 @@ impl ControllerClient {
     /// Takes note of a controller with another cluster or another log. Returns whether the broker must give up,
     /// because it has not joined yet and every address that it knows has led to such a controller.
     pub(crate) fn mark_foreign(&self, address: &str) -> bool {
-        let (rotation, mut foreign) = (self.known.rotation(), self.foreign_addresses.lock());
-        foreign.insert(address.to_owned());
+        self.known.set_foreign(address, true);
+        let rotation = self.known.rotation();
         !self.has_joined.load(Ordering::Relaxed)
-            && rotation.addresses.iter().all(|it| foreign.contains(it))
+            && rotation
+                .addresses
+                .iter()
+                .all(|it| self.known.is_foreign(it))
     }
 
     /// Takes note of the active controller that a response from `responder` names.
     fn track_active(&self, responder: &str, response_headers: &HeaderMap) {
-        let Some(active) = active_address(responder, response_headers) else {
+        let active = active_address(responder, response_headers);
+        let Some(active) = active.filter(|_| !self.known.is_foreign(responder)) else {
             return;
         };
         let mut target = self.target.lock();
@@ -461,7 +481,7 @@ impl ControllerClient {
 
     /// Turns a cluster id mismatch into a retriable error unless the broker must give up.
     fn classify_error(&self, error: CallError, address: &str) -> CallError {
-        let is_logged = self.foreign_addresses.lock().contains(address);
+        let is_logged = self.known.is_foreign(address);
         let cause = match error {
             CallError::Refused(rejection)
                 if rejection.body.kafka_error == Some(KafkaError::InconsistentClusterId)
@@ -667,6 +687,20 @@ mod tests {
         client.track_active("c:3", &response_headers);
         assert_eq!(tried(6), ["d:4", "c:3", "d:4", "a:1", "b:2", "c:3"]);
         assert_eq!(client.known.changed_from(&[]).await, ["c:3", "d:4"]);
+    }
+
+    #[test]
+    fn foreign_controller_is_avoided_by_all_clients_until_the_others_fail() {
+        let follower = client().following_active();
+        let session =
+            ControllerClient::sharing(Connector::new(TIMEOUT), Arc::clone(&follower.known));
+        follower.track_active("a:1", &naming_active("a:1"));
+        assert!(!follower.mark_foreign("a:1"));
+        assert_eq!([follower.address(), session.address()], ["b:2", "b:2"]);
+        follower.mark_failed("b:2");
+        assert_eq!([follower.address(), session.address()], ["a:1", "b:2"]);
+        follower.learn_voters("a:1", &HeaderMap::new());
+        assert!(!session.known.is_foreign("a:1"));
     }
 
     #[test]

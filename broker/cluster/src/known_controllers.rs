@@ -3,8 +3,10 @@
 //! The broker's file only has to lead to one controller. Responses name the current voters, and the broker stores them
 //! for its next start.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// The addresses in the order in which they are tried.
@@ -24,6 +26,8 @@ pub(crate) struct Rotation {
 pub struct KnownControllers {
     configured: Vec<String>,
     rotation: watch::Sender<Arc<Rotation>>,
+    /// The addresses at which a controller has had another cluster or another metadata log.
+    foreign: Mutex<BTreeSet<String>>,
 }
 
 impl KnownControllers {
@@ -33,6 +37,7 @@ impl KnownControllers {
         Arc::new(Self {
             configured,
             rotation,
+            foreign: Mutex::default(),
         })
     }
 
@@ -42,6 +47,18 @@ impl KnownControllers {
 
     fn is_configured(&self, address: &str) -> bool {
         self.configured.iter().any(|it| it == address)
+    }
+
+    pub(crate) fn is_foreign(&self, address: &str) -> bool {
+        self.foreign.lock().contains(address)
+    }
+
+    pub(crate) fn set_foreign(&self, address: &str, is_foreign: bool) {
+        let mut foreign = self.foreign.lock();
+        match is_foreign {
+            true => foreign.insert(address.to_owned()),
+            false => foreign.remove(address),
+        };
     }
 
     /// Adds the voters that an earlier run has stored.

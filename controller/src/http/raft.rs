@@ -27,8 +27,9 @@ use crate::config::controller_name;
 use crate::raft::messages::{self, AppendResponse};
 use crate::raft::{
     APPEND_PATH, BoundsError, ImageSnapshot, PRE_VOTE_PATH, Raft, RaftNode, SNAPSHOT_PATH,
-    TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, check_candidate, check_leader,
-    is_heartbeat, read_image, receive_snapshot, record_announcement, record_candidate_address,
+    TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, check_candidate, check_entry_times,
+    check_leader, is_heartbeat, read_image, receive_snapshot, record_announcement,
+    record_candidate_address,
 };
 
 /// The size limit of an append. An append carries one log read of up to 4 MiB, or one entry of up
@@ -149,6 +150,9 @@ pub(super) async fn append(
     let log_ids = rpc.entries.iter().map(|entry| entry.log_id);
     node.log_reader()
         .check_history(&rpc.vote, rpc.prev_log_id.into_iter().chain(log_ids))
+        .await
+        .map_err(raft_stopped_error)?;
+    check_entry_times(&node, &rpc, &headers)
         .await
         .map_err(raft_stopped_error)?;
     let (commit_end, leader) = (rollout::commit_end(&rpc), rpc.vote.leader_id.voted_for);

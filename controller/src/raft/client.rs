@@ -17,11 +17,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trimaran_api::body::to_msgpack;
 use trimaran_api::rpc::{CallError, Connector, Request};
+use trimaran_raft_store::LogReader;
 use trimaran_transport::Body;
+use trimaran_types::Timestamp;
 
 use super::addresses::AddressBook;
 use super::bounds::{BoundsError, MessageBounds};
 use super::candidates::CopyRejections;
+use super::entry_times::{PREVIOUS_TIME, stored_time};
 use super::envelope::{
     APPEND_PATH, Identity, PRE_VOTE_PATH, SNAPSHOT_PATH, TRANSFER_LEADER_PATH, VOTE_PATH,
     mark_heartbeat, name_source_address,
@@ -29,6 +32,7 @@ use super::envelope::{
 use super::messages::{self, SnapshotHeader};
 use super::snapshot_frame::encode_snapshot;
 use super::state_machine::ImageSnapshot;
+use super::store::StoredCodec;
 use super::types::{ControllerNode, TypeConfig};
 
 /// An append waits for up to two syncs on the peer, and each can take seconds under heavy
@@ -55,6 +59,7 @@ pub(crate) struct Peers {
     identity: Identity,
     addresses: Arc<AddressBook>,
     rejections: Arc<CopyRejections>,
+    log: LogReader<C, StoredCodec>,
 }
 
 impl Peers {
@@ -64,12 +69,14 @@ impl Peers {
         identity: Identity,
         addresses: Arc<AddressBook>,
         rejections: Arc<CopyRejections>,
+        log: LogReader<C, StoredCodec>,
     ) -> Self {
         Self {
             connector,
             identity,
             addresses,
             rejections,
+            log,
         }
     }
 }
@@ -95,6 +102,7 @@ impl Peers {
             member: node.clone(),
             addresses: Arc::clone(&self.addresses),
             rejections: Arc::clone(&self.rejections),
+            log: self.log.clone(),
             purpose,
             last_failure_log: Mutex::new(None),
         }
@@ -118,6 +126,7 @@ pub(crate) struct RaftClient {
     member: ControllerNode,
     addresses: Arc<AddressBook>,
     rejections: Arc<CopyRejections>,
+    log: LogReader<C, StoredCodec>,
     purpose: Purpose,
     last_failure_log: Mutex<Option<Instant>>,
 }
@@ -131,12 +140,16 @@ impl RaftClient {
         &self,
         path: &str,
         message: &Q,
+        previous_time: Option<Timestamp>,
         timeout: Duration,
     ) -> Result<A, RPCError<C>> {
         let body = to_msgpack(message)
             .map_err(|error| RPCError::Network(NetworkError::from_string(error)))?;
         let timeout = timeout.saturating_add(extra_timeout(body.len()));
-        let request = self.request(path, timeout).body(body);
+        let mut request = self.request(path, timeout).body(body);
+        if let Some(time) = previous_time {
+            request = request.header(PREVIOUS_TIME, time.0);
+        }
         let call = async {
             let response = request.send(&self.connector, &self.address()).await?;
             response.buffer().await?.msgpack()
@@ -152,7 +165,7 @@ impl RaftClient {
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let bounds = MessageBounds::for_request(&rpc.vote, rpc.last_log_id.as_ref());
         let request = messages::VoteRequest::from(rpc);
-        let response: messages::VoteResponse = self.post(path, &request, timeout).await?;
+        let response: messages::VoteResponse = self.post(path, &request, None, timeout).await?;
         let response = VoteResponse::from(response);
         let validation = bounds.check_vote_response(&response);
         self.accept_if_valid(response, validation)
@@ -261,8 +274,20 @@ impl RaftNetworkV2<C> for RaftClient {
             Purpose::Replication => APPEND_TIMEOUT,
         };
         let bounds = MessageBounds::for_request(&rpc.vote, rpc.prev_log_id.as_ref());
+        // A heartbeat must not wait for the disk.
+        let previous_time = match rpc
+            .prev_log_id
+            .filter(|_| self.purpose == Purpose::Replication)
+        {
+            Some(id) => stored_time(&self.log, id)
+                .await
+                .map_err(|error| RPCError::Unreachable(Unreachable::from_string(error)))?,
+            None => None,
+        };
         let request = messages::AppendRequest::from(rpc);
-        let response: messages::AppendResponse = self.post(APPEND_PATH, &request, timeout).await?;
+        let response: messages::AppendResponse = self
+            .post(APPEND_PATH, &request, previous_time, timeout)
+            .await?;
         let Some(result) = response.result_of(&request) else {
             let cause = "the follower has reported a conflict at the start of the log";
             return Err(RPCError::Unreachable(Unreachable::from_string(cause)));
@@ -332,7 +357,7 @@ impl RaftNetworkV2<C> for RaftClient {
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
         let request = messages::TransferRequest::from(rpc);
         let response: messages::TransferResponse = self
-            .post(TRANSFER_LEADER_PATH, &request, option.hard_ttl())
+            .post(TRANSFER_LEADER_PATH, &request, None, option.hard_ttl())
             .await?;
         Ok(response.map_err(Into::into))
     }

@@ -6,7 +6,8 @@
 //!   the committed log.
 //! - `membership`, `handover` and `failover` change the voters and the leader.
 //! - `addresses` finds the other members, and `candidates` rejects copies of them.
-//! - `superseded` keeps a controller with outdated voters from leading a second history.
+//! - `superseded` keeps a controller with outdated voters from leading a second history, and `entry_times`
+//!   detects a leader that has one.
 //! - `downgrade` purges entries that an earlier release cannot read.
 //! - `client`, `envelope`, `bounds` and `snapshot_frame` send and validate the Raft `messages`. Their
 //!   HTTP handlers are in the `http` layer.
@@ -18,6 +19,7 @@ mod candidates;
 mod client;
 mod clock;
 mod downgrade;
+mod entry_times;
 mod envelope;
 mod failover;
 mod feed;
@@ -40,6 +42,7 @@ pub(crate) use candidates::{
 };
 pub(crate) use clock::Clock;
 pub(crate) use downgrade::follow_downgrades;
+pub(crate) use entry_times::check_entry_times;
 pub(crate) use envelope::{
     APPEND_PATH, Identity, PRE_VOTE_PATH, PRESENCE_PATH, SNAPSHOT_PATH, TRANSFER_LEADER_PATH,
     VOTE_PATH, is_heartbeat, source_node,

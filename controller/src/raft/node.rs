@@ -110,6 +110,7 @@ impl RaftNode {
                 identity,
                 Arc::clone(&addresses),
                 Arc::clone(&rejections),
+                store.log().reader(),
             ),
             store.log(),
             StateMachine::new(Arc::clone(&published), store.snapshots()),
