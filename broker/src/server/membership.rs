@@ -90,6 +90,7 @@ pub(super) async fn join(
     let stored_voters = checkpoint.load_voters();
     known.restore(stored_voters.clone());
     let follower = MetadataFollower::open(FollowerStart {
+        broker_id: config.broker_id,
         controllers: Arc::clone(&feed_client),
         cluster_id: stored_cluster,
         checkpoint: checkpoint.clone(),

@@ -1,6 +1,7 @@
 //! [`App`]: the state shared by all HTTP handlers. It provides the running [`Node`], or the reason
 //! why the node is still starting.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use trimaran_api::rpc::Connector;
 use trimaran_clock::ClockCensus;
 use trimaran_disk_health::DiskJudge;
 use trimaran_metadata::MetadataVersion;
-use trimaran_types::{ControllerId, MetadataOffset, MonotonicTime};
+use trimaran_types::{BrokerId, ControllerId, MetadataOffset, MonotonicTime};
 
 use super::access::AccessControl;
 use super::page_cache::PageCache;
@@ -130,8 +131,8 @@ pub(crate) struct Node {
     /// The clocks of all nodes, while this controller is active.
     pub(crate) clocks: Mutex<ClockCensus>,
     pub(crate) broker_copies: Mutex<BrokerCopies>,
-    /// When a request for the metadata log last reported that the controllers have lost metadata.
-    pub(crate) loss_reported_at: Mutex<Option<MonotonicTime>>,
+    /// When each broker's request for the metadata log last reported that the controllers have lost metadata.
+    pub(crate) loss_reported_at: Mutex<BTreeMap<BrokerId, MonotonicTime>>,
     pub(crate) reported_files: ReportedFiles,
     pub(crate) unclean_elections: UncleanElections,
     /// The metadata version with which the cluster was formed.

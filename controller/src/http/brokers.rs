@@ -366,6 +366,9 @@ fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration
     } else {
         BrokerState::Active
     };
+    // A starting broker sends no heartbeats, and may no longer listen at its registered address.
+    let reported_loss = (broker.fenced && loss_witnesses(node).contains(&id))
+        .then(|| format!("it has metadata that the controllers have lost; {RECOVER_FROM_BROKERS}"));
     let cordoned = image.is_cordoned(id);
     BrokerStatus {
         broker_id: id,
@@ -384,12 +387,20 @@ fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration
         last_contact_ms: contact.as_ref().map(|contact| contact.ms),
         metadata_end: contact.as_ref().and_then(|contact| contact.metadata_end),
         metadata_lag_ms: contact.as_ref().and_then(|contact| contact.metadata_lag_ms),
-        metadata_problem: contact.and_then(|contact| contact.metadata_problem),
+        metadata_problem: reported_loss.or(contact.and_then(|contact| contact.metadata_problem)),
         disk_problems: disk_problems.unwrap_or_default(),
     }
 }
 
-/// Fails while a broker reports metadata that the controllers have lost, because they would issue its ids again.
+/// Returns the brokers whose recent requests for the log have reported metadata that the controllers have lost.
+fn loss_witnesses(node: &Node) -> Vec<BrokerId> {
+    let (now, mut reports) = (node.raft.clock().now(), node.loss_reported_at.lock());
+    reports.retain(|_, at| now.ms_since(*at) < LOSS_REPORT_MS);
+    reports.keys().copied().collect()
+}
+
+/// Fails while a node reports metadata that the controllers have lost. They would issue its ids again, and their changes
+/// would not reach that node, nor survive the recovery.
 pub(super) fn require_complete_metadata(node: &Node) -> Result<(), ApiError> {
     let (image, now) = (node.raft.published().image(), node.raft.clock().now());
     let sessions = node.sessions.lock();
@@ -400,13 +411,18 @@ pub(super) fn require_complete_metadata(node: &Node) -> Result<(), ApiError> {
         let problem = problem.and_then(|it| it.metadata_problem);
         problem.is_some_and(|it| it.contains(RECOVER_FROM_BROKERS))
     });
-    let witness = witness.map(|broker| format!("broker {}", broker.broker_id));
-    let reported_at = *node.loss_reported_at.lock();
-    let is_reported = reported_at.is_some_and(|at| now.ms_since(at) < LOSS_REPORT_MS);
-    let witness = witness.or_else(|| is_reported.then(|| "a broker".to_owned()));
-    witness.map_or(Ok(()), |broker| {
+    let witness = witness.map(|broker| broker.broker_id);
+    let witness = witness.or_else(|| loss_witnesses(node).pop());
+    let diverged = || {
+        Some(format!(
+            "controller {}",
+            node.raft.diverged_members().pop()?
+        ))
+    };
+    let witness = witness.map(|id| format!("broker {id}")).or_else(diverged);
+    witness.map_or(Ok(()), |witness| {
         let message = format!(
-            "{broker} has metadata that the controllers have lost, so they issue no ids; {RECOVER_FROM_BROKERS}"
+            "{witness} has metadata that the controllers have lost, so they issue no ids and reject changes; {RECOVER_FROM_BROKERS}"
         );
         Err(ApiError::kafka(KafkaError::CoordinatorLoadInProgress, message))
     })

@@ -19,6 +19,7 @@ use trimaran_transport::NodeName;
 use trimaran_types::BrokerId;
 
 use super::app::{App, Node};
+use super::brokers::require_complete_metadata;
 use super::codec::{HandlerResult, HttpError, read_body};
 use super::features::node_statuses;
 use super::forward::{ADMIN_WAIT, LeaderCall, ensure_active, on_leader};
@@ -45,6 +46,7 @@ pub(super) async fn check(
 async fn check_on_leader(app: &App, nodes: &StoppingNodes, request: Request) -> HandlerResult {
     on_leader(app, request, ADMIN_WAIT, |call| async move {
         ensure_active(&call.node)?;
+        require_complete_metadata(&call.node)?;
         let facts = gather_facts(app, &call).await?;
         let nodes = nodes.clone();
         // The check visits every partition, so keep it off the threads that serve heartbeats.

@@ -19,7 +19,7 @@ use trimaran_api::controller::{
 use trimaran_api::{ApiError, describe_query_error, headers};
 use trimaran_metadata::{MetadataImage, MetadataRecord, Snapshot};
 use trimaran_transport::Peer;
-use trimaran_types::{ClusterId, KafkaError};
+use trimaran_types::{BrokerId, ClusterId, KafkaError};
 
 use super::app::App;
 use super::codec::{Format, HandlerResult, encode_response};
@@ -52,8 +52,12 @@ pub(super) async fn log(
 ) -> HandlerResult {
     let node = app.node()?;
     let Query(query) = query.map_err(|error| bad_query(&error))?;
-    if headers.contains_key(headers::LOST_METADATA) && app.access().is_node(&peer) {
-        *node.loss_reported_at.lock() = Some(node.raft.clock().now());
+    let witness = headers.get(headers::LOST_METADATA);
+    if let Some(broker_id) = witness.and_then(|it| it.to_str().ok()?.parse().ok().map(BrokerId))
+        && app.access().is_node(&peer)
+    {
+        let now = node.raft.clock().now();
+        node.loss_reported_at.lock().insert(broker_id, now);
     }
     let page = read_page(&node.raft, &query).await?;
     let Some(entries) = page.indexes() else {

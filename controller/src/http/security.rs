@@ -8,6 +8,7 @@ use trimaran_api::controller::{SecurityChanged, SecurityChanges};
 use trimaran_types::KafkaError;
 
 use super::app::App;
+use super::brokers::require_complete_metadata;
 use super::codec::HandlerResult;
 use super::forward::{ADMIN_WAIT, on_leader};
 use crate::decide::change_security;
@@ -21,6 +22,7 @@ pub(super) async fn change(State(app): State<Arc<App>>, request: Request) -> Han
             let message = "the body is not a valid set of changes to ACLs, users and quotas";
             ApiError::kafka(KafkaError::InvalidRequest, message).with_code(400)
         })?;
+        require_complete_metadata(&call.node)?;
         let proposal = call.propose(Confirm::Quorum, move |view| change_security(view, &changes));
         let deleted_acls = proposal.await?;
         let index = call.node.raft.published().image().position.index;

@@ -15,6 +15,7 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName};
 use uuid::Uuid;
 
 use super::app::App;
+use super::brokers::require_complete_metadata;
 use super::codec::{HandlerResult, encode_response};
 use super::forward::{
     ADMIN_WAIT, LeaderCall, ensure_active, on_leader, on_leader_or, on_leader_or_locally,
@@ -44,6 +45,7 @@ pub(super) async fn create(State(app): State<Arc<App>>, request: Request) -> Han
                 "__transaction_state" => false,
                 _ => true,
             };
+        require_complete_metadata(&call.node)?;
         let proposal = call.propose(Confirm::Quorum, move |view| {
             let request = with_defaults(view, &request, defaults);
             let created = create_topic(view, &request, topic_id, seed)?;
@@ -103,6 +105,7 @@ pub(super) async fn delete(
     let Query(DeleteQuery { topic_id, purge }) = query.map_err(|error| bad_query(&error))?;
     on_leader_for_topic(&app, &topic, request, |call, name| async move {
         check_deletion_enabled(&call)?;
+        require_complete_metadata(&call.node)?;
         let deletion = if purge {
             Deletion::Permanent
         } else {
@@ -138,6 +141,7 @@ pub(super) async fn undelete(
         if request.replace {
             check_deletion_enabled(&call)?;
         }
+        require_complete_metadata(&call.node)?;
         let proposal = call.propose(Confirm::Quorum, move |view| {
             undelete_topic(view, &name, &request, now)
         });
@@ -154,6 +158,7 @@ pub(super) async fn purge(
 ) -> HandlerResult {
     on_leader_for_topic(&app, &topic, request, |call, name| async move {
         check_deletion_enabled(&call)?;
+        require_complete_metadata(&call.node)?;
         let proposal = call.propose(Confirm::Quorum, move |view| purge_deleted(view, &name));
         call.respond(&proposal.await?)
     })
@@ -178,6 +183,7 @@ pub(super) async fn alter_configs(
     request: Request,
 ) -> HandlerResult {
     on_leader_for_topic(&app, &topic, request, |call, name| async move {
+        require_complete_metadata(&call.node)?;
         let request: AlterTopicConfigsRequest = call.message()?;
         let proposal = call.propose_with_follow_up(
             move |view| alter_topic_configs(view, &name, &request),
@@ -195,6 +201,7 @@ pub(super) async fn add_partitions(
     request: Request,
 ) -> HandlerResult {
     on_leader_for_topic(&app, &topic, request, |call, name| async move {
+        require_complete_metadata(&call.node)?;
         let request: AddPartitionsRequest = call.message()?;
         let seed: u64 = rand::random();
         let proposal = call.propose(Confirm::Quorum, move |view| {

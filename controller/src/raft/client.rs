@@ -24,6 +24,7 @@ use trimaran_types::Timestamp;
 use super::addresses::AddressBook;
 use super::bounds::{BoundsError, MessageBounds};
 use super::candidates::CopyRejections;
+use super::divergences::Divergences;
 use super::entry_times::{PREVIOUS_TIME, stored_time};
 use super::envelope::{
     APPEND_PATH, Identity, PRE_VOTE_PATH, SNAPSHOT_PATH, TRANSFER_LEADER_PATH, VOTE_PATH,
@@ -59,6 +60,7 @@ pub(crate) struct Peers {
     identity: Identity,
     addresses: Arc<AddressBook>,
     rejections: Arc<CopyRejections>,
+    divergences: Arc<Divergences>,
     log: LogReader<C, StoredCodec>,
 }
 
@@ -69,6 +71,7 @@ impl Peers {
         identity: Identity,
         addresses: Arc<AddressBook>,
         rejections: Arc<CopyRejections>,
+        divergences: Arc<Divergences>,
         log: LogReader<C, StoredCodec>,
     ) -> Self {
         Self {
@@ -76,6 +79,7 @@ impl Peers {
             identity,
             addresses,
             rejections,
+            divergences,
             log,
         }
     }
@@ -102,6 +106,7 @@ impl Peers {
             member: node.clone(),
             addresses: Arc::clone(&self.addresses),
             rejections: Arc::clone(&self.rejections),
+            divergences: Arc::clone(&self.divergences),
             log: self.log.clone(),
             purpose,
             last_failure_log: Mutex::new(None),
@@ -126,6 +131,7 @@ pub(crate) struct RaftClient {
     member: ControllerNode,
     addresses: Arc<AddressBook>,
     rejections: Arc<CopyRejections>,
+    divergences: Arc<Divergences>,
     log: LogReader<C, StoredCodec>,
     purpose: Purpose,
     last_failure_log: Mutex<Option<Instant>>,
@@ -221,6 +227,8 @@ impl RaftClient {
             }
             CallError::Refused(rejection) => {
                 self.rejections.record(self.target, rejection);
+                self.divergences
+                    .record(self.target, self.member.directory_id, rejection);
                 self.log_failure(error);
                 RPCError::Unreachable(Unreachable::from_string(error))
             }
@@ -292,6 +300,11 @@ impl RaftNetworkV2<C> for RaftClient {
             let cause = "the follower has reported a conflict at the start of the log";
             return Err(RPCError::Unreachable(Unreachable::from_string(cause)));
         };
+        if self.purpose == Purpose::Replication
+            && matches!(response, messages::AppendResponse::Success)
+        {
+            self.divergences.clear(self.target);
+        }
         let validation = bounds.check_append_response(&result);
         self.accept_if_valid(result, validation)
     }

@@ -7,7 +7,7 @@
 //! - `membership`, `handover` and `failover` change the voters and the leader.
 //! - `addresses` finds the other members, and `candidates` rejects copies of them.
 //! - `superseded` keeps a controller with outdated voters from leading a second history, and `entry_times`
-//!   detects a leader that has one.
+//!   detects a leader that has one. `divergences` lets that leader know.
 //! - `downgrade` purges entries that an earlier release cannot read.
 //! - `client`, `envelope`, `bounds` and `snapshot_frame` send and validate the Raft `messages`. Their
 //!   HTTP handlers are in the `http` layer.
@@ -18,6 +18,7 @@ mod bounds;
 mod candidates;
 mod client;
 mod clock;
+mod divergences;
 mod downgrade;
 mod entry_times;
 mod envelope;

@@ -21,6 +21,7 @@ use super::bounds::MessageBounds;
 use super::candidates::{Candidates, CopyRejections};
 use super::client::Peers;
 use super::clock::Clock;
+use super::divergences::Divergences;
 use super::envelope::Identity;
 use super::published::Published;
 use super::state_machine::{Raft, StateMachine};
@@ -52,6 +53,7 @@ pub(crate) struct RaftNode {
     addresses: Arc<AddressBook>,
     candidates: Candidates,
     rejections: Arc<CopyRejections>,
+    divergences: Arc<Divergences>,
     /// Whether this controller is an initial voter, as opposed to one added later.
     is_initial_voter: bool,
     clock: Clock,
@@ -101,6 +103,7 @@ impl RaftNode {
             .collect();
         let addresses = Arc::new(AddressBook::new(addresses));
         let rejections = Arc::new(CopyRejections::default());
+        let divergences = Arc::new(Divergences::default());
         let published = Arc::new(Published::new(config.feed_cache_bytes_max));
         let raft = Raft::build(
             config.node_id.0,
@@ -110,6 +113,7 @@ impl RaftNode {
                 identity,
                 Arc::clone(&addresses),
                 Arc::clone(&rejections),
+                Arc::clone(&divergences),
                 store.log().reader(),
             ),
             store.log(),
@@ -123,6 +127,7 @@ impl RaftNode {
             addresses,
             candidates: Candidates::default(),
             rejections,
+            divergences,
             is_initial_voter,
             clock: Clock::start(),
             raft: raft.clone(),
@@ -158,6 +163,13 @@ impl RaftNode {
     /// Waits until the other voters have rejected this process as the copy of a running one, and returns their message.
     pub(crate) async fn wait_until_known_as_copy(&self) -> String {
         self.rejections.wait_for_verdict().await
+    }
+
+    /// Returns the members that have committed entries which this controller's log lacks.
+    pub(crate) fn diverged_members(&self) -> Vec<u64> {
+        let mut members = self.divergences.members();
+        members.retain(|id, directory| self.directory_of(*id) == Some(*directory));
+        members.into_keys().collect()
     }
 
     pub(super) fn election_timeout(&self) -> Duration {

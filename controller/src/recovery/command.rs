@@ -10,6 +10,7 @@ use serde::Serialize;
 use tokio::runtime::Runtime;
 
 use super::offline::{Recovery, RecoveryError, controller_directory};
+use super::ownership::OwnerGuard;
 use super::restore::MetadataCopy;
 
 const NEXT_STEPS: &str = "Start it, then add other controllers, each without its old metadata log: \
@@ -38,6 +39,9 @@ pub struct RecoverArguments {
 
 /// Makes a stopped controller the only voter, after the operator confirms.
 pub fn recover(runtime: &Runtime, arguments: RecoverArguments) -> ExitCode {
+    let directories = arguments.images.iter().chain([&arguments.directory]);
+    let directories = directories.map(|it| controller_directory(it));
+    let _owners: Vec<OwnerGuard> = directories.map(OwnerGuard::new).collect();
     match runtime.block_on(run(arguments)) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,

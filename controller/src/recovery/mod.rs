@@ -11,7 +11,9 @@
 
 mod command;
 mod embedded;
+mod histories;
 mod offline;
+mod ownership;
 mod restore;
 
 pub use command::{RecoverArguments, recover};

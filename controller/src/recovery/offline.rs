@@ -18,6 +18,7 @@ use trimaran_raft_store::{
 use trimaran_types::{ClusterId, ControllerId, DirectoryId, Timestamp};
 use uuid::Uuid;
 
+use super::histories::{Candidate, Changes, Timeline, choose};
 use super::restore::{BROKER_IMAGE_PATH, MetadataCopy};
 use crate::bootstrap::{DirectoryError, MetadataDirectory, Storage};
 use crate::config::CONTROLLER_SUBDIRECTORY;
@@ -267,16 +268,40 @@ async fn read_committed_copy(path: PathBuf) -> Result<MetadataCopy, RecoveryErro
     let opened = path.clone();
     let (directory, store, cluster_id) =
         open_log(move || MetadataDirectory::open_existing(&opened)).await?;
-    let mut image = read_stored_state(&store, &directory).await?.snapshot;
-    if let Some(committed) = store.log().read_committed().await? {
-        image = replay_to(&store.log().reader(), image, committed.index, |_| {}).await?;
-    }
+    let snapshot = read_stored_state(&store, &directory).await?.snapshot;
+    let committed = store.log().read_committed().await?;
+    let (image, changes) = replay_changes(&store, snapshot, committed).await?;
     store.close().await?;
     Ok(MetadataCopy {
         path,
         cluster_id,
         image,
+        changes: Some(changes),
     })
+}
+
+/// Replays the log from its `snapshot` to the entry `last`.
+async fn replay_changes(
+    store: &Store,
+    snapshot: MetadataImage,
+    last: Option<StoredLogId>,
+) -> Result<(MetadataImage, Changes), RecoveryError> {
+    let mut changes = Changes {
+        snapshot_index: snapshot.position.index,
+        times: Vec::new(),
+    };
+    let Some(last) = last.filter(|it| it.index > snapshot.position.index) else {
+        return Ok((snapshot, changes));
+    };
+    let image = replay_to(&store.log().reader(), snapshot, last.index, |entry| {
+        if let EntryPayload::Normal(data) = &entry.payload {
+            changes
+                .times
+                .push((entry.log_id.index, data.entry().timestamp));
+        }
+    })
+    .await?;
+    Ok((image, changes))
 }
 
 /// Reads the snapshot and the whole log, including uncommitted entries, because some may have been
@@ -332,8 +357,7 @@ async fn read_stored_state(
     })
 }
 
-/// Continues from the most advanced of the `copies` whose changes the log lacks. A copy holds only committed
-/// entries, so it wins even if the log has continued since it lost them, and over a copy of that continuation.
+/// Continues from the best of the `copies` whose changes the log lacks, if one is better than the log.
 async fn use_lost_metadata(
     stored: &mut StoredState,
     store: &Store,
@@ -343,26 +367,55 @@ async fn use_lost_metadata(
     for copy in copies {
         if is_lost(&copy.image, stored, store).await? {
             lost.push(copy);
+        } else {
+            check_given_up(&copy, stored)?;
         }
     }
-    let has_diverged = |image: &MetadataImage| {
-        stored.image.position.index > image.position.index || stored.image.is_contradicted_by(image)
+    if lost.is_empty() {
+        return Ok(());
+    }
+    let timeline = async |last| {
+        let (image, changes) = replay_changes(store, stored.snapshot.clone(), last).await?;
+        Ok::<_, RecoveryError>(Timeline::new(&image, Some(changes)))
     };
-    let best = lost.into_iter().max_by_key(|copy| {
-        let position = copy.image.position;
-        (
-            has_diverged(&copy.image),
-            position.next_offset,
-            position.term,
-            position.index,
-        )
-    });
-    if let Some(MetadataCopy { path, image, .. }) = best {
-        stored.has_diverged = has_diverged(&image);
+    let own = timeline(Some(stored.last)).await?;
+    let committed = timeline(store.log().read_committed().await?).await?;
+    let candidates = lost
+        .iter()
+        .map(|MetadataCopy { image, changes, .. }| Candidate {
+            timeline: Timeline::new(image, changes.clone()),
+            has_diverged: stored.image.position.index > image.position.index
+                || stored.image.is_contradicted_by(image),
+        });
+    let choice = choose(&own, &committed, &candidates.collect::<Vec<_>>());
+    for copy in choice.ignored.iter().filter_map(|index| lost.get(*index)) {
+        copy.warn_that_it_is_ignored();
+    }
+    if let Some(MetadataCopy { path, image, .. }) = choice.best.map(|it| lost.swap_remove(it)) {
+        stored.has_diverged = choice.has_diverged;
         stored.source = path.display().to_string();
         stored.last_change = None;
         stored.image = image;
     }
+    Ok(())
+}
+
+/// Reports a copy with changes that an earlier recovery has given up. It fails if that recovery is the last change,
+/// because the operator then wants the copy instead.
+fn check_given_up(copy: &MetadataCopy, stored: &StoredState) -> Result<(), RecoveryError> {
+    let with_gap = copy.image.position.next_offset.plus(RECOVERY_GAP.into());
+    if !stored.image.may_be_recovered_since(&copy.image)
+        || with_gap <= stored.image.position.next_offset
+    {
+        return Ok(());
+    }
+    let cause = "it has changes that an earlier recovery has given up. To continue from it instead, move the \
+                 controller's metadata log away and run this command again; otherwise, omit it";
+    let error = RecoveryError::image(&copy.path, cause);
+    if stored.last_change.is_none() {
+        return Err(error);
+    }
+    eprintln!("warning: {error}");
     Ok(())
 }
 

@@ -13,6 +13,7 @@ use serde::Serialize;
 use trimaran_metadata::{ImageFile, MetadataImage};
 use trimaran_types::ClusterId;
 
+use super::histories::{Changes, Timeline, find_continuations};
 use super::offline::{Recovery, RecoveryError};
 use crate::bootstrap::MetadataDirectory;
 use crate::config::ControllerConfig;
@@ -27,6 +28,8 @@ pub(super) struct MetadataCopy {
     pub(super) path: PathBuf,
     pub(super) cluster_id: ClusterId,
     pub(super) image: MetadataImage,
+    /// The changes in the log, if the copy comes from a controller.
+    pub(super) changes: Option<Changes>,
 }
 
 impl MetadataCopy {
@@ -47,6 +50,7 @@ impl MetadataCopy {
         Ok(Self {
             cluster_id: file.cluster_id,
             image: file.image()?,
+            changes: None,
             path,
         })
     }
@@ -63,32 +67,60 @@ impl MetadataCopy {
         Err(RecoveryError::image(&self.path, cause))
     }
 
-    /// Reads the most recent of several copies of one log.
+    /// Reads the most recent of several copies of one log, except those from controllers that had lost another copy's changes.
     pub(super) fn newest(first: &Path, others: &[PathBuf]) -> Result<Self, RecoveryError> {
-        let rank = |image: &MetadataImage| {
-            (
-                image.position.term,
-                image.position.index,
-                !image.has_blank_credentials(),
-            )
-        };
-        let mut newest = Self::read(first)?;
+        let first = Self::read(first)?;
+        let cluster_id = first.cluster_id;
+        let mut copies = vec![first];
         for path in others {
-            let copy = Self::read(path)?.of_cluster(newest.cluster_id)?;
-            if copy.image.is_foreign(newest.image.history())
-                || newest.image.is_foreign(copy.image.history())
-            {
+            let copy = Self::read(path)?.of_cluster(cluster_id)?;
+            let foreign = copies.iter().find(|it| {
+                copy.image.is_foreign(it.image.history())
+                    || it.image.is_foreign(copy.image.history())
+            });
+            if let Some(other) = foreign {
                 let cause = format!(
                     "it comes from another metadata log than {}",
-                    newest.path.display()
+                    other.path.display()
                 );
                 return Err(RecoveryError::image(path, cause));
             }
-            if rank(&copy.image) > rank(&newest.image) {
-                newest = copy;
-            }
+            copies.push(copy);
         }
-        Ok(newest)
+        let timelines: Vec<_> = copies
+            .iter()
+            .map(|it| Timeline::new(&it.image, None))
+            .collect();
+        let copies = copies.into_iter().zip(find_continuations(&timelines));
+        let copies = copies.inspect(|(copy, is_continuation)| {
+            if *is_continuation {
+                copy.warn_that_it_is_ignored();
+            }
+        });
+        // Of equal copies, the first one wins.
+        let newest = copies
+            .rev()
+            .max_by_key(|(Self { image, .. }, is_continuation)| {
+                let position = image.position;
+                (
+                    !is_continuation,
+                    position.term,
+                    position.index,
+                    !image.has_blank_credentials(),
+                )
+            });
+        newest
+            .map(|(copy, _)| copy)
+            .ok_or(RecoveryError::Interrupted)
+    }
+
+    /// Tells the operator that this copy belongs to a continuation.
+    pub(super) fn warn_that_it_is_ignored(&self) {
+        eprintln!(
+            "warning: ignored {}: it comes from controllers that had lost metadata. The changes that they have \
+             made since will be LOST",
+            self.path.display()
+        );
     }
 
     pub(super) fn report(&self) -> RestoreReport {

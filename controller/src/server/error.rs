@@ -107,8 +107,9 @@ pub enum Fatal {
     Diverged(String),
     /// Another process runs with this controller's directory, now or at an earlier start.
     #[error(
-        "{0}. It will not start again: empty the directory {path}, or delete the file {COPY_FILE} \
-         there if the original is gone for good",
+        "{0}. It will not start again. If the other process started from an older copy while this controller \
+         was stopped, stop that process. Then, or if the original is gone for good, delete the file {COPY_FILE} \
+         in {path}. Only if this controller is the copy, empty that directory",
         path = .1.display()
     )]
     Copy(String, PathBuf),

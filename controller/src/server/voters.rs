@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use trimaran_api::controller::{BootstrapStatus, QuorumStatus, VoterStatus};
 use trimaran_api::paths;
-use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_api::problems::{Problem, RECOVER_FROM_BROKERS, Severity, kinds};
 use trimaran_api::rpc::Request;
 use trimaran_diagnosis::QuorumHealth;
 use trimaran_types::ControllerId;
@@ -57,6 +57,7 @@ pub(super) async fn watch_voters(node: &Node) {
         let strangers = active_strangers(&node.raft);
         problems.extend(strangers.iter().filter_map(|it| of_stranger(it, &quorum)));
         problems.extend(of_broker_copies(node));
+        problems.extend(node.raft.diverged_members().into_iter().map(of_diverged));
         report(node, &[kinds::MISSING_VOTER, kinds::COPIED_NODE], problems);
     }
 }
@@ -70,6 +71,16 @@ fn problem(severity: Severity, summary: String, cause: &str, remedy: String) -> 
         remedy,
         partitions: 0,
     }
+}
+
+fn of_diverged(id: u64) -> Problem {
+    problem(
+        Severity::Critical,
+        format!("controller {id} has metadata that the other controllers have lost"),
+        "they run with older copies of their disks, so it has stopped. Its directory may have the only copy of \
+         acknowledged changes: do not empty it, and do not remove the controller unless you give those up",
+        format!("{RECOVER_FROM_BROKERS}   (with one --image for each broker and controller)"),
+    )
 }
 
 /// Describes the configured controllers that are not voters, unless others have taken their places.
@@ -133,8 +144,9 @@ fn of_copy(node: &str, place: &str) -> Problem {
         ..problem(
             Severity::Note,
             format!("a copy of {node} was started on {place}, and was rejected"),
-            "it has the same directory as the running node",
-            "empty the copy's directories before you use that machine again".to_owned(),
+            "it has the same directory as the running node. If that node started while this one was stopped, the \
+             rejected one may be the original, and may have the only copy of acknowledged data",
+            "find out which one is the original, and keep only that one; then empty the copy's directories".to_owned(),
         )
     }
 }

@@ -165,6 +165,20 @@ async fn no_id_is_issued_while_a_broker_reports_lost_metadata() {
         let is_lost = problem == Some(RECOVER_FROM_BROKERS);
         assert_eq!(status != 200, is_lost, "{response}");
         assert_eq!(response.to_string().contains("quorum recover"), is_lost);
+        let can_stop = cluster
+            .http
+            .get(cluster.url(0, &format!("{}?brokers=2", paths::CAN_STOP)));
+        for response in [
+            cluster.create_topic(0, "t").await.1.to_string(),
+            cluster
+                .post(0, paths::SECURITY, &json!({}))
+                .await
+                .1
+                .to_string(),
+            can_stop.send().await.unwrap().text().await.unwrap(),
+        ] {
+            assert_eq!(response.contains("reject changes"), is_lost, "{response}");
+        }
     }
 }
 
@@ -185,6 +199,26 @@ async fn no_id_is_issued_while_a_starting_broker_reports_lost_metadata() {
             .then_some(())
     };
     eventually("the controller issues no ids", is_rejected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_keep_their_owner_if_root_runs_the_command() {
+    let mut cluster = Cluster::start(1, "").await;
+    cluster.leader().await;
+    cluster.stop(0).await;
+    let directory = cluster.directory(0);
+    let run = |program: &str, before: &[&str], after: &[&str]| {
+        Command::new(program)
+            .args(before)
+            .arg(&directory)
+            .args(after)
+            .output()
+            .unwrap()
+    };
+    // This fails for other users, whose files never belong to root.
+    run("chown", &["-R", "65534"], &[]);
+    assert!(text(&recover(&directory, &["--dry-run"])).contains("already the only voter"));
+    assert_eq!(text(&run("find", &[], &["-uid", "0"])), "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -223,6 +257,14 @@ async fn broker_image_wins_over_a_longer_log_only_if_that_has_lost_its_changes()
         report.contains("its own log") && report.contains("3 topics"),
         "{report}"
     );
+    let flags = ["--image", older, "--dry-run"];
+    let report = text(&recover(&combined, &flags));
+    assert!(
+        ["its own log", "1 topic", "warning: ignored"]
+            .iter()
+            .all(|it| report.contains(it)),
+        "{report}"
+    );
     for other in [combined.join("controller"), combined] {
         let flags = [
             "--image",
@@ -237,6 +279,19 @@ async fn broker_image_wins_over_a_longer_log_only_if_that_has_lost_its_changes()
             "{report}"
         );
     }
+    let recovered = directory.with_extension("recovered");
+    copy_directory(&backup, &recovered);
+    let backup = backup.to_str().unwrap();
+    assert!(
+        recover(&recovered, &["--image", backup, "--yes"])
+            .status
+            .success()
+    );
+    let second = recover(&recovered, &["--image", newer, "--yes"]);
+    assert!(
+        !second.status.success() && text(&second).contains("an earlier recovery has given up"),
+        "{second:?}"
+    );
     let flags = ["--image", newer, "--image", older, "--yes"];
     let report = text(&recover(&directory, &flags));
     assert!(

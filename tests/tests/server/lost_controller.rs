@@ -231,7 +231,12 @@ fn combined_node_with_the_newest_snapshot_keeps_reporting_the_lost_metadata() ->
         wait_for_health(
             &nodes[0],
             "localhost:11082",
-            &["CRITICAL", "quorum recover"],
+            &[
+                "CRITICAL",
+                "quorum recover",
+                "controller 3 has metadata that",
+                "broker 3 went out of service",
+            ],
         )
         .await
     })

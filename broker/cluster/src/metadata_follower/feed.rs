@@ -14,7 +14,7 @@ use trimaran_api::controller::{
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{headers, paths};
 use trimaran_metadata::{MetadataImage, MetadataRecord, SnapshotReplay};
-use trimaran_types::ClusterId;
+use trimaran_types::{BrokerId, ClusterId};
 
 use crate::ControllerClient;
 use crate::controller_client::active_controller;
@@ -53,8 +53,8 @@ pub(super) enum PollMode {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reader {
     pub(super) cluster_id: Option<ClusterId>,
-    /// Whether it has metadata that the controllers have lost.
-    pub(super) has_lost_metadata: bool,
+    /// Its id, if it has metadata that the controllers have lost.
+    pub(super) witness: Option<BrokerId>,
 }
 
 /// Fetches a page of the log that starts at index `from`.
@@ -78,8 +78,8 @@ pub(super) async fn fetch_page(
         .query(&query)
         .header(headers::WITH_CREDENTIALS, "1")
         .header(ACCEPT, headers::MSGPACK);
-    if reader.has_lost_metadata {
-        request = request.header(headers::LOST_METADATA, "1");
+    if let Some(broker_id) = reader.witness {
+        request = request.header(headers::LOST_METADATA, broker_id.to_string());
     }
     let opening = controllers.send(with_cluster_id(request, reader.cluster_id));
     let response = with_timeout(PAGE_TIMEOUT, opening, controllers, &controller_address).await?;

@@ -12,7 +12,7 @@ use trimaran_api::controller::SnapshotPointer;
 use trimaran_api::problems::{RECOVER_FROM_BROKERS, RESTART_AFTER_RECOVERY};
 use trimaran_api::rpc::CallError;
 use trimaran_metadata::{History, MetadataImage, MetadataVersion};
-use trimaran_types::{Backoff, ClusterId, KafkaError};
+use trimaran_types::{Backoff, BrokerId, ClusterId, KafkaError};
 
 use super::checkpoint::Schedule;
 use super::replay::{
@@ -47,6 +47,8 @@ fn recovery_advice() -> String {
 /// The inputs of a metadata follower.
 #[derive(Debug)]
 pub struct FollowerStart {
+    /// The broker that follows.
+    pub broker_id: BrokerId,
     /// A client that follows the active controller.
     pub controllers: Arc<ControllerClient>,
     /// The cluster of the log directory. `None` for an empty directory, which joins the cluster of
@@ -158,9 +160,10 @@ impl MetadataFollower {
     fn reader(&self) -> feed::Reader {
         let status = self.status.borrow();
         let problem = status.problem.as_deref();
+        let has_lost_metadata = problem.is_some_and(|it| it.contains(RECOVER_FROM_BROKERS));
         feed::Reader {
             cluster_id: status.cluster_id,
-            has_lost_metadata: problem.is_some_and(|it| it.contains(RECOVER_FROM_BROKERS)),
+            witness: has_lost_metadata.then_some(self.start.broker_id),
         }
     }
 

@@ -172,6 +172,7 @@ async fn follower(
     let address = controller(Arc::clone(script)).await;
     let connector = Connector::new(Duration::from_secs(10));
     MetadataFollower::open(FollowerStart {
+        broker_id: trimaran_types::BrokerId(1),
         controllers: Arc::new(ControllerClient::new(connector, vec![address]).following_active()),
         cluster_id,
         checkpoint: MetadataCheckpoint::in_log_dir(Arc::new(RealDisk), directory),

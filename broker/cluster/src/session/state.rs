@@ -83,8 +83,10 @@ pub enum SessionError {
     },
     /// Another process runs with this broker's log directories, now or at an earlier start.
     #[error(
-        "{message}. It will not start again: empty its log.dirs, or delete the file metadata/copied-node \
-         in the first of them if the original is gone for good"
+        "{message}. It will not start again. If the other process started from an older copy while this broker \
+         was stopped, these log.dirs may have the only copy of acknowledged records: stop the other process. \
+         Then, or if the original is gone for good, delete the file metadata/copied-node in the first of them. \
+         Only if this broker is the copy, empty its log.dirs"
     )]
     Copy {
         /// The controllers' error message.
