@@ -87,14 +87,19 @@ impl Verdict {
             .partition(|(_, problem)| problem.severity == Severity::Note);
         let all = reported.iter().map(|(_, problem)| *problem);
         let mut all = all.chain(of_nodes.iter().map(|(_, problem)| problem));
-        let is_critical = all.any(|problem| problem.severity == Severity::Critical);
+        let of_quorum = facts.active_quorum().map_or(&[][..], |it| &it.problems);
+        let is_quorum_critical = of_quorum.iter().any(|it| it.severity == Severity::Critical);
+        let is_critical = is_quorum_critical || all.any(|it| it.severity == Severity::Critical);
         let (informational, reported): (Vec<_>, Vec<_>) = reported
             .into_iter()
             .partition(|(_, problem)| problem.severity == Severity::Note);
         let explain_reported = |(id, problem): &(BrokerId, &Problem)| explain_problem(*id, problem);
 
         let mut problems = Vec::new();
-        if quorum.is_none_or(|quorum| quorum.alive < quorum.voters || quorum.catching_up > 0) {
+        // The usual advice for a missing voter would destroy the metadata that only it has.
+        if !is_quorum_critical
+            && quorum.is_none_or(|quorum| quorum.alive < quorum.voters || quorum.catching_up > 0)
+        {
             problems.push(explain_quorum(facts));
         }
         let faulty = brokers.missing.iter().chain(&brokers.stale_metadata);
@@ -109,8 +114,7 @@ impl Verdict {
         notes.extend(node_notes.iter().map(explain_node));
 
         let racks = rack_problem(&facts.image);
-        let of_quorum = facts.active_quorum().into_iter();
-        for problem in of_quorum.flat_map(|status| &status.problems).chain(&racks) {
+        for problem in of_quorum.iter().chain(&racks) {
             let list = if problem.severity == Severity::Note {
                 &mut notes
             } else {

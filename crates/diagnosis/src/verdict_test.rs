@@ -97,6 +97,24 @@ fn broker_with_stale_metadata_is_reported_with_a_remedy() {
 }
 
 #[test]
+fn stopped_controller_with_lost_metadata_is_critical_and_is_not_to_be_removed() {
+    let state = (Some(1), &[1, 2, 3][..], ChangeReason::BrokerFenced);
+    let mut cluster = facts(&[], state, [Some(50), Some(600_000)]);
+    assert!(
+        Verdict::from_facts(&cluster)
+            .text()
+            .contains("quorum remove")
+    );
+    let problem = serde_json::json!({
+        "kind": kinds::MISSING_VOTER, "severity": "critical", "summary": "", "cause": "", "remedy": "",
+    });
+    cluster.quorum.as_mut().unwrap().problems = vec![serde_json::from_value(problem).unwrap()];
+    let verdict = Verdict::from_facts(&cluster);
+    assert_eq!(verdict.state, HealthState::Critical);
+    assert!(!verdict.text().contains("quorum remove"), "{verdict:?}");
+}
+
+#[test]
 fn stopped_broker_is_replaced_instead_of_drained_without_a_spare_broker() {
     let stopped = [(3, FenceReason::SessionTimeout)];
     let state = (Some(1), &[1, 2][..], ChangeReason::BrokerFenced);
