@@ -32,7 +32,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct AddressBook {
     configured: BTreeMap<u64, String>,
-    /// The addresses that leaders and candidates have in their own configurations.
+    /// The addresses that leaders and candidates have in their own configurations, or that an operator has named.
     announced: watch::Sender<BTreeMap<u64, String>>,
     chosen: Mutex<BTreeMap<u64, ControllerNode>>,
 }
@@ -49,6 +49,12 @@ impl AddressBook {
     /// Returns the addresses in `controller.quorum.voters`.
     pub(super) const fn configured(&self) -> &BTreeMap<u64, String> {
         &self.configured
+    }
+
+    /// Adds an address to those at which controller `id` is looked for.
+    pub(super) fn announce(&self, id: u64, address: String) {
+        self.announced
+            .send_if_modified(|known| known.insert(id, address.clone()) != Some(address));
     }
 
     /// Returns the address of controller `id`, which the Raft log describes as `member`.
@@ -89,8 +95,7 @@ pub(super) async fn find_member(
 /// Records the address that a request of `sender` names, if that is a member.
 pub(crate) fn record_announcement(node: &RaftNode, sender: u64, headers: &HeaderMap) {
     if let Some(address) = source_address(headers).filter(|_| node.directory_of(sender).is_some()) {
-        let announced = &node.addresses().announced;
-        announced.send_if_modified(|known| known.insert(sender, address.clone()) != Some(address));
+        node.addresses().announce(sender, address);
     }
 }
 

@@ -77,6 +77,8 @@ pub(crate) async fn add_voter(
     if let Some(known) = node.member(id.0).filter(|it| it.address != member.address) {
         move_member(node, id, &known, &member).await?;
     }
+    // A controller that has moved itself ignores the addresses in its log until they are confirmed.
+    node.addresses().announce(id.0, member.address.clone());
     let is_voter = current_quorum(node).voters.contains(&id);
     if !is_voter {
         let add_learner = node.handle().add_learner(id.0, member, true);

@@ -67,11 +67,12 @@ impl Search<'_> {
         for node in &self.cluster.controllers {
             let (id, address) = (ControllerId(node.id.into()), node.http_address());
             let voter = quorum.voters.iter().find(|it| it.controller_id == id);
+            // A move needs this confirmation even if an election has already found the controller.
+            let request = json!({ "controller_id": id, "address": address });
+            let added = admin.post(active, paths::QUORUM_ADD, &request).await;
             if voter.is_some_and(|it| health.is_alive(it) && !it.is_catching_up) {
                 continue;
             }
-            let request = json!({ "controller_id": id, "address": address });
-            let added = admin.post(active, paths::QUORUM_ADD, &request).await;
             let has_other_disk = added.as_ref().is_err_and(|it| it.contains("replaced disk"));
             if has_other_disk || node.exits.get() >= EXITS_MAX {
                 let request = json!({ "controller_id": id });
