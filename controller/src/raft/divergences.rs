@@ -1,4 +1,4 @@
-//! [`Divergences`]: the members that have told this leader that its log lacks entries which they have committed.
+//! [`Divergences`]: the members that have reported to this leader that its log lacks entries which they have committed.
 //!
 //! Such a member stops at once, and may have the only copy of those entries. Without this record, it would look like
 //! any other controller that is down.

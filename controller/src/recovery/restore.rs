@@ -114,7 +114,7 @@ impl MetadataCopy {
             .ok_or(RecoveryError::Interrupted)
     }
 
-    /// Tells the operator that this copy belongs to a continuation.
+    /// Warns the operator that this copy belongs to a continuation.
     pub(super) fn warn_that_it_is_ignored(&self) {
         eprintln!(
             "warning: ignored {}: it comes from controllers that had lost metadata. The changes that they have \

@@ -43,7 +43,7 @@ pub const CLIENT_CONTEXT: &str = "trimaran-client-context";
 pub const WITH_CREDENTIALS: &str = "trimaran-with-credentials";
 
 /// In a request for the metadata log: the broker has metadata that the controllers have lost. A starting broker sends no
-/// heartbeat that could report this. Controllers honour it only for nodes. The value is ignored.
+/// heartbeat that could report this. Controllers honour it only for nodes. The value is the broker's id.
 pub const LOST_METADATA: &str = "trimaran-lost-metadata";
 
 /// On produce requests: `all` (default, also `-1`), `leader` (also `1`) or `none` (also `0`).
