@@ -14,9 +14,9 @@ from typing import Any
 
 import httpx
 import pytest
-from launcher import DevCluster, Process
 
 from containers.downloads import java_libraries
+from launcher import DevCluster, Process
 from support.programs import REPOSITORY, run
 from support.wait import wait_until
 
@@ -125,13 +125,14 @@ def test_examples_store_each_record_once_and_process_all(
     )
     for program, is_done in [("consumer", is_committed), ("worker", is_acknowledged)]:
         arguments = [*command(directory, program, tmp_path), topic, f"{topic}-{program}"]
-        with Process(arguments, tmp_path / f"{program}.log", environment) as process:
+        output = tmp_path / f"{program}.out"
+        with Process(arguments, tmp_path / f"{program}.log", environment, output=output) as process:
             wait_until(f"the {program} is done", is_done)
             process.send_signal(signal.SIGTERM)
             process.wait()
             if program == "consumer":
                 assert group_state(cluster, f"{topic}-consumer") == "EMPTY"
-            printed = [json.loads(line) for line in process.read_log().splitlines() if line.startswith("{")]
+        printed = [json.loads(line) for line in output.read_text().splitlines() if line.startswith("{")]
         # A queue keeps no order, and repeats a record whose lease ends on a busy machine.
         assert printed == VALUES if program == "consumer" else all(it in printed for it in VALUES)
 

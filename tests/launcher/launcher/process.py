@@ -24,11 +24,18 @@ def exit_on_sigterm() -> None:
 class Process:
     """Runs `command` during a `with` block, and appends its output to `log`.
 
+    If `output` is given, standard output goes there instead, so that no line of standard error can interrupt one of its lines.
+
     The kernel kills the process when the thread that started it ends, so it does not outlive a suite that is killed.
     """
 
     def __init__(
-        self, command: Sequence[str | Path], log: Path, environment: Mapping[str, str] | None = None, cwd: Path | None = None
+        self,
+        command: Sequence[str | Path],
+        log: Path,
+        environment: Mapping[str, str] | None = None,
+        cwd: Path | None = None,
+        output: Path | None = None,
     ) -> None:
         self.name = log.stem
         self.log = log
@@ -37,6 +44,7 @@ class Process:
         self._command = list(command)
         self._environment = environment
         self._cwd = cwd
+        self._output = output or log
         self._child: subprocess.Popen[bytes] | None = None
 
     def __enter__(self) -> Self:
@@ -63,11 +71,11 @@ class Process:
         """Starts the process without waiting for it to become ready."""
         assert not self._child, f"{self.name} is already started"
         self.log.parent.mkdir(parents=True, exist_ok=True)
-        with self.log.open("ab") as log:
+        with self.log.open("ab") as log, self._output.open("ab") as output:
             self._child = subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", *self._command],
                 stdin=subprocess.DEVNULL,
-                stdout=log,
+                stdout=output,
                 stderr=log,
                 env=self._environment,
                 cwd=self._cwd,
