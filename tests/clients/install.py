@@ -55,10 +55,9 @@ class Python:
         return CACHE / "-".join([self.package, *self.extras, self.version])
 
     def install(self):
-        run(sys.executable, "-m", "venv", self.folder)
         extras = f"[{','.join(self.extras)}]" if self.extras else ""
         requirement = f"{self.package}{extras}=={self.version}"
-        run(self.folder / "bin/pip", "install", "--quiet", "--disable-pip-version-check", requirement)
+        run(HERE.parents[1] / ".ci/python-env", "--in", self.folder, requirement)
 
     def command(self):
         return [self.folder / "bin/python", HERE / self.program], {}

@@ -3,12 +3,13 @@
 import json
 from pathlib import Path
 
-from support.programs import REPOSITORY, code_blocks, run
+from launcher.manual import code_blocks, read_page
+from support.programs import REPOSITORY, run
 from support.readme import run_three_steps
 
 
 def test_cargo_installs_every_name_of_the_program(tmp_path: Path) -> None:
-    (command,) = [block for block in code_blocks("deploy/README.md", "sh") if block.startswith("cargo install")]
+    (command,) = [block for block in code_blocks(read_page("deploy/README.md"), "sh") if block.startswith("cargo install")]
     host = run("rustc", "--print", "host-tuple", cwd=REPOSITORY).strip()
     metadata = json.loads(
         run("cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={host}", cwd=REPOSITORY)

@@ -14,11 +14,11 @@ from pathlib import Path
 
 import pytest
 import yaml
-from launcher import program
 
 from kubernetes.control_plane import CHART, ControlPlane, Json, control_plane
 from kubernetes.kubelet import Kubelet, Pod
 from kubernetes.values import LOAD_BALANCERS, PLAINTEXT, SINGLE, VALUE_SETS
+from launcher import program
 from support.programs import REPOSITORY, background, run
 from support.wait import wait_until
 

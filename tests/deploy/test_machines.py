@@ -5,11 +5,12 @@ import re
 from pathlib import Path
 
 import pytest
-from launcher import bin_directory
 
+from launcher import bin_directory
+from launcher.manual import code_blocks, read_page
 from support.machines import PROGRAM, Machine
 from support.network import Network
-from support.programs import REPOSITORY, code_blocks, run
+from support.programs import REPOSITORY, run
 
 pytestmark = pytest.mark.short
 
@@ -48,7 +49,7 @@ def follow_page(machines: dict[str, list[Machine]]) -> str:
         "# On a broker with further disks": [],
     }
     output = ""
-    for block in code_blocks(PAGE, "bash"):
+    for block in code_blocks(read_page(PAGE), "bash"):
         place, first_command, rest = block.split("\n", 2)
         for number, machine in enumerate(targets[place], start=1):
             # The reader adapts the variables in this line to each node.
@@ -81,7 +82,7 @@ def test_page_leads_from_the_archive_to_a_secured_cluster(tmp_path: Path) -> Non
 
 
 def test_six_processes_on_one_machine_form_a_cluster(tmp_path: Path) -> None:
-    (block,) = [block for block in code_blocks("deploy/README.md", "sh") if "deploy/broker-$n.toml" in block]
+    (block,) = [block for block in code_blocks(read_page("deploy/README.md"), "sh") if "deploy/broker-$n.toml" in block]
     (tmp_path / "deploy").symlink_to(REPOSITORY / "deploy")
     script = f"trap 'kill -KILL $(jobs -p); wait' EXIT\n{block}"
     with Network(tmp_path) as network:

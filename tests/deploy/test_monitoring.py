@@ -19,8 +19,9 @@ from typing import Any
 import pytest
 import yaml
 from confluent_kafka.admin import AdminClient
-from launcher import DevCluster
 
+from launcher import DevCluster
+from launcher.manual import code_blocks
 from support.monitoring import ALERTS, DASHBOARD, GUIDE, alert_rules
 from support.network import Host, Network
 from support.programs import background, run
@@ -89,7 +90,7 @@ def configure_prometheus(cluster: MonitoredCluster) -> None:
     (directory / "certs").symlink_to(".trimaran-dev/certs")
     cluster.trimaran("certs create-client prometheus")
     shutil.copy(ALERTS, directory)
-    config = yaml.safe_load(GUIDE.read_text().split("```yaml")[1].split("```")[0])
+    config = yaml.safe_load(code_blocks(GUIDE.read_text(), "yaml")[0])
     config["global"] = {"scrape_interval": "2s", "evaluation_interval": "1s"}
     for job, role in zip(config["scrape_configs"], ["broker", "controller"], strict=True):
         job["static_configs"][0]["targets"] = list(cluster.addresses(role).values())

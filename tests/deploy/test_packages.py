@@ -10,10 +10,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from launcher import bin_directory
 
+from launcher import bin_directory
+from launcher.manual import code_blocks, read_page
 from support.network import Network
-from support.programs import REPOSITORY, background, code_blocks, run
+from support.programs import REPOSITORY, background, run
 from support.readme import run_three_steps
 from support.wait import wait_until
 
@@ -50,14 +51,14 @@ def wheel_programs(packages: Path) -> Path:
     run(sys.executable, "-m", "venv", venv)
     (next(venv.glob("lib/*/site-packages")) / "tests.pth").write_text(site.getsitepackages()[0])
     variables = {"PATH": f"{venv}/bin:{os.environ['PATH']}", "PIP_NO_INDEX": "1"}
-    run("sh", "-ec", code_blocks(GUIDE, "sh")[0], env=variables, cwd=packages)
+    run("sh", "-ec", code_blocks(read_page(GUIDE), "sh")[0], env=variables, cwd=packages)
     return venv / "bin"
 
 
 @pytest.fixture(scope="module")
 def npm_programs(packages: Path) -> Path:
     (packages / "package.json").write_text("{}")
-    run("sh", "-ec", code_blocks(GUIDE, "sh")[1], env={"npm_config_offline": "true"}, cwd=packages)
+    run("sh", "-ec", code_blocks(read_page(GUIDE), "sh")[1], env={"npm_config_offline": "true"}, cwd=packages)
     return packages / "node_modules/.bin"
 
 
@@ -73,13 +74,13 @@ def test_release_needs_only_the_c_library(packages: Path, unpacked: Path) -> Non
 
 
 def test_python_examples_pass(wheel_programs: Path, tmp_path: Path) -> None:
-    (tmp_path / "test_guide.py").write_text("\n".join(code_blocks(GUIDE, "python")))
+    (tmp_path / "test_guide.py").write_text("\n".join(code_blocks(read_page(GUIDE), "python")))
     assert "3 passed" in run(wheel_programs / "python", "-m", "pytest", env={"TMPDIR": str(tmp_path)}, cwd=tmp_path)
     assert not list(tmp_path.glob("trimaran-*"))
 
 
 def test_javascript_example_passes(packages: Path, npm_programs: Path, tmp_path: Path) -> None:
-    (packages / "guide.test.mjs").write_text(code_blocks(GUIDE, "js")[0])
+    (packages / "guide.test.mjs").write_text(code_blocks(read_page(GUIDE), "js")[0])
     assert "pass 1" in run("node", "--test", "guide.test.mjs", env={"TMPDIR": str(tmp_path)}, cwd=packages)
     assert not list(tmp_path.glob("trimaran-*"))
 

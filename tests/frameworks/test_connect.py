@@ -7,11 +7,10 @@ import shlex
 from chaos.guide import Page, Shell
 from chaos.loopback import LoopbackCluster
 from chaos.waiting import Unavailable, retry
-from launcher import CommandError, PortBlock, Process
-
 from frameworks import JARS, JAVA, PATIENCE_SECONDS
 from frameworks.faults import Load, committed_values, kill_each_broker, wait_for_count
 from frameworks.postgres import run_postgres
+from launcher import CommandError, PortBlock, Process
 
 DATABASE, TABLE = Page("../build/database-to-topic.md"), Page("../build/topic-to-iceberg.md")
 TOPIC = "shop.public.orders"

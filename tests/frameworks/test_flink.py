@@ -4,10 +4,9 @@ from pathlib import Path
 
 from chaos import records
 from chaos.loopback import LoopbackCluster
-from launcher import Process
-
 from frameworks import JARS, JAVA
 from frameworks.faults import PARTITIONS, Load, committed_values, kill_each_broker, wait_for_count
+from launcher import Process
 
 SOURCE = Path(__file__).parent / "frameworks/Copy.java"
 

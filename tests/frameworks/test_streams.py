@@ -5,13 +5,13 @@ import subprocess
 from pathlib import Path
 
 import pytest
+
 from chaos import records
 from chaos.loopback import LoopbackCluster
 from chaos.waiting import Unavailable, retry
-from launcher import CommandError, Process
-
 from frameworks import JARS, JAVA, PATIENCE_SECONDS
 from frameworks.faults import PARTITIONS, Load, committed_values, kill_each_broker, wait_for_count
+from launcher import CommandError, Process
 
 SOURCE = Path(__file__).parent / "frameworks/Totals.java"
 STREAMS = [*JAVA, "-cp", f"{JARS}/streams/*"]

@@ -10,6 +10,7 @@ import unittest
 from unittest import mock
 
 from launcher import ClusterError, DevCluster, Node, PortBlock, Process, program, scratch_directory
+from launcher.manual import code_blocks, sections
 
 PANIC = "thread 'worker' panicked at leader.rs:1:1:\nthe high watermark decreased\n"
 SMALL = ("--controllers=1", "--brokers=1")
@@ -84,3 +85,11 @@ class LauncherTest(unittest.TestCase):
             self.addCleanup(connection.close)
             connection.request("GET", "/metrics")
             self.assertEqual(connection.getresponse().read().count(b"network_thread_busy_seconds_total{"), 4)
+
+
+class ManualTest(unittest.TestCase):
+    PAGE = "# Start\n```sh\n# a comment\nfirst\n```\n## Stop\n1. A step:\n\n   ```sh\n   second\n   ```\n```shell\nthird\n```\n"
+
+    def test_blocks_of_one_language_are_found_by_section(self) -> None:
+        found = {heading: code_blocks(text, "sh") for heading, text in sections(self.PAGE).items()}
+        self.assertEqual(found, {"Start": ["# a comment\nfirst\n"], "Stop": ["second\n"]})

@@ -6,8 +6,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from chaos.records import commit, committed, numbered, wait_for, write
 
+from chaos.records import commit, committed, numbered, wait_for, write
 from migration.trimaran import RECOVERY, TrimaranCluster, run_trimaran
 
 TOPIC, GROUP = "orders", "billing"

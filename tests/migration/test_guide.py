@@ -5,11 +5,11 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from confluent_kafka import KafkaException, Producer
+
 from chaos import records
 from chaos.records import numbered, read, read_values, wait_for, write
-from confluent_kafka import KafkaException, Producer
 from launcher import Process
-
 from migration.guide import PAGES, Guide, Section
 from migration.kafka import KafkaCluster, java
 from migration.trimaran import MIRROR, RECOVERY, TrimaranCluster, run_trimaran

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+
 from chaos import rest
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 from launcher import Node, PortBlock, bin_directory
-
 from migration.trimaran import TrimaranCluster, build_latest_release
 
 SHORT_LOG = "metadata.log.entries.between.snapshots=10\nmetadata.log.entries.kept=5\n"

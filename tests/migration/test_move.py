@@ -8,6 +8,8 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Consumer, KafkaException, TopicPartition
+
 from chaos import records
 from chaos.history import History, Json
 from chaos.loopback import password
@@ -15,9 +17,7 @@ from chaos.read_back import read_offsets, read_replica, read_replicas
 from chaos.topics import CLASSIC_GROUP, COPIES, EVENTS, PARTITIONS, TOPICS
 from chaos.verdict import anomalies
 from chaos.waiting import RECOVERY_SECONDS
-from confluent_kafka import Consumer, KafkaException, TopicPartition
 from launcher import CommandError, Node
-
 from migration import security
 from migration.application import Application
 from migration.guide import Guide, Section

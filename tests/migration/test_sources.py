@@ -8,13 +8,13 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from confluent_kafka import KafkaException, Producer, TopicPartition
+from confluent_kafka.cimpl import NewPartitions
+
 from chaos import records
 from chaos.records import numbered, read, read_values, wait_for, write
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
-from confluent_kafka import KafkaException, Producer, TopicPartition
-from confluent_kafka.cimpl import NewPartitions
 from launcher import CommandError
-
 from migration import security
 from migration.guide import Guide, Section
 from migration.kafka import KafkaCluster, complete

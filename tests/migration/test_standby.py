@@ -9,14 +9,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from confluent_kafka import AcknowledgeType, ShareConsumer
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
+
 from chaos import records
 from chaos.client import Endpoints
 from chaos.loopback import password
 from chaos.records import numbered, wait_for, write
-from confluent_kafka import AcknowledgeType, ShareConsumer
-from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 from launcher import CommandError
-
 from migration import streams
 from migration.kafka import KafkaCluster, complete
 from migration.security import ADMIN, TlsCluster, run_tls_cluster

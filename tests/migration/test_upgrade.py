@@ -7,6 +7,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+
 from chaos import queues, topics
 from chaos.client import Client, Endpoints
 from chaos.history import History
@@ -16,7 +17,6 @@ from chaos.verdict import anomalies
 from chaos.waiting import RECOVERY_SECONDS
 from chaos.workloads import Workloads, running
 from launcher import CommandError, Node, bin_directory
-
 from migration.kafka import KafkaCluster
 from migration.trimaran import MIRROR, TrimaranCluster, build_latest_release, build_previous, run_trimaran
 

@@ -4,8 +4,8 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from chaos.records import read_values, wait_for
 
+from chaos.records import read_values, wait_for
 from tiering.cluster import SEGMENT_BYTES, TIERED, Store, TieredCluster, restore, run_cluster
 
 ORDERS = "orders"

@@ -5,12 +5,12 @@ import time
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Producer
+
 from chaos import records
 from chaos.records import read_values, wait_for
-from confluent_kafka import Producer
 from launcher import bin_directory
 from launcher.programs import TIMEOUT_SECONDS, isolated_environment
-
 from tiering.cluster import TIERED, Store, TieredCluster, new_store, run_cluster
 from tiering.guide import Guide, Section, rehearsal_steps
 from tiering.s3 import ACCESS_KEY, REGION, SECRET_KEY

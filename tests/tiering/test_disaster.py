@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from confluent_kafka import KafkaException
+
 from chaos import records
 from chaos.client import Client
 from chaos.history import History, Operation, observed_record
@@ -25,8 +27,6 @@ from chaos.topics import CLASSIC_GROUP, COMPACTED, COPIES, COPY_GROUP, EVENTS, P
 from chaos.verdict import anomalies
 from chaos.waiting import RECOVERY_SECONDS, retry
 from chaos.workloads import Workloads, running
-from confluent_kafka import KafkaException
-
 from tiering.cluster import SEGMENT_BYTES, TIERED, Store, TieredCluster, local_segments, restore, run_cluster
 from tiering.guide import Guide, Section
 

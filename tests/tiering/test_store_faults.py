@@ -7,12 +7,12 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Consumer, TopicPartition
+
 from chaos import records, rest
 from chaos.records import read_values, wait_for
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
-from confluent_kafka import Consumer, TopicPartition
 from launcher import CommandError
-
 from tiering.cluster import TIERED, Store, TieredCluster, base_offset, local_segments, run_cluster
 from tiering.guide import Guide, Section
 from tiering.s3 import BUCKET, SECRET_KEY, Bucket

@@ -6,12 +6,12 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Producer
+
 from chaos import records
 from chaos.records import numbered, read_values, wait_for
 from chaos.waiting import RECOVERY_SECONDS, retry
-from confluent_kafka import Producer
 from launcher.programs import TIMEOUT_SECONDS
-
 from tiering.cluster import (
     SEGMENT_BYTES,
     TIERED,

@@ -9,10 +9,9 @@ from collections import Counter
 from contextlib import suppress
 from dataclasses import replace
 
-from launcher import ClusterError, program
-
 from chaos import network, options
 from chaos.waiting import PATIENCE, PATIENCE_VARIABLE, RECOVERY_SECONDS
+from launcher import ClusterError, program
 
 PROGRAMS = ["trimaran", "trimaran-broker", "trimaran-controller", "check-history"]
 # Each tool, and the Debian package that provides it.

@@ -5,7 +5,6 @@ from pathlib import Path
 from typing import Any, Generic, TypeVar
 
 import launcher
-
 from chaos import rest
 from chaos.client import Endpoints
 from chaos.waiting import PATIENCE, RECOVERY_SECONDS, Unavailable, retry

@@ -13,11 +13,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from launcher import CommandError, cli
-
 from chaos.cluster import Node
 from chaos.machines import Machines, is_running, stop
 from chaos.waiting import PATIENCE, Violation
+from launcher import CommandError, cli
 
 LIMIT_SECONDS = 300 * PATIENCE
 POLL_SECONDS = 1

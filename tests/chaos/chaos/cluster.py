@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import launcher
-
 from chaos import network
 from chaos.admin import ClusterAdmin
 from chaos.waiting import RECOVERY_SECONDS

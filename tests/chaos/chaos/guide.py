@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from string import Template
 
-from launcher import CommandError, bin_directory, check_for_panic, cli
-from launcher.programs import TIMEOUT_SECONDS, isolated_environment
-
 from chaos.loopback import LoopbackCluster
+from launcher import CommandError, bin_directory, check_for_panic, cli
+from launcher.manual import code_blocks, read_page, sections
+from launcher.programs import TIMEOUT_SECONDS, isolated_environment
 
 log = logging.getLogger(__name__)
 
@@ -20,9 +20,8 @@ class Page:
     """A page in docs/operate. `scripts` has the shell commands of each section that has any, by its heading."""
 
     def __init__(self, name: str) -> None:
-        self.text = (Path(__file__).resolve().parents[3] / "docs/operate" / name).read_text()
-        sections = (text.partition("\n") for text in re.split(r"^#+ ", self.text, flags=re.MULTILINE))
-        blocks = {heading: re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL) for heading, _, text in sections}
+        self.text = read_page(f"docs/operate/{name}")
+        blocks = {heading: code_blocks(text, "sh") for heading, text in sections(self.text).items()}
         self.scripts = {heading: "".join(found) for heading, found in blocks.items() if found}
 
     def parse_commands(self, directory: Path, **variables: str) -> None:

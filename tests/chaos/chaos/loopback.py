@@ -4,10 +4,9 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from launcher import Node, PortBlock, cli
-
 from chaos.admin import ClusterAdmin
 from chaos.client import Endpoints
+from launcher import Node, PortBlock, cli
 
 MECHANISM = "SCRAM-SHA-512"
 SETTINGS = {

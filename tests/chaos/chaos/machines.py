@@ -10,10 +10,9 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from launcher import ClusterError
-
 from chaos import network
 from chaos.cluster import Cluster, Node
+from launcher import ClusterError
 
 # The value of each record, by which the volumes are searched for its copies.
 MARKER = re.compile(rb"record-\d+-end")

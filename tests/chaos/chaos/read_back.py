@@ -4,8 +4,6 @@ from collections.abc import Iterable
 from contextlib import closing, suppress
 from functools import partial
 
-from launcher import Node
-
 from chaos import queues, rest
 from chaos.admin import ClusterAdmin
 from chaos.client import Client
@@ -14,6 +12,7 @@ from chaos.http_clients import read_page, request
 from chaos.kafka_clients import RecordingConsumer
 from chaos.topics import COMPACTED, DEAD_LETTERS, EVENTS, GROUPS, PARTITIONS, QUEUE_GROUP, TOPICS
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, Violation, retry
+from launcher import Node
 
 
 def read_back(cluster: ClusterAdmin[Node], client: Client) -> None:

@@ -11,8 +11,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from launcher import ClusterError
-
 from chaos import network, options, rest
 from chaos.advice import Operator
 from chaos.cluster import Cluster
@@ -20,6 +18,7 @@ from chaos.disasters import Outage, strike
 from chaos.machines import MARKER, Machines, is_running, stop
 from chaos.verdict import Verdict
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, Violation, retry
+from launcher import ClusterError
 
 ROUNDS = 2
 # The topics, each with one partition, and their replication factors.

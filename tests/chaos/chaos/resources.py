@@ -5,9 +5,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from statistics import median, quantiles
 
-from launcher import Process
-
 from chaos import rest
+from launcher import Process
 
 # The growth that counts as noise, as an amount plus a share of the earlier level.
 TOLERANCES = {"memory (MB)": (8, 0.1), "descriptors": (20, 0.03), "threads": (30, 0.1), "tasks": (40, 0.1)}

@@ -4,9 +4,8 @@ import sys
 import unittest
 from collections.abc import Iterable, Sequence
 
-from launcher import PortBlock, Process, scratch_directory
-
 from chaos.resources import SAMPLES_MIN, TOLERANCES, Usage, measure, read_metrics, trends
+from launcher import PortBlock, Process, scratch_directory
 
 # A server that leaks the resource in its second argument whenever its metrics are read.
 LEAKING_SERVER = """

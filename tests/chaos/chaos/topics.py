@@ -3,12 +3,11 @@
 import random
 from collections.abc import Sequence
 
-from launcher import Node
-
 from chaos.admin import ClusterAdmin
 from chaos.cluster import REPLICATION_FACTOR
 from chaos.history import History
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
+from launcher import Node
 
 PARTITIONS = 3
 # Kafka and HTTP producers write this topic, and every group reads it.

@@ -7,8 +7,6 @@ import sys
 import threading
 from collections.abc import Mapping
 
-from launcher import ClusterError
-
 from chaos import network, options, queues, topics
 from chaos.client import Client
 from chaos.cluster import Cluster
@@ -19,6 +17,7 @@ from chaos.read_back import read_back
 from chaos.verdict import Verdict
 from chaos.waiting import Violation
 from chaos.workloads import Workloads
+from launcher import ClusterError
 
 log = logging.getLogger(__name__)
 

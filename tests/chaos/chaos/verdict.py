@@ -7,10 +7,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from launcher import find_panic, program
-
 from chaos.faults import Injection
 from chaos.history import History, Json, Operation, Sample
+from launcher import find_panic, program
 
 MIN_OPERATIONS_PER_SECOND = 50
 MAX_SECONDS_PER_FAULT = 40

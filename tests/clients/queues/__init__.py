@@ -7,9 +7,8 @@ from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from launcher import CommandError
-
 from cluster import Cluster
+from launcher import CommandError
 from secure.processes import CheckFailed
 
 from . import checks

@@ -13,9 +13,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from launcher import CommandError, scratch_directory
-
 import install
+from launcher import CommandError, scratch_directory
 
 from . import administration, logins, provider
 from .clients import CERTIFICATE, CLIENTS, CONFLUENT, DENIED_TOPIC, FRANZ, JAVA, KCAT, OAUTHBEARER, PLAIN, Fixture

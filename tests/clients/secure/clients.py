@@ -5,9 +5,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from launcher import properties
-
 import install
+from launcher import properties
 
 from .nodes import SecureCluster
 from .processes import Jvm, Result, expect, run

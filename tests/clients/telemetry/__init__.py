@@ -5,10 +5,9 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Any
 
-from launcher import CommandError
-
 import install
 from cluster import Cluster
+from launcher import CommandError
 from secure import processes
 from secure.processes import CheckFailed, expect, finish, started, wait_until
 

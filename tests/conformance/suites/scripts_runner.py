@@ -12,10 +12,9 @@ import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from launcher import program
-
 from harness import Session
 from harness.clusters import JVM_OPTIONS
+from launcher import program
 
 TIMEOUT_SECONDS = 120
 CLASSES = {

@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from launcher import DevCluster
 
 from containers.downloads import CACHE
+from launcher import DevCluster
 from support.programs import run
 
 pytestmark = pytest.mark.short

@@ -19,8 +19,8 @@ from typing import Any
 
 import httpx
 import pytest
-from launcher import DevCluster, Process, scratch_directory
 
+from launcher import DevCluster, Process, scratch_directory
 from support.programs import REPOSITORY, background
 from support.proxies import run_proxy
 from support.wait import wait_until

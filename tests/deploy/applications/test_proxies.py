@@ -9,8 +9,8 @@ from typing import Any
 
 import httpx
 import pytest
-from launcher import DevCluster, cli
 
+from launcher import DevCluster, cli
 from support.programs import run
 from support.proxies import DEFAULTS, run_proxy
 

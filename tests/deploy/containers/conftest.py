@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from launcher import check_for_panic, program
 
 from containers.downloads import base_archive, java_libraries
 from containers.engine import Engine, private_engine
+from launcher import check_for_panic, program
 from support.programs import REPOSITORY, run
 
 HERE = Path(__file__).parent

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 from launcher import check_for_panic
-
 from support.network import Host, Network
 from support.programs import background, run
 from support.wait import wait_until

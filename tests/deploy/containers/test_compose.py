@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 import yaml
-from launcher import program
 
 from containers import key_material
 from containers.clients import Client, Security, sasl, tls
 from containers.engine import CGROUP_PARENT, Container, Engine
+from launcher import program
 from support.programs import REPOSITORY, run
 from support.wait import wait_until
 

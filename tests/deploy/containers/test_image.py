@@ -7,11 +7,12 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from launcher import program
 
 from containers.clients import JAVA, Client
 from containers.engine import CGROUP_PARENT, Container, Engine
-from support.programs import REPOSITORY, code_blocks, run
+from launcher import program
+from launcher.manual import code_blocks, read_page
+from support.programs import REPOSITORY, run
 from support.wait import wait_until
 
 DATA = "/var/lib/kafka/data"
@@ -88,7 +89,7 @@ def test_without_variables_one_unprivileged_node_serves_as_process_1(engine: Eng
 
 @pytest.mark.short
 def test_three_steps_of_the_readme(engine: Engine, image: str) -> None:
-    start, use, inspect = code_blocks("README.md", "sh")[:3]
+    start, use, inspect = code_blocks(read_page("README.md"), "sh")[:3]
     cluster = engine.start(image, *start.split())
     wait_until("the cluster is ready", lambda: "Ready in" in cluster.logs())
     assert "hello" in cluster.execute("sh", "-ec", use)

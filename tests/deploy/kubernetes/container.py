@@ -8,9 +8,8 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from launcher import program
-
 from kubernetes.control_plane import Json
+from launcher import program
 from support.programs import REPOSITORY
 
 # All processes of a pod share this directory, like a volume.

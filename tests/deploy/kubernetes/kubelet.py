@@ -15,10 +15,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self, TypeVar
 
-from launcher import ClusterError, Process
-
 from kubernetes.container import Objects, check_fields, command_line, create_volumes, resolve_references, update_volumes
 from kubernetes.control_plane import ControlPlane, Json
+from launcher import ClusterError, Process
 from support.network import Host
 from support.programs import background, run
 from support.wait import wait_until

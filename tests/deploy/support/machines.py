@@ -5,7 +5,6 @@ import re
 from pathlib import Path
 
 from launcher import bin_directory
-
 from support.network import Network
 from support.programs import background, run
 

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import re
 import shlex
 import subprocess
 from collections.abc import Iterator, Mapping
@@ -11,11 +10,6 @@ from pathlib import Path
 from launcher import Process
 
 REPOSITORY = Path(__file__).resolve().parents[3]
-
-
-def code_blocks(page: str, language: str) -> list[str]:
-    """Returns the code blocks in one language from a page of the manual."""
-    return re.findall(rf"```{language}\n(.*?)```", (REPOSITORY / page).read_text(), re.DOTALL)
 
 
 def run(

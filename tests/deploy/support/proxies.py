@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from launcher import DevCluster, PortBlock
-
 from support.programs import REPOSITORY, background, run
 
 DEFAULTS = {

@@ -2,14 +2,15 @@
 
 from pathlib import Path
 
+from launcher.manual import code_blocks, read_page
 from support.network import Network
-from support.programs import background, code_blocks, run
+from support.programs import background, run
 from support.wait import wait_until
 
 
 def run_three_steps(programs: Path, directory: Path) -> None:
     """Runs the steps in `directory`, on a network of their own, with only `programs` and the system's tools on PATH."""
-    start, use, inspect = code_blocks("README.md", "sh")[:3]
+    start, use, inspect = code_blocks(read_page("README.md"), "sh")[:3]
     path = f"PATH={programs}:/usr/bin:/bin"
     log = directory / "dev.log"
     with Network(directory) as network:

@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from chaos import records
 from chaos.loopback import LoopbackCluster
 from chaos.waiting import Unavailable, retry
-
 from frameworks import PATIENCE_SECONDS
 
 PARTITIONS = 3

@@ -13,7 +13,6 @@ from chaos.kafka_clients import RecordingConsumer
 from chaos.topics import CLASSIC_GROUP, COMPACTED, CONSUMER_GROUP, COPY_GROUP, EVENTS, PARTITIONS, TOPICS
 from chaos.waiting import RECOVERY_SECONDS, retry
 from chaos.workloads import Workloads, running
-
 from migration.kafka import KafkaCluster
 
 # Each client of the chaos test that the application has, and the operation that proves its progress.

@@ -14,10 +14,10 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-from chaos import records
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
-from launcher import Process, bin_directory, exit_on_sigterm, properties, scratch_directory
 
+from chaos import records
+from launcher import Process, bin_directory, exit_on_sigterm, properties, scratch_directory
 from migration.kafka import KafkaCluster, java
 from migration.rebalance import measure_rebalances
 from migration.trimaran import MIRROR, TrimaranCluster, run_trimaran

@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from enum import StrEnum
 
 from chaos.guide import Page, Shell
-
 from migration.trimaran import TrimaranCluster
 
 PAGES = [Page("mirroring.md"), Page("standby.md")]

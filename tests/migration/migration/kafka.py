@@ -10,11 +10,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
-from chaos.client import Endpoints
-from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 from confluent_kafka.cimpl import NewTopic
+
+from chaos.client import Endpoints
+from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 from launcher import ClusterError, PortBlock, Process, cli, properties
 
 REQUEST_SECONDS = 30

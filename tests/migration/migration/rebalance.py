@@ -6,12 +6,12 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
-from chaos import records
-from chaos.client import Endpoints
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
-from launcher import Process
 
+from chaos import records
+from chaos.client import Endpoints
+from launcher import Process
 from migration.kafka import REQUEST_SECONDS, KafkaCluster, complete, java
 from migration.trimaran import run_trimaran
 

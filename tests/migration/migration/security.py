@@ -5,14 +5,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from confluent_kafka import Consumer, KafkaError, KafkaException, admin
+
 from chaos.client import Endpoints
 from chaos.loopback import MECHANISM, login, password
 from chaos.records import client_settings
 from chaos.topics import TOPICS
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
-from confluent_kafka import Consumer, KafkaError, KafkaException, admin
 from launcher import PortBlock, cli, properties
-
 from migration.kafka import REQUEST_SECONDS, KafkaCluster, complete
 from migration.trimaran import TrimaranCluster
 

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from chaos import records
 from confluent_kafka import Producer
-from launcher import Process
 
+from chaos import records
+from launcher import Process
 from migration.kafka import SMALL_JVM, java
 from migration.trimaran import TrimaranCluster
 

@@ -15,6 +15,7 @@ from typing import Any
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
+
 from launcher import Node, PortBlock, Process, properties
 
 from .clients import PARTITIONS, KafkaWriter, NatsConnection, NatsWriter, Writer, producer_settings

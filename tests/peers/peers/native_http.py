@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterator
 
 from confluent_kafka.cimpl import NewTopic
+
 from launcher import ClusterError
 
 from .clients import PARTITIONS

@@ -10,7 +10,6 @@ from urllib.parse import quote, urlencode
 from xml.etree import ElementTree
 
 from chaos.waiting import RECOVERY_SECONDS
-
 from tiering.s3 import BUCKET, SECRET_KEY, Bucket
 
 ACCOUNT = "tieringtest"

@@ -15,12 +15,12 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from confluent_kafka import Consumer, Producer, TopicPartition
+
 from chaos import records
 from chaos.records import wait_for
 from chaos.waiting import RECOVERY_SECONDS
-from confluent_kafka import Consumer, Producer, TopicPartition
 from launcher import bin_directory, exit_on_sigterm, scratch_directory
-
 from tiering.cluster import Store, TieredCluster, base_offset, local_segments, new_store, run_cluster
 from tiering.s3 import BUCKET, REGION, Bucket
 from tiering.servers import seaweedfs

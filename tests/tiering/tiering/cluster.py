@@ -13,12 +13,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from confluent_kafka import Producer
+
 from chaos import records
 from chaos.loopback import LoopbackCluster
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
-from confluent_kafka import Producer
 from launcher import CommandError, Node, PortBlock
-
 from tiering.azure import ACCOUNT, Container, account_key
 from tiering.proxy import Proxy, run_proxy
 from tiering.s3 import ACCESS_KEY, BUCKET, REGION, SECRET_KEY, Bucket

@@ -1,10 +1,9 @@
 """Runs the commands of docs/operate/tiered-storage.md and backup.md."""
 
-import re
 from enum import StrEnum
 
 from chaos.guide import Page, Shell
-
+from launcher.manual import code_blocks
 from tiering.cluster import TieredCluster
 
 BACKUP = Page("backup.md")
@@ -28,7 +27,7 @@ class Section(StrEnum):
 def rehearsal_steps() -> list[str]:
     """Returns the commands of each step of the rehearsal, from step 0. They must run in one shell."""
     section = BACKUP.text.partition("\n## Rehearse a restore\n")[2].partition("\n## ")[0]
-    return re.findall(r"^```bash\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
+    return code_blocks(section, "bash")
 
 
 class Guide:

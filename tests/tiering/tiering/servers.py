@@ -7,7 +7,6 @@ from pathlib import Path
 
 from launcher import PortBlock, Process
 from launcher.ports import LOOPBACK
-
 from tiering.azure import ACCOUNT, Container, account_key
 from tiering.s3 import ACCESS_KEY, SECRET_KEY, Bucket
 
