@@ -21,7 +21,7 @@ const LAYERS: &[&str] = &[
 ];
 
 /// The crates that only decide or convert.
-const PURE: &str = "types limits records kafka-wire security replication schemas metadata \
+const PURE: &str = "types records kafka-wire security replication schemas metadata \
                     coordinator kafka-admin telemetry rest-body diagnosis";
 
 /// Dependencies that a group of crates must not have, whatever their layers.

@@ -4,8 +4,8 @@
 //! [`RequestContext`] and a typed request, and returns a typed result or an [`OpError`]. It knows no
 //! protocol versions. Every rule that must hold for all clients is applied here, once.
 //!
-//! Each subject has a folder: `security`, `topics`, `schemas`, `settings`, `groups`, `transactions`,
-//! `records`, `consumers` (the consumer instances of the REST API), `queues`, `http_transactions`, `mirrors`, `backup`, `cluster`, `status`,
+//! Each subject has a folder: `security`, `topics`, `schemas`, `settings`, `groups`, `transactions`, `undelete`,
+//! `records`, `consumers` (the consumer instances of the REST API), `queues`, `http_transactions`, `backup`, `mirrors`, `cluster`, `status`,
 //! `summary` and `diagnosis`. It may call only those before it in this list.
 //!
 //! - `subjects` connects them, and defines [`Ops`], through which the front ends reach them.

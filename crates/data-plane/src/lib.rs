@@ -31,7 +31,6 @@ pub mod log_tiering;
 pub mod network;
 pub mod partition;
 pub mod producer_budget;
-mod rate_limit;
 pub mod replicas;
 mod scheduling;
 pub mod stragglers;

@@ -5,17 +5,20 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+use trimaran_types::BytePacer;
 
 /// How soon a waiting transfer notices a new limit.
-const RECHECK_SECONDS: f64 = 1.0;
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How early a transfer may start, so that the timer's resolution does not lower the rate.
+const BURST: Duration = Duration::from_millis(10);
 
 /// A limit on bytes per second. Transfers start in order, each once the earlier ones are within the limit.
 #[derive(Debug, Default)]
 pub struct RateLimiter {
     /// Zero is unlimited.
     bytes_per_second: AtomicU64,
-    /// The bytes that the elapsed time has not covered yet, and when they were counted.
-    debt: Mutex<Option<(f64, Instant)>>,
+    pacer: Mutex<BytePacer>,
 }
 
 impl RateLimiter {
@@ -27,18 +30,16 @@ impl RateLimiter {
 
     /// Waits until a transfer of `bytes` may start.
     pub async fn acquire(&self, bytes: u64) {
-        let mut debt = self.debt.lock().await;
+        let mut pacer = self.pacer.lock().await;
         loop {
-            let rate = self.bytes_per_second.load(Ordering::Relaxed) as f64;
-            let owed = debt.map_or(0.0, |(owed, since)| {
-                (owed - since.elapsed().as_secs_f64() * rate).max(0.0)
-            });
-            // A burst of 10 ms keeps the timer's resolution from lowering the rate.
-            if rate == 0.0 || owed <= rate / 100.0 {
-                *debt = Some((owed + bytes as f64, Instant::now()));
+            let rate = Some(self.bytes_per_second.load(Ordering::Relaxed)).filter(|rate| *rate > 0);
+            let now = Instant::now().into_std();
+            let pause = pacer.pause_after(0, rate, now);
+            if pause <= BURST {
+                pacer.pause_after(bytes, rate, now);
                 return;
             }
-            tokio::time::sleep(Duration::from_secs_f64((owed / rate).min(RECHECK_SECONDS))).await;
+            tokio::time::sleep(pause.min(RECHECK_INTERVAL)).await;
         }
     }
 }

@@ -13,6 +13,7 @@ pub mod heartbeat;
 pub mod limits;
 mod number;
 pub mod offset_ranges;
+mod pacer;
 mod probation;
 pub mod replica;
 pub mod schemas;
@@ -27,6 +28,7 @@ pub use number::{
     BrokerEpoch, BrokerId, ControllerId, LeaderEpoch, MetadataOffset, Offset, PartitionEpoch,
     PartitionIndex, ProducerEpoch, ProducerId, Timestamp,
 };
+pub use pacer::BytePacer;
 pub use probation::Probation;
 pub use time::MonotonicTime;
 pub use topic_name::{DIVERGED_INFIX, InvalidTopicName, TopicName, diverged_origin};

@@ -149,7 +149,13 @@ impl MirrorOps {
         let mut cut = self.backup.cut_for_standby(&image, false).await;
         for topic in cut.topics.values_mut() {
             for group in &mut topic.groups {
-                group.positions.retain(|(index, position)| matches!(topic.partitions.get(index.0 as usize), Some(Some(log)) if position.next_offset > log.end));
+                group.positions.retain(|(index, position)| {
+                    let log = topic
+                        .partitions
+                        .get(index.0 as usize)
+                        .and_then(Option::as_ref);
+                    log.is_some_and(|log| position.next_offset > log.end)
+                });
             }
         }
         let topics = ids.iter().filter_map(|id| {

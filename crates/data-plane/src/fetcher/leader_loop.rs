@@ -9,9 +9,9 @@ use tokio::time::Instant;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::limits::REPLICA_FETCH_BYTES_MAX;
 use trimaran_types::replica::IncrementalFetchRequest;
-use trimaran_types::{BrokerEpoch, BrokerId};
+use trimaran_types::{Backoff, BrokerEpoch, BrokerId};
 
-use super::backoff::Backoff;
+use super::FETCH_BACKOFF;
 use super::lanes::{Lane, LaneKind};
 use super::positions::Positions;
 use super::throttle::Throttle;
@@ -66,7 +66,7 @@ impl LeaderLoop {
             positions: Positions::new(lane.clone(), throttle),
             lane,
             fetch_failed,
-            backoff: Backoff::default(),
+            backoff: FETCH_BACKOFF,
         }
     }
 
@@ -93,7 +93,7 @@ impl LeaderLoop {
             if error.is_some() {
                 self.fetch_failed.notify_one();
             }
-            if self.backoff.is_reset() && self.lane.progress().last_advance() > started {
+            if self.backoff.failures() == 0 && self.lane.progress().last_advance() > started {
                 // The stream has worked, so another one may too.
                 continue;
             }
@@ -102,7 +102,7 @@ impl LeaderLoop {
                 self.context
                     .failures
                     .record(FailureKind::FetchFailing, self.leader, &error);
-                if self.backoff.is_first_failure() {
+                if self.backoff.failures() == 1 {
                     tracing::warn!(leader = %self.leader, address, %error, "cannot fetch from the leader; retrying");
                 }
             }

@@ -7,7 +7,6 @@
 //! changes. Only replicas that a reassignment adds are throttled, and only until they reach the
 //! high watermark.
 
-mod backoff;
 mod lanes;
 mod leader_loop;
 mod positions;
@@ -22,8 +21,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use trimaran_types::BrokerEpoch;
-use trimaran_types::{BrokerId, LeaderEpoch, TopicIdPartition};
+use trimaran_types::{Backoff, BrokerEpoch, BrokerId, LeaderEpoch, TopicIdPartition};
 
 use crate::context::BrokerContext;
 use crate::partition::PartitionHandle;
@@ -34,6 +32,10 @@ use throttle::Throttle;
 
 /// A leader counts as silent when the end of a long poll is overdue by this long.
 const SILENCE_MIN: Duration = Duration::from_millis(700);
+
+/// The delays between failed fetches. The first is short because a follower may learn of a new leader before the
+/// leader does, and clients wait in the meantime.
+const FETCH_BACKOFF: Backoff = Backoff::from_millis(2, 1_000);
 
 /// This broker's fetch loops.
 #[derive(Debug)]

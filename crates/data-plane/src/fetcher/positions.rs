@@ -23,9 +23,9 @@ use trimaran_runtime::SelfWakes;
 use trimaran_types::replica::{
     FetchPartition, FetchPartitionResult, IncrementalFetchRequest, StreamedResponse,
 };
-use trimaran_types::{Offset, TopicIdPartition};
+use trimaran_types::{Backoff, Offset, TopicIdPartition};
 
-use super::backoff::Backoff;
+use super::FETCH_BACKOFF;
 use super::lanes::{FollowedPartition, Lane, LaneKind};
 use super::throttle::Throttle;
 use crate::partition::{Event, Fetched, NextFetch, last_batch};
@@ -215,7 +215,7 @@ impl Positions {
             outstanding_replies: 1,
             position: None,
             started: None,
-            backoff: Backoff::default(),
+            backoff: FETCH_BACKOFF,
         };
         self.by_id.insert(id, state);
     }

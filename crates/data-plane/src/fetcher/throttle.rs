@@ -6,10 +6,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use trimaran_metadata::{MetadataImage, PartitionState};
-use trimaran_types::{BrokerId, MetadataOffset, TopicIdPartition};
+use trimaran_types::{BrokerId, BytePacer, MetadataOffset, TopicIdPartition};
 
 use crate::context::BrokerContext;
-use crate::rate_limit::RateLimit;
 
 /// Kafka's setting for the bytes per second that a broker fetches for all throttled replicas. Unlimited if
 /// unset.
@@ -35,14 +34,14 @@ pub(super) struct ThrottleRates {
 
 #[derive(Debug, Default)]
 struct Limits {
-    inbound: RateLimit,
+    inbound: BytePacer,
     leaders: BTreeMap<BrokerId, LeaderLimit>,
 }
 
 /// This broker's share of one leader's outbound rate.
 #[derive(Debug, Default)]
 struct LeaderLimit {
-    rate_limit: RateLimit,
+    pacer: BytePacer,
     /// The cached number of throttled followers of this leader, with the metadata offset at which
     /// they were counted.
     followers: (MetadataOffset, u64),
@@ -122,7 +121,7 @@ impl LeaderLimit {
         }
         // Followers cannot see each other's traffic, so each gets an equal share.
         let share = leader_rate.map(|rate| rate / self.followers.1.max(1));
-        self.rate_limit.pause_after(bytes, share, now.into_std())
+        self.pacer.pause_after(bytes, share, now.into_std())
     }
 }
 

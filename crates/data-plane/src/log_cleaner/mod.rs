@@ -20,8 +20,9 @@ use parking_lot::Mutex;
 use trimaran_commit_log::CleanReport;
 use trimaran_runtime::{Condvar, Thread, spawn_thread};
 
+use trimaran_types::BytePacer;
+
 use crate::config::LogCleanerConfig;
-use crate::rate_limit::RateLimit;
 use crate::replicas::Replicas;
 use queue::Queue;
 
@@ -38,7 +39,7 @@ struct Shared {
     config: LogCleanerConfig,
     queue: Mutex<Queue>,
     changed: Condvar,
-    rate_limit: Mutex<RateLimit>,
+    pacer: Mutex<BytePacer>,
     stats: CleanerStats,
 }
 
@@ -49,7 +50,7 @@ impl LogCleaner {
             replicas,
             queue: Mutex::default(),
             changed: Condvar::new(),
-            rate_limit: Mutex::default(),
+            pacer: Mutex::default(),
             stats: CleanerStats::default(),
             config,
         });

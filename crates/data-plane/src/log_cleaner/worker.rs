@@ -287,9 +287,9 @@ impl CleanControl for OwnerControl<'_> {
     fn throttle(&mut self, bytes: u64) -> Option<Duration> {
         self.shared.stats.record_io(bytes);
         let rate = self.shared.current_config().io_bytes_per_second_max;
-        let mut rate_limit = self.shared.rate_limit.lock();
-        let pause = rate_limit.pause_after(bytes, rate, Instant::now());
-        drop(rate_limit);
+        let mut pacer = self.shared.pacer.lock();
+        let pause = pacer.pause_after(bytes, rate, Instant::now());
+        drop(pacer);
         let should_continue = self.handle.is_in_service() && !self.shared.queue.lock().is_stopping;
         should_continue.then_some(pause)
     }

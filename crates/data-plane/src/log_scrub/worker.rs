@@ -4,9 +4,10 @@ use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use trimaran_commit_log::{ReadError, ScrubProgress};
+use trimaran_types::BytePacer;
 
 use super::Shared;
-use super::schedule::{ReadRate, ScrubOrder, ScrubRound};
+use super::schedule::{ScrubOrder, ScrubRound, read_rate};
 use crate::partition::PartitionHandle;
 use crate::replicas::CorruptionOutcome;
 
@@ -36,7 +37,7 @@ impl Shared {
             return;
         }
         let mut order = ScrubOrder::new(self.seed, Instant::now());
-        let mut read_rate = ReadRate::new(self.config.bytes_per_second_max, self.config.interval);
+        let mut pacer = BytePacer::default();
         loop {
             self.recheck_last_in_sync();
             let round = self.next_round(&mut order);
@@ -45,7 +46,7 @@ impl Shared {
                 Some(round) => {
                     // A panic must not stop the scrub. The log is retried in the next cycle.
                     let result =
-                        trimaran_runtime::catch_panic(|| self.run_round(round, &mut read_rate));
+                        trimaran_runtime::catch_panic(|| self.run_round(round, &mut pacer));
                     let outcome = result.unwrap_or_else(|_| {
                         tracing::error!(
                             partition = ?round.id(),
@@ -107,7 +108,7 @@ impl Shared {
             .fold(0, u64::saturating_add)
     }
 
-    fn run_round(&self, mut round: ScrubRound, read_rate: &mut ReadRate) -> RoundOutcome {
+    fn run_round(&self, mut round: ScrubRound, pacer: &mut BytePacer) -> RoundOutcome {
         loop {
             // Look the handle up for each step, so that it is not held while sleeping.
             let handle = self.replicas.table().get(round.id());
@@ -120,7 +121,7 @@ impl Shared {
             self.stats.record_read(step.bytes, step.is_end_of_segment);
             let next = round.advance(step.next, handle.reader());
             drop(handle);
-            if !self.throttle(step.bytes, read_rate) {
+            if !self.throttle(step.bytes, pacer) {
                 return RoundOutcome::Stopping;
             }
             match next {
@@ -201,15 +202,24 @@ impl Shared {
 
     /// Sleeps for as long as the rate requires after reading `bytes`. Returns `false` if the scrub
     /// is stopping.
-    fn throttle(&self, bytes: u64, read_rate: &mut ReadRate) -> bool {
-        read_rate.record_read(bytes);
-        while let Some(wait) = read_rate.required_delay(self.finished_bytes()) {
-            let started = Instant::now();
-            if !self.wait(wait.min(self.poll_interval())) {
+    fn throttle(&self, bytes: u64, pacer: &mut BytePacer) -> bool {
+        // The rate depends on the size of the logs, which changes during a long pause.
+        let mut pause_after = |bytes| {
+            let config = &self.config;
+            let rate = read_rate(
+                self.finished_bytes(),
+                config.interval,
+                config.bytes_per_second_max,
+            );
+            pacer.pause_at_exact_rate(bytes, rate, Instant::now())
+        };
+        let mut pause = pause_after(bytes);
+        while !pause.is_zero() {
+            if !self.wait(pause.min(self.poll_interval())) {
                 return false;
             }
-            read_rate.record_wait(started.elapsed(), self.finished_bytes());
             self.recheck_last_in_sync();
+            pause = pause_after(0);
         }
         self.wait(Duration::ZERO)
     }

@@ -19,11 +19,10 @@ use trimaran_metadata::placement::{Margin, Obstacle};
 use trimaran_metadata::settings::{DIRECTORY_MOVE_RATE, HealingMode, MaintenanceSettings};
 use trimaran_types::heartbeat::{DirectoryAssignment, SpaceLevel};
 use trimaran_types::limits::REPLICAS_REPORTED_MAX;
-use trimaran_types::{DirectoryId, TopicIdPartition};
+use trimaran_types::{BytePacer, DirectoryId, TopicIdPartition};
 
 use super::{DataDir, Replicas};
 use crate::partition::PartitionHandle;
-use crate::rate_limit::RateLimit;
 
 const STEP_BYTES: u64 = 8 << 20;
 const STEP_BYTES_MIN: u64 = 4 << 10;
@@ -242,7 +241,7 @@ impl Replicas {
                 LogCopy::begin(id, reader, &dir.dir)
             })
             .await?;
-        let mut limit = RateLimit::default();
+        let mut pacer = BytePacer::default();
         let mut checked_at = Instant::now();
         while self.is_moving_to(id, target) {
             if !self.table.has(replica) {
@@ -269,7 +268,7 @@ impl Replicas {
             }
             if bytes == bytes_max {
                 tokio::time::sleep_until(
-                    started + limit.pause_after(bytes, rate, started.into_std()),
+                    started + pacer.pause_after(bytes, rate, started.into_std()),
                 )
                 .await;
                 continue;

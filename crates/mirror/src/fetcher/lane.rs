@@ -4,7 +4,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::sync::watch;
@@ -53,9 +52,9 @@ impl Lane {
                 partition.prepare(&self.shared).await;
             }
             if self.partitions.iter().any(|it| it.target().is_some()) {
-                let next_fetch_at = *self.shared.next_fetch_at.lock();
-                if next_fetch_at > Instant::now() {
-                    sleep_until(next_fetch_at).await;
+                let pause = self.shared.pause_after(0);
+                if !pause.is_zero() {
+                    tokio::time::sleep(pause).await;
                 }
                 if let Err(error) = Box::pin(self.fetch()).await {
                     self.fail(&error);
@@ -123,12 +122,11 @@ impl Lane {
         let response = self.connection().await?.send(&request).await?;
         check(response.error_code, &None)?;
         let responses = self.match_partitions(response);
-        if let Some(rate) = rate {
-            let bytes: usize = responses.iter().flatten().map(|it| it.records.len()).sum();
-            let mut next_fetch_at = self.shared.next_fetch_at.lock();
-            let cost = Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64);
-            *next_fetch_at = Instant::now().max(*next_fetch_at) + cost;
-        }
+        let sizes = responses
+            .iter()
+            .flatten()
+            .map(|response| response.records.len());
+        self.shared.pause_after(sizes.sum());
         let (shared, mut appends, mut out_of_range) = (&*self.shared, Vec::new(), Vec::new());
         for (index, (partition, response)) in self.partitions.iter_mut().zip(responses).enumerate()
         {

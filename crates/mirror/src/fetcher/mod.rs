@@ -20,7 +20,9 @@ use trimaran_data_plane::replicas::Replicas;
 use trimaran_kafka_client::{ClientConfig, Endpoint};
 use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop};
 use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic};
-use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, Timestamp, TopicIdPartition};
+use trimaran_types::{
+    BrokerId, BytePacer, KafkaError, LeaderEpoch, Offset, Timestamp, TopicIdPartition,
+};
 
 use crate::rules::tombstones::TOMBSTONE_MS_MIN;
 use crate::source::{Source, SourceCluster, SourceError};
@@ -58,11 +60,18 @@ struct Shared {
     /// A lane signals that the source's metadata may be out of date.
     refresh: Notify,
     throttle_bytes_per_second: Option<u64>,
-    /// When the throttle allows the next fetch.
-    next_fetch_at: Mutex<Instant>,
+    pacer: Mutex<BytePacer>,
 }
 
 impl Shared {
+    /// Counts fetched `bytes`, and returns how long the throttle delays the next fetch.
+    fn pause_after(&self, bytes: usize) -> Duration {
+        let now = Instant::now().into_std();
+        self.pacer
+            .lock()
+            .pause_after(bytes as u64, self.throttle_bytes_per_second, now)
+    }
+
     fn now(&self) -> Timestamp {
         self.replicas.context().clock.now()
     }
@@ -85,7 +94,7 @@ impl MirrorFetcher {
             progress: Arc::clone(&self.progress),
             refresh: Notify::new(),
             throttle_bytes_per_second: self.mirror.scope.throttle_bytes_per_second,
-            next_fetch_at: Mutex::new(Instant::now()),
+            pacer: Mutex::default(),
         });
         let (mut lanes, mut cluster) = (Lanes::default(), SourceCluster::default());
         let (mut refresh_at, mut earliest_refresh) = (Instant::now(), Instant::now());
