@@ -123,7 +123,14 @@ impl ManifestWriter {
     ///
     /// # Errors
     /// Fails if another leader has claimed it, or the store fails. The write may have taken effect.
+    ///
+    /// # Panics
+    /// Panics if `next` names another cluster, whose leaders could then overwrite it.
     pub async fn commit(&mut self, mut next: Manifest) -> Result<(), RemoteError> {
+        assert_eq!(
+            next.cluster, self.manifest.cluster,
+            "only a claim changes a manifest's owner"
+        );
         next.leader_epoch = self.manifest.leader_epoch;
         next.revision = self.manifest.revision + 1;
         next.lineage = self.manifest.lineage;

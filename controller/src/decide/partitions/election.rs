@@ -55,9 +55,38 @@ pub(super) enum ElectionResult {
 }
 
 impl Election<'_> {
-    /// Elects the first electable candidate among the requested leader, the current leader and the
-    /// replicas in assignment order, then tries the fallbacks.
+    /// Elects a leader. The followers will truncate their logs to match it.
+    ///
+    /// # Panics
+    /// Panics if the result violates the rule that it names.
     pub(super) fn run(&self) -> ElectionResult {
+        let result = self.choose();
+        let has_no_isr = self.isr.is_empty();
+        let (leader, is_allowed) = match result {
+            ElectionResult::NoLeader => return result,
+            ElectionResult::FromIsr(leader) => (leader, self.isr.contains(&leader)),
+            ElectionResult::FromEligible(leader) => {
+                (leader, has_no_isr && self.eligible.contains(&leader))
+            }
+            ElectionResult::LastKnown(leader) => (
+                leader,
+                has_no_isr && self.eligible.is_empty() && !self.needs_comparison,
+            ),
+            ElectionResult::Unclean(leader) => {
+                (leader, self.unclean_allowed && !self.needs_comparison)
+            }
+        };
+        assert!(is_allowed, "{result:?} is not allowed for {:?}", self.state);
+        assert!(
+            self.brokers.is_active(leader),
+            "{result:?} is not an active broker"
+        );
+        result
+    }
+
+    /// Chooses the first electable candidate among the requested leader, the current leader and the
+    /// replicas in assignment order, then tries the fallbacks.
+    fn choose(&self) -> ElectionResult {
         let requested_leader = self
             .requested_leader
             .filter(|requested_leader| self.isr.contains(requested_leader));

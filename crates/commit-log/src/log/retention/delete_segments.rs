@@ -114,6 +114,14 @@ impl Log {
     }
 
     fn rename_files(&mut self, segment: &SegmentView) -> io::Result<Vec<PathBuf>> {
+        let retained_from = self.shared.read().segments[0].base;
+        assert!(
+            segment.base < retained_from
+                && retained_from <= self.log_start
+                && segment.id != self.active.id,
+            "{segment:?} ends at {retained_from}, and the log starts at {}",
+            self.log_start
+        );
         self.snapshots.forget(segment.base);
         let mut renamed = Vec::with_capacity(SegmentFile::ALL.len());
         for kind in SegmentFile::ALL {

@@ -79,6 +79,10 @@ impl Log {
             return Ok(offset);
         }
         let (segment, position, end) = self.locate_truncation(offset)?;
+        assert!(
+            position <= segment.bytes && self.has_segment(segment.base),
+            "position {position} of {segment:?} is not in the log"
+        );
         let producers = self.producers_before(end)?;
         let files = self.open_truncation(&segment, end)?;
         self.lower_checkpoints(end, end)?;
@@ -313,10 +317,23 @@ impl Log {
         dir_handle.sync()
     }
 
+    /// Returns whether readers see a segment that begins at `base`.
+    fn has_segment(&self, base: Offset) -> bool {
+        let state = self.shared.read();
+        state
+            .segments
+            .binary_search_by_key(&base, |segment| segment.base)
+            .is_ok()
+    }
+
     fn remove_segments(&self, removed: &[SegmentView], dir_handle: &dyn DiskDir) -> io::Result<()> {
         let remover = &self.context().remover;
         let mut to_remove = Vec::new();
         for segment in removed.iter().rev() {
+            assert!(
+                !self.has_segment(segment.base),
+                "readers still see {segment:?}"
+            );
             if remover.is_large(segment.bytes) {
                 to_remove.extend(self.shared.detach_segment(segment.base)?);
             } else {
