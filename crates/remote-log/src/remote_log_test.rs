@@ -132,6 +132,10 @@ async fn only_a_sequential_reader_is_prefetched_for() {
     read(&reader, manifest, 0).await.unwrap();
     settle().await;
     assert!(reader.downloaded_bytes() < manifest.segments[0].bytes);
+    let sample = reader.read(ID, manifest, Offset(2)..Offset(30), 16 * 1024);
+    sample.await.unwrap();
+    settle().await;
+    assert!(reader.downloaded_bytes() < manifest.segments[0].bytes);
     for from in [2, 4] {
         read(&reader, manifest, from).await.unwrap();
         settle().await;

@@ -25,6 +25,9 @@ pub const CACHE_BYTES_DEFAULT: usize = 128 << 20;
 /// How many chunks are requested ahead of a sequential reader.
 const PREFETCH_CHUNKS: usize = 32;
 
+/// A smaller read samples the log, for example to find the age of a group's next record, and starts no prefetching.
+const SEQUENTIAL_READ_BYTES_MIN: usize = 64 * 1024;
+
 /// The pause before a reader tries again to find memory for its download.
 const MEMORY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -134,7 +137,9 @@ impl RemoteReader {
             if let Some(chunk) = index.chunks.get(number) {
                 // The reader's own chunk gets its memory first.
                 self.start_chunk((id, segment), (number, *chunk), Need::Now);
-                if self.is_sequential(id, manifest, segment, number) {
+                if bytes_max >= SEQUENTIAL_READ_BYTES_MIN
+                    && self.is_sequential(id, manifest, segment, number)
+                {
                     self.prefetch_chunks(id, segments, number + 1);
                     self.prefetch_indexes(id, segments);
                 }
