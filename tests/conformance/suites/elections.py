@@ -235,3 +235,22 @@ def crashed_replicas(s: Session) -> None:
     # This partition has another leader on each cluster, so only its records are compared.
     s.until("a complete ISR", lambda: len(eligible.state().IsrNodes) == 2)
     eligible.read("both replicas are back")
+
+
+@case(restarts=True)
+def stopped_broker_in_metadata(s: Session) -> None:
+    s.stop_broker(FOLLOWER)
+    s.send("Metadata", label="after a controlled shutdown", ignore=["ControllerId"], Topics=[])
+
+
+@case(restarts=True)
+def fetch_without_a_leader(s: Session) -> None:
+    """Only the error is compared, because Kafka serves records up to a high watermark that depends on timing."""
+    partition = create_partition(s, "t")
+    lose_in_sync_replicas(s, partition)
+    s.start_broker(FOLLOWER)
+
+    def error(response: Message) -> Fields:
+        return {"ErrorCode": response.Responses[0].Partitions[0].ErrorCode}
+
+    s.send("Fetch", to=FOLLOWER, label="no leader", view=error, Topics=[of(partition.topic, at(0))])

@@ -598,6 +598,16 @@ def share_acknowledge_without_a_session(f: Fixture, names: list[str]) -> Fields:
     return {"GroupId": f"{names[0]}-share", "MemberId": "member", "ShareSessionEpoch": 1}
 
 
+@needs("ShareFetch", (READ, G), (READ, T), versions=[NEWEST], names=[("own-missing",)], harmless=False)
+def share_fetch_of_a_missing_topic(f: Fixture, names: list[str]) -> Fields:
+    return share_fetch(f, names)
+
+
+@needs("ShareAcknowledge", (READ, G), (READ, T), versions=[NEWEST], names=[("own-missing",)], harmless=False)
+def share_acknowledge_of_a_missing_topic(f: Fixture, names: list[str]) -> Fields:
+    return share_acknowledge(f, names)
+
+
 @needs("DescribeShareGroupOffsets", (DESCRIBE, G), (DESCRIBE, T), names=[MIXED], harmless=False)
 def describe_share_group_offsets(f: Fixture, names: list[str]) -> Fields:
     groups = [{"GroupId": group, "Topics": partitions(names, "TopicName")} for group in (f.share_group.id, f"{names[1]}-share")]
