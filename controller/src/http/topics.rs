@@ -23,8 +23,8 @@ use super::forward::{
 use super::metadata::{DetailQuery, bad_query};
 use crate::decide::topics::{
     Deletion, add_partitions as decide_partitions, alter_topic_configs, counted_topic_status,
-    create_topic, defer_marker, delete_topic, purge_deleted, single_partition_topic_status,
-    topic_status, undelete_topic, with_kafka_min_isr,
+    create_topic, create_topic_with_kafka_defaults, defer_marker, delete_topic, purge_deleted,
+    single_partition_topic_status, topic_status, undelete_topic,
 };
 use crate::decide::{self, Decision};
 use crate::proposer::Confirm;
@@ -48,8 +48,10 @@ pub(super) async fn create(State(app): State<Arc<App>>, request: Request) -> Han
         require_complete_metadata(&call.node)?;
         let proposal = call.propose(Confirm::Quorum, move |view| {
             let request = with_defaults(view, &request, defaults);
-            let created = create_topic(view, &request, topic_id, seed)?;
-            Ok(with_kafka_min_isr(view, has_kafka_defaults, created))
+            match has_kafka_defaults {
+                true => create_topic_with_kafka_defaults(view, &request, topic_id, seed),
+                false => create_topic(view, &request, topic_id, seed),
+            }
         });
         call.respond(&proposal.await?)
     })

@@ -143,6 +143,24 @@ fn topic_with_two_replicas_has_kafkas_minimum_isr_until_the_cluster_sets_one() -
         for (topic, minimum) in [("one", "1"), ("two", "1"), ("three", "2")] {
             expect(topic, minimum).await?;
         }
+        for (replicas, minimum, is_dry_run) in [(2, "1", true), (3, "2", true), (2, "1", false)] {
+            let topic = CreatableTopic::default()
+                .with_name(StrBytes::from("new").into())
+                .with_num_partitions(1)
+                .with_replication_factor(replicas);
+            let request = CreateTopicsRequest::default()
+                .with_topics(vec![topic])
+                .with_timeout_ms(30_000)
+                .with_validate_only(is_dry_run);
+            let mut connection = KafkaConnection::open_any("localhost:11092").await?;
+            let topics = connection.call(5, &request).await?.topics;
+            let mut settings = topics[0].configs.iter().flatten();
+            let setting = settings.find(|it| it.name.as_str() == "min.insync.replicas");
+            anyhow::ensure!(
+                setting.and_then(|it| it.value.as_deref()) == Some(minimum),
+                "{topics:?}"
+            );
+        }
         trimaran(&servers[0], "config set min.insync.replicas=2")?;
         expect("two", "2").await?;
         trimaran(&servers[0], "config unset min.insync.replicas")?;

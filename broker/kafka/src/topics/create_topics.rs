@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, TopicStatus};
+use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, CreateTopicResponse};
 use trimaran_api::limits::Limit;
 use trimaran_api::rest::SettingData;
 use trimaran_broker_ops::fan_out::join_changes;
@@ -96,7 +96,7 @@ async fn create(
     caller: &RequestContext,
     topic: &RequestTopic,
     validate_only: bool,
-) -> Result<TopicStatus, ResponseError> {
+) -> Result<CreateTopicResponse, ResponseError> {
     let to_entry = |(name, value): (&str, &str)| ConfigEntry {
         name: name.to_owned(),
         value: Some(value.to_owned()),
@@ -176,7 +176,7 @@ fn to_response(
     ops: &Ops,
     caller: &RequestContext,
     topic: &RequestTopic,
-    result: &Result<TopicStatus, ResponseError>,
+    result: &Result<CreateTopicResponse, ResponseError>,
 ) -> ResponseTopic {
     let (error_code, error_message) = error_fields(result);
     let response = ResponseTopic {
@@ -190,7 +190,7 @@ fn to_response(
         return response;
     };
     let response = ResponseTopic {
-        topic_id: created.topic_id.as_uuid(),
+        topic_id: created.topic.topic_id.as_uuid(),
         ..response
     };
     // Kafka treats the partition count and the replication factor as settings too.
@@ -200,13 +200,13 @@ fn to_response(
             ..response
         };
     }
-    let replicas = created.partitions.first().map(|it| it.replicas.len());
+    let replicas = created.topic.partitions.first().map(|it| it.replicas.len());
     // Kafka returns the topic's own values as the request spelled them.
     let effective = ops
         .settings
         .describe_new_topic_settings(caller, created, settings(topic));
     ResponseTopic {
-        num_partitions: i32::try_from(created.partitions.len()).unwrap_or(-1),
+        num_partitions: i32::try_from(created.topic.partitions.len()).unwrap_or(-1),
         replication_factor: replicas.and_then(|it| it.try_into().ok()).unwrap_or(-1),
         configs: Some(effective.into_iter().map(to_config).collect()),
         ..response
@@ -225,6 +225,7 @@ fn to_config(setting: SettingData) -> ResponseConfig {
 
 #[cfg(test)]
 mod tests {
+    use trimaran_api::controller::TopicStatus;
     use trimaran_security::acl::{Operation, Resource};
     use trimaran_test_broker::{TestBroker, user_context};
     use trimaran_test_replicas::uuid;
@@ -240,12 +241,16 @@ mod tests {
             name: "new".to_owned(),
             ..Default::default()
         };
-        let created = Ok(TopicStatus {
+        let status = TopicStatus {
             name: TopicName::new("new").unwrap(),
             topic_id: TopicId::from_uuid(uuid(9)),
             configs: BTreeMap::new(),
             partitions: Vec::new(),
             counts: None,
+        };
+        let created = Ok(CreateTopicResponse {
+            topic: status,
+            has_kafka_min_isr: false,
         });
         let denied = KafkaError::TopicAuthorizationFailed.into();
         let response = to_response(ops, &alice, &topic, &created);

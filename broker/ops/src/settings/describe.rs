@@ -5,12 +5,10 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use trimaran_api::controller::TopicStatus;
+use trimaran_api::controller::CreateTopicResponse;
 use trimaran_api::paths;
 use trimaran_api::rest::SettingData;
-use trimaran_metadata::{
-    BrokerRegistration, MIN_INSYNC_REPLICAS_DEFAULT, MetadataImage, TopicImage,
-};
+use trimaran_metadata::{BrokerRegistration, MIN_INSYNC_REPLICAS_DEFAULT, MetadataImage};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, TopicName};
 
@@ -103,16 +101,17 @@ impl SettingsOps {
     pub fn describe_new_topic_settings(
         &self,
         _context: &RequestContext,
-        created: &TopicStatus,
+        created: &CreateTopicResponse,
         overrides: BTreeMap<&str, &str>,
     ) -> Vec<SettingData> {
         let image = self.metadata.image();
         let inheritance = self.topic_inheritance(&image, InheritedFrom::Cluster);
-        let replicas = created.partitions.first().map_or(1, |it| it.replicas.len());
-        let default_min_isr = image.topics.get(created.topic_id).map_or_else(
-            || replicas.min(MIN_INSYNC_REPLICAS_DEFAULT),
-            TopicImage::default_min_insync_replicas,
-        );
+        let default_min_isr = match created.topic.partitions.first() {
+            Some(first) if !created.has_kafka_min_isr => {
+                first.replicas.len().min(MIN_INSYNC_REPLICAS_DEFAULT)
+            }
+            _ => 1,
+        };
         inheritance.resolve(default_min_isr, overrides.into_iter())
     }
 

@@ -43,7 +43,7 @@ impl TopicOps {
         &self,
         context: &RequestContext,
         request: CreateTopicRequest,
-    ) -> OpResult<TopicStatus> {
+    ) -> OpResult<CreateTopicResponse> {
         self.require_creation(context, &request.name)?;
         self.authorizer
             .access(context)
@@ -70,7 +70,7 @@ impl TopicOps {
         &self,
         context: &RequestContext,
         mut request: CreateTopicRequest,
-    ) -> OpResult<TopicStatus> {
+    ) -> OpResult<CreateTopicResponse> {
         self.check_bucket(&request.configs)?;
         if request.assignments.is_none() {
             let default = self.default_topic_counts();
@@ -80,11 +80,11 @@ impl TopicOps {
         let created =
             self.controllers
                 .post_change::<CreateTopicResponse>(context, paths::TOPICS, &request);
-        let result = created.await.map(|created| created.topic);
+        let result = created.await;
         if request.validate_only {
             return result;
         }
-        let created = result.as_ref().ok();
+        let created = result.as_ref().ok().map(|created| &created.topic);
         let details = json!({
             "topic_id": created.map(|topic| topic.topic_id),
             "partitions": created.map(|topic| topic.partitions.len()),
@@ -93,11 +93,12 @@ impl TopicOps {
         let resource = Resource::topic(&request.name);
         self.authorizer
             .audit_change(context, "create_topic", resource, details, &result);
-        let topic = result?;
+        let created = result?;
+        let topic = &created.topic;
         self.count_mutations(context, topic.partitions.len());
         let partitions = 0..topic.partitions.len();
         self.wait_for_leaders(topic.topic_id, partitions).await;
-        Ok(topic)
+        Ok(created)
     }
 
     /// Checks the name and the settings of a new topic, regardless of its partitions and replicas.

@@ -73,7 +73,8 @@ pub(crate) async fn create(mut request: ClusterRequest) -> HttpResult {
         .ops
         .topics
         .create_topic(&caller.context, new_topic)
-        .await?;
+        .await?
+        .topic;
     let data = to_topic_data(caller, &topic.name, TopicCounts::from_status(&topic));
     if validate_only {
         return Ok(json(StatusCode::OK, &data)?);

@@ -63,11 +63,35 @@ pub(crate) fn create_topic(
     })?;
     let response = CreateTopicResponse {
         topic: topic_status(&after, topic),
+        has_kafka_min_isr: false,
     };
     if request.validate_only {
         records.clear();
     }
     Ok(Decision { records, response })
+}
+
+/// Decides as [`create_topic`] does, for a controller whose configuration was written for Kafka.
+///
+/// # Errors
+/// Fails as [`create_topic`] does.
+pub(crate) fn create_topic_with_kafka_defaults(
+    view: &MetadataImage,
+    request: &CreateTopicRequest,
+    topic_id: TopicId,
+    seed: u64,
+) -> Result<Decision<CreateTopicResponse>, DecisionError> {
+    let applied = CreateTopicRequest {
+        validate_only: false,
+        ..request.clone()
+    };
+    let mut decision =
+        with_kafka_min_isr(view, true, create_topic(view, &applied, topic_id, seed)?);
+    decision.response.has_kafka_min_isr = matches!(decision.records.first(), Some(MetadataRecord::Topic(topic)) if topic.has_kafka_min_isr);
+    if request.validate_only {
+        decision.records.clear();
+    }
+    Ok(decision)
 }
 
 /// Gives the topic that `decision` creates Kafka's default of `min.insync.replicas`, if `has_kafka_defaults`.

@@ -14,7 +14,7 @@ pub(super) use add_partitions::extend_topic;
 pub(crate) use alter_configs::alter_topic_configs;
 pub(super) use assignment::DirectoryLoad;
 pub(crate) use deletion::{Deletion, defer_marker, delete_topic, purge_deleted, undelete_topic};
-pub(crate) use lifecycle::{create_topic, with_kafka_min_isr};
+pub(crate) use lifecycle::{create_topic, create_topic_with_kafka_defaults, with_kafka_min_isr};
 pub(crate) use purging::{
     DeletionAges, SizeReport, early_purge_in, nearly_full_directories, purge_due,
 };

@@ -53,6 +53,9 @@ pub struct CreateTopicResponse {
     /// The created topic. With `validate_only`, its id is the one that it would have had.
     #[serde(flatten)]
     pub topic: TopicStatus,
+    /// Whether the topic has Kafka's default of `min.insync.replicas` (ADR 0076).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_kafka_min_isr: bool,
 }
 
 /// A partition's state, with the reason for its last change.
