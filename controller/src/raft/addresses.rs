@@ -108,6 +108,15 @@ pub(crate) fn record_candidate_address(node: &RaftNode, sender: u64, headers: &H
     }
 }
 
+/// Returns the log's address of member `id`, if this controller reaches the member at one that only an announcement has named.
+/// It will not know that address after a restart.
+pub(crate) fn outdated_address(node: &RaftNode, id: u64) -> Option<String> {
+    let (book, member) = (node.addresses(), node.member(id)?);
+    let present = book.address_of(id, &member);
+    let is_stored = present == member.address || book.configured.get(&id) == Some(&present);
+    (!is_stored).then_some(member.address)
+}
+
 /// Keeps the address book up to date, until Raft stops or the future is dropped.
 pub(crate) async fn resolve_addresses(node: Arc<RaftNode>) {
     let mut metrics = node.handle().server_metrics();

@@ -36,7 +36,9 @@ mod store;
 mod superseded;
 mod types;
 
-pub(crate) use addresses::{record_announcement, record_candidate_address, resolve_addresses};
+pub(crate) use addresses::{
+    outdated_address, record_announcement, record_candidate_address, resolve_addresses,
+};
 pub(crate) use bounds::BoundsError;
 pub(crate) use candidates::{
     COPY_REPORT_MS, Stranger, active_strangers, check_candidate, check_leader,

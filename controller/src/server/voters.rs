@@ -14,7 +14,7 @@ use trimaran_types::ControllerId;
 use super::maintenance::report;
 use crate::config::{CONTROLLER_SUBDIRECTORY, controller_name, pinning_headers};
 use crate::http::Node;
-use crate::raft::{COPY_REPORT_MS, Stranger, active_strangers, quorum_status};
+use crate::raft::{COPY_REPORT_MS, Stranger, active_strangers, outdated_address, quorum_status};
 
 const TICK: Duration = Duration::from_secs(1);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,6 +54,8 @@ pub(super) async fn watch_voters(node: &Node) {
                 ));
             }
         }
+        let unrecorded_move = |voter| of_unrecorded_move(node, voter);
+        problems.extend(quorum.voters.iter().filter_map(unrecorded_move));
         let strangers = active_strangers(&node.raft);
         problems.extend(strangers.iter().filter_map(|it| of_stranger(it, &quorum)));
         problems.extend(of_broker_copies(node));
@@ -81,6 +83,20 @@ fn of_diverged(id: u64) -> Problem {
          acknowledged changes: do not empty it, and do not remove the controller unless you give those up",
         format!("{RECOVER_FROM_BROKERS}   (with one --image for each broker and controller)"),
     )
+}
+
+/// Describes a voter that takes part from an address that the log lacks.
+fn of_unrecorded_move(node: &Node, voter: &VoterStatus) -> Option<Problem> {
+    let (id, address) = (voter.controller_id, &voter.address);
+    let outdated = outdated_address(&node.raft, id.0)?;
+    Some(problem(
+        Severity::Note,
+        format!("controller {id} has moved to {address}"),
+        &format!(
+            "an election has found it there, but a controller that restarts will look for it at {outdated}"
+        ),
+        format!("trimaran quorum add {id}@{address}"),
+    ))
 }
 
 /// Describes the configured controllers that are not voters, unless others have taken their places.

@@ -389,5 +389,18 @@ async fn moved_controller_completes_a_majority_as_leader_or_follower() {
             (send_request(cluster.with_cluster_id(post)).await.0 == 200).then_some(())
         };
         eventually("the quorum commits a change", is_registered).await;
+
+        if cluster.leader().await == other {
+            let (id, address) = (moved + 1, cluster.addresses[moved].to_string());
+            let advice = format!("trimaran quorum add {id}@{address}");
+            let is_advised = async |expected: bool| {
+                let (_, quorum) = cluster.get(other, "/v1/quorum").await;
+                (quorum["problems"].to_string().contains(&advice) == expected).then_some(())
+            };
+            eventually("the move is reported", || is_advised(true)).await;
+            let add = json!({ "controller_id": id, "address": address });
+            assert_eq!(cluster.post(other, "/v1/quorum/add", &add).await.0, 200);
+            eventually("the move is recorded", || is_advised(false)).await;
+        }
     }
 }
