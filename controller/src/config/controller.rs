@@ -81,7 +81,7 @@ pub struct ControllerConfig {
     pub founds_open_cluster: bool,
     /// Whether the configuration was written for Kafka, whose default of `min.insync.replicas` is 1.
     pub has_kafka_defaults: bool,
-    /// The first producer id of a cluster that this controller founds, or 0 for a random one. It has
+    /// The first producer id of a cluster that this controller founds, or 0 for random ones. It has
     /// no setting: the simulator uses it to get the low ids of a cluster from an earlier release.
     pub first_producer_id: u64,
     /// `num.partitions`, for a new topic if neither the request, its broker nor the cluster has a value.

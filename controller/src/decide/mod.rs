@@ -24,7 +24,7 @@ pub(crate) mod settings;
 pub(crate) mod topics;
 
 pub(crate) use budget::encoded_bytes_max;
-pub(crate) use producer_ids::allocate_producer_ids;
+pub(crate) use producer_ids::{allocate_producer_ids, choose_lowest_producer_id};
 pub(crate) use recovery_snapshot::build_recovery_snapshot;
 pub(crate) use schemas::change_schemas;
 pub(crate) use security::change_security;

@@ -8,6 +8,8 @@ use trimaran_metadata::{
 use trimaran_types::schemas::SchemaId;
 use trimaran_types::{BrokerEpoch, BrokerId, Timestamp};
 
+use super::producer_ids::next_producer_id_after_recovery;
+
 /// The time added to the grace period of deleted topics: ten years.
 const EXTENDED_GRACE_MS: i64 = 3_650 * 24 * 3_600_000;
 
@@ -49,7 +51,7 @@ pub(crate) fn build_recovery_snapshot(image: &MetadataImage, index: u64, term: u
     let skipped = ProducerIds {
         broker_id: owner.map_or(BrokerId(0), |owner| owner.broker_id),
         broker_epoch: owner.map_or(BrokerEpoch(0), |owner| owner.broker_epoch),
-        next_producer_id: ids.next_producer_id.saturating_add(RECOVERY_GAP.into()),
+        next_producer_id: next_producer_id_after_recovery(&ids),
     };
     snapshot.records.push(skipped.into());
     for context in image.schemas.contexts_with_ids() {
@@ -86,7 +88,7 @@ mod tests {
             broker_id: BrokerId(2),
             broker_epoch: world.epoch(2),
         };
-        let block = allocate_producer_ids(&world.image, &request, 7).unwrap();
+        let block = allocate_producer_ids(&world.image, &request, 1 << 41).unwrap();
         world.commit(block);
         let before = &world.image;
         let after = build_recovery_snapshot(before, 40, 9).image().unwrap();
@@ -101,10 +103,10 @@ mod tests {
         assert!(after.may_be_recovered_since(before));
         assert_eq!(after.features, before.features);
         let ids = |image: &MetadataImage| image.producer_ids.next_producer_id;
-        assert_eq!(ids(&after), ids(before) + gap);
+        assert_eq!(ids(&after), ids(before) + gap + (1 << 36));
         // The lost part of the log may have allocated the first block.
         let without_blocks = build_recovery_snapshot(&TestCluster::with_brokers(1).image, 40, 9);
-        assert_eq!(ids(&without_blocks.image().unwrap()), gap);
+        assert_eq!(ids(&without_blocks.image().unwrap()), gap + (1 << 36));
         let name = TopicName::new("t").unwrap();
         let topics = [before, &after].map(|image| image.topics.by_name(&name).unwrap());
         for ((_, old), (_, new)) in topics[0].partitions().zip(topics[1].partitions()) {

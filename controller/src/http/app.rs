@@ -141,6 +141,8 @@ pub(crate) struct Node {
     pub(crate) problems: Mutex<Vec<Problem>>,
     /// The end of the entries that were committed a few seconds ago, while this controller is active.
     pub(crate) settled_end: Mutex<Option<u64>>,
+    /// The lowest producer id that this process allocates. It is chosen at the first allocation.
+    pub(crate) lowest_producer_id: OnceLock<u64>,
 }
 
 impl Node {

@@ -28,7 +28,7 @@ use super::codec::{HandlerResult, encode_response};
 use super::forward::{ADMIN_WAIT, HEARTBEAT_WAIT, on_leader, on_leader_or_locally};
 use crate::decide::brokers::{self, HeartbeatContext, HeartbeatOutcome, RegisterContext};
 use crate::decide::settings::{alter_broker_configs, unreported_broker};
-use crate::decide::{Decision, FollowUp, allocate_producer_ids};
+use crate::decide::{Decision, FollowUp, allocate_producer_ids, choose_lowest_producer_id};
 use crate::proposer::Confirm;
 use crate::sessions::SILENCE_MS_MIN;
 use crate::sessions::{DELAY_AFTER_URGENT, SessionGuard, log_disk_verdicts};
@@ -547,9 +547,13 @@ pub(super) async fn producer_ids(State(app): State<Arc<App>>, request: Request) 
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: ProducerIdsRequest = call.message()?;
         require_complete_metadata(&call.node)?;
-        let seed: u64 = rand::random();
+        let (node, seed) = (Arc::clone(&call.node), rand::random());
         let proposal = call.propose(Confirm::Quorum, move |view| {
-            allocate_producer_ids(view, &request, seed)
+            let choose = || match node.config.first_producer_id {
+                0 => choose_lowest_producer_id(&view.producer_ids, seed),
+                fixed => fixed,
+            };
+            allocate_producer_ids(view, &request, *node.lowest_producer_id.get_or_init(choose))
         });
         call.respond(&proposal.await?)
     })

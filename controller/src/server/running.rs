@@ -1,7 +1,7 @@
 //! [`RunningNode`]: the node and its background tasks, from the end of bootstrap to shutdown.
 
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::future::select_all;
 use openraft::async_runtime::WatchReceiver as _;
@@ -100,6 +100,7 @@ impl RunningNode {
             broker_copies: Mutex::default(),
             loss_reported_at: Mutex::default(),
             settled_end: Mutex::default(),
+            lowest_producer_id: OnceLock::new(),
         });
         let tasks = TaskTracker::new();
         let critical_tasks = vec![

@@ -182,6 +182,34 @@ async fn no_id_is_issued_while_a_broker_reports_lost_metadata() {
     }
 }
 
+/// No node can notice this restoration, but the producers that got the lost ids may still run.
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_that_is_restored_as_a_whole_does_not_repeat_producer_ids() {
+    let mut cluster = Cluster::start(1, "broker.session.timeout.ms = 600000").await;
+    let epoch = cluster.join(0, 1, broker_addresses(1).await[0]).await;
+    let request = json!({ "broker_id": 1, "broker_epoch": epoch });
+    let allocate = async |cluster: &Cluster| {
+        let first_id =
+            || async { cluster.post(0, paths::PRODUCER_IDS, &request).await.1["first"].as_u64() };
+        eventually("a block is allocated", first_id).await
+    };
+    let stored = allocate(&cluster).await;
+    assert_eq!(allocate(&cluster).await, stored + 1_000);
+    cluster.stop(0).await;
+    let directory = cluster.directory(0);
+    let snapshot = directory.with_extension("snapshot");
+    copy_directory(&directory, &snapshot);
+    cluster.restart(0).await;
+    let lost = allocate(&cluster).await;
+    cluster.stop(0).await;
+    std::fs::remove_dir_all(&directory).unwrap();
+    std::fs::rename(snapshot, directory).unwrap();
+    cluster.restart(0).await;
+    let new = allocate(&cluster).await;
+    assert!(new >= stored + 2_000);
+    assert_ne!(new, lost);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn no_id_is_issued_while_a_starting_broker_reports_lost_metadata() {
     let cluster = Cluster::start(1, "broker.session.timeout.ms = 600000").await;
