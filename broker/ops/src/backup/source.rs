@@ -184,6 +184,13 @@ pub(super) struct Source {
 }
 
 impl Source {
+    /// Returns whether the latest metadata is newer than the selected. A checkpoint can be newer than the
+    /// metadata that is saved with its list.
+    pub(super) fn has_newer_metadata(&self) -> bool {
+        let selected = self.backup();
+        self.latest.metadata_end > selected.metadata_end || self.latest.taken_at > selected.taken_at
+    }
+
     /// Selects everything that `cluster` has uploaded.
     pub(super) async fn open(bucket: Bucket, cluster: ClusterIdentity) -> OpResult<Self> {
         let (latest, version) = read_backup(&bucket, &cluster).await?;

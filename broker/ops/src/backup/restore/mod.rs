@@ -190,8 +190,7 @@ impl BackupOps {
         records.retain(|record| {
             user_of(record).is_none_or(|name| !job.plan.existing_users.contains(&name))
         });
-        // A checkpoint can be newer than the metadata that is saved with its list.
-        if latest.metadata_end <= selected.metadata_end && latest.taken_at <= selected.taken_at {
+        if !job.source.has_newer_metadata() {
             return (records, Vec::new());
         }
         let is_open_without_acls = self.authorizer.security.policy.allow_if_no_acl;

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::AccessControlEntry;
-use trimaran_security::acl::{Acl, Permission};
+use trimaran_metadata::settings::ORIGIN_TOPICS;
+use trimaran_metadata::{MetadataRecord, origins_of};
+use trimaran_security::acl::{Acl, PatternType, Permission, ResourceType, WILDCARD};
 
-use crate::backup::document::Backup;
+use crate::backup::document::{Backup, SavedTopic};
 
 /// The most revocations that a restore lists.
 const LISTED_MAX: usize = 1_000;
@@ -30,7 +31,17 @@ enum AccessKey<'a> {
     DelegationToken(&'a str),
 }
 
+type AccessIndex<'a> = BTreeMap<AccessKey<'a>, &'a MetadataRecord>;
+
 impl<'a> AccessKey<'a> {
+    /// Returns the user of a password.
+    const fn user(&self) -> Option<&'a str> {
+        match self {
+            Self::Password(name, _) => Some(name),
+            _ => None,
+        }
+    }
+
     fn of(record: &'a MetadataRecord) -> Option<Self> {
         Some(match record {
             MetadataRecord::AccessControlEntry(entry) => Self::Acl(&entry.acl),
@@ -44,7 +55,7 @@ impl<'a> AccessKey<'a> {
     }
 }
 
-fn index(records: &[MetadataRecord]) -> BTreeMap<AccessKey<'_>, &MetadataRecord> {
+fn index(records: &[MetadataRecord]) -> AccessIndex<'_> {
     let keyed = records.iter().map(|it| Some((AccessKey::of(it)?, it)));
     keyed.flatten().collect()
 }
@@ -54,6 +65,82 @@ fn acls(records: &[MetadataRecord]) -> impl Iterator<Item = &Acl> {
         MetadataRecord::AccessControlEntry(entry) => Some(&entry.acl),
         _ => None,
     })
+}
+
+/// The resources to which some ACLs apply. With `allow.everyone.if.no.acl.found`, all others are open.
+struct Coverage(BTreeSet<(ResourceType, PatternType, String)>);
+
+impl Coverage {
+    fn of(records: &[MetadataRecord]) -> Self {
+        let pattern = |acl: &Acl| {
+            (
+                acl.resource_type,
+                acl.pattern_type,
+                acl.resource_name.clone(),
+            )
+        };
+        Self(acls(records).map(pattern).collect())
+    }
+
+    /// Returns whether one of the patterns matches every resource that `acl` does.
+    fn includes(&self, acl: &Acl) -> bool {
+        let name = acl.resource_name.as_str();
+        let has = |pattern_type, name: &str| {
+            self.0
+                .contains(&(acl.resource_type, pattern_type, name.to_owned()))
+        };
+        let is_wildcard = acl.pattern_type == PatternType::Literal && name == WILDCARD;
+        let mut prefixes = (1..=name.len()).filter_map(|end| name.get(..end));
+        has(PatternType::Literal, WILDCARD)
+            || has(acl.pattern_type, name)
+            || (!is_wildcard && prefixes.any(|prefix| has(PatternType::Prefixed, prefix)))
+    }
+}
+
+/// Gives `topic` the origins that it has gained by the time of `latest`, unless revocations `are_undone`. Returns
+/// the warning about them.
+pub(super) fn keep_later_origins(
+    topic: &mut SavedTopic,
+    latest: &Backup,
+    are_undone: bool,
+) -> Option<String> {
+    let origins = |topic: &SavedTopic| -> Vec<String> {
+        let setting = topic.configs.get(ORIGIN_TOPICS).map(String::as_str);
+        origins_of(topic.name.as_str(), setting)
+            .map(str::to_owned)
+            .collect()
+    };
+    let earlier = origins(topic);
+    let mut added = origins(
+        latest
+            .topics
+            .iter()
+            .find(|newer| newer.topic_id == topic.topic_id)?,
+    );
+    added.retain(|origin| !earlier.contains(origin));
+    if added.is_empty() {
+        return None;
+    }
+    let warning = format!(
+        "after the checkpoint, '{}' was closed to those who may not read {}; {}",
+        topic.name,
+        added.join(", "),
+        effect(are_undone)
+    );
+    if !are_undone {
+        topic.configs.insert(
+            ORIGIN_TOPICS.to_owned(),
+            [earlier, added].concat().join(","),
+        );
+    }
+    Some(warning)
+}
+
+const fn effect(are_undone: bool) -> &'static str {
+    match are_undone {
+        true => "the restore undoes that",
+        false => "the restore keeps that, unless it has --undo-revocations",
+    }
 }
 
 /// Returns the time from which a token is rejected.
@@ -111,6 +198,7 @@ impl Revocations {
             found.descriptions.insert(description);
             found.records.extend(newer.cloned());
         }
+        found.add_replacing_credentials(&index(records), &current);
         let earlier: BTreeSet<&Acl> = acls(records).collect();
         for acl in acls(&latest.records) {
             if acl.permission == Permission::Deny && !earlier.contains(acl) {
@@ -123,25 +211,39 @@ impl Revocations {
             }
         }
         if is_open_without_acls {
+            found.add_closing_acls(latest);
             found.keep_resources_covered(&earlier);
         }
         found
     }
 
-    /// Puts back the ACLs of each pattern that would have none left.
+    /// Adds the newer credentials of each user that has lost one, because they replace it.
+    fn add_replacing_credentials(&mut self, earlier: &AccessIndex<'_>, current: &AccessIndex<'_>) {
+        let lost = earlier.keys().filter(|key| !current.contains_key(key));
+        let users: BTreeSet<&str> = lost.filter_map(AccessKey::user).collect();
+        for (key, record) in current {
+            if !earlier.contains_key(key) && key.user().is_some_and(|user| users.contains(user)) {
+                self.records.push((*record).clone());
+            }
+        }
+    }
+
+    /// Adds the later ACLs of the resources that would have none, because those ACLs have closed them.
+    fn add_closing_acls(&mut self, latest: &Backup) {
+        let covered = Coverage::of(&self.records);
+        for acl in acls(&latest.records).filter(|acl| !covered.includes(acl)) {
+            self.descriptions.insert(format!(
+                "the ACL {acl} was added, which closed its resource to others"
+            ));
+            self.records
+                .push(AccessControlEntry { acl: acl.clone() }.into());
+        }
+    }
+
+    /// Puts back the ACLs of the resources that would have none left.
     fn keep_resources_covered(&mut self, earlier: &BTreeSet<&Acl>) {
-        let pattern = |acl: &Acl| {
-            (
-                acl.resource_type,
-                acl.pattern_type,
-                acl.resource_name.clone(),
-            )
-        };
-        let covered: BTreeSet<_> = acls(&self.records).map(pattern).collect();
-        for &acl in earlier
-            .iter()
-            .filter(|acl| !covered.contains(&pattern(acl)))
-        {
+        let covered = Coverage::of(&self.records);
+        for &acl in earlier.iter().filter(|acl| !covered.includes(acl)) {
             self.descriptions
                 .remove(&format!("the ACL {acl} was deleted"));
             self.last_acls.push(acl.to_string());
@@ -152,10 +254,7 @@ impl Revocations {
 
     /// Returns one line for each revocation, which says whether the restore keeps it.
     pub(super) fn warnings(&self, are_undone: bool) -> Vec<String> {
-        let effect = match are_undone {
-            true => "the restore undoes that",
-            false => "the restore keeps that, unless it has --undo-revocations",
-        };
+        let effect = effect(are_undone);
         let revoked = (self.descriptions.iter())
             .map(|description| format!("after the checkpoint, {description}; {effect}"));
         let last_acls = self.last_acls.iter().map(|acl| {
@@ -181,20 +280,26 @@ impl Revocations {
 mod tests {
     use std::sync::Arc;
 
+    use trimaran_api::rest::backup::{BackupRecords, BackupTopicState};
     use trimaran_metadata::MetadataImage;
-    use trimaran_metadata::record::DelegationToken;
+    use trimaran_metadata::record::{DelegationToken, UserScramCredential};
     use trimaran_security::Principal;
-    use trimaran_security::acl::{Operation, PatternType, ResourceType};
+    use trimaran_security::acl::Operation;
     use trimaran_security::delegation::TokenInformation;
-    use trimaran_types::Timestamp;
+    use trimaran_security::users::{ScramCredential, ScramMechanism};
+    use trimaran_types::{Timestamp, TopicId, TopicName};
 
     use super::*;
 
+    /// A topic that ends in a dot is a prefix.
     fn acl(topic: &str, user: &str, permission: Permission) -> MetadataRecord {
         let acl = Acl {
             resource_type: ResourceType::Topic,
             resource_name: topic.to_owned(),
-            pattern_type: PatternType::Literal,
+            pattern_type: match topic.ends_with('.') {
+                true => PatternType::Prefixed,
+                false => PatternType::Literal,
+            },
             principal: format!("User:{user}"),
             host: "*".to_owned(),
             operation: Operation::Read,
@@ -260,6 +365,83 @@ mod tests {
             Revocations::find(&earlier, &latest(&[]), false).into_records(),
             []
         );
+    }
+
+    #[test]
+    fn resource_without_acls_gets_those_that_closed_it_later() {
+        let allow = |topic, user| acl(topic, user, Permission::Allow);
+        let earlier = [
+            allow("hr.", "staff"),
+            allow("hr.pay", "leaver"),
+            allow("passed", "leaver"),
+        ];
+        let closing = [
+            allow("open", "first"),
+            allow("open", "second"),
+            allow("passed", "successor"),
+        ];
+        let later = [
+            &closing[..],
+            &[allow("hr.", "staff"), allow("hr.pay", "newcomer")],
+        ]
+        .concat();
+        let found = Revocations::find(&earlier, &latest(&later), true);
+        let warnings = found.warnings(false);
+        assert!(
+            warnings.len() == 5
+                && warnings
+                    .iter()
+                    .all(|warning| warning.contains("keeps that")),
+            "{warnings:?}"
+        );
+        assert_eq!(found.into_records(), [&earlier[..1], &closing].concat());
+    }
+
+    #[test]
+    fn credential_of_another_mechanism_applies_if_it_replaces_a_deleted_one() {
+        let credential = |name: &str, mechanism| {
+            let credential = ScramCredential {
+                salt: vec![1],
+                iterations: 4096,
+                stored_key: vec![2],
+                server_key: vec![3],
+            };
+            MetadataRecord::from(UserScramCredential::new(name, mechanism, &credential))
+        };
+        let earlier = ["kept", "moved"].map(|name| credential(name, ScramMechanism::Sha256));
+        let added = ["kept", "moved", "new"].map(|name| credential(name, ScramMechanism::Sha512));
+        let found = Revocations::find(&earlier, &latest(&[&earlier[..1], &added].concat()), false);
+        assert_eq!(found.into_records(), [earlier[0].clone(), added[1].clone()]);
+    }
+
+    #[test]
+    fn topic_keeps_its_origins_and_gains_the_later_ones() {
+        let topic = |origins: &str| SavedTopic {
+            name: TopicName::new("copy").unwrap(),
+            topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(7)),
+            state: BackupTopicState::Live,
+            records: BackupRecords::Copied,
+            partitions: 1,
+            replication_factor: 1,
+            configs: BTreeMap::from([(ORIGIN_TOPICS.to_owned(), origins.to_owned())]),
+            inherited: BTreeMap::new(),
+            uploaded: BTreeSet::new(),
+            deleted_at: None,
+            last_checkpoint: None,
+        };
+        for (later, are_undone, expected, is_listed) in [
+            ("b", false, "a,b", true),
+            ("b", true, "a", true),
+            ("", false, "a", false),
+        ] {
+            let newest = Backup {
+                topics: vec![topic(later)],
+                ..latest(&[])
+            };
+            let mut restored = topic("a");
+            let warning = keep_later_origins(&mut restored, &newest, are_undone);
+            assert_eq!((restored, warning.is_some()), (topic(expected), is_listed));
+        }
     }
 
     #[test]

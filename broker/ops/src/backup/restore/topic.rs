@@ -21,6 +21,7 @@ use trimaran_remote_log::{Bucket, Inventory, Manifest, ManifestKind, RemoteError
 use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicIdPartition, TopicName};
 
 use super::plan::{Job, damage_error};
+use super::revocations::keep_later_origins;
 use crate::backup::document::SavedTopic;
 use crate::backup::settings::{restored_settings, suspend_retention};
 use crate::backup::status::describe_topic;
@@ -77,11 +78,19 @@ impl BackupOps {
             return Ok(());
         };
         let name = request.new_name.as_ref().unwrap_or(&topic.name);
-        let mut renamed = SavedTopic {
-            name: name.clone(),
-            ..topic.clone()
-        };
-        let mut warnings = Vec::from_iter(self.attach_to_origin(&mut renamed, &topic.name));
+        let mut renamed = topic.clone();
+        let mut warnings = Vec::new();
+        if self.metadata.image().metadata_version() >= MetadataVersion::V12
+            && job.source.has_newer_metadata()
+        {
+            warnings.extend(keep_later_origins(
+                &mut renamed,
+                &job.source.latest,
+                request.undo_revocations,
+            ));
+        }
+        renamed.name = name.clone();
+        warnings.extend(self.attach_to_origin(&mut renamed, &topic.name));
         let creation = self.creation(job, &renamed, &manifests, &mut warnings);
         if !warnings.is_empty() {
             job.record_warnings(restore.own, warnings).await?;
