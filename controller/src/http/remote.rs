@@ -11,7 +11,6 @@ use super::app::App;
 use super::codec::HandlerResult;
 use super::forward::{ADMIN_WAIT, on_leader};
 use crate::decide::remote::change_remote;
-use crate::decide::topics::with_kafka_min_isr;
 use crate::proposer::Confirm;
 
 /// Applies the change, and responds after the commit.
@@ -23,11 +22,7 @@ pub(super) async fn change(State(app): State<Arc<App>>, request: Request) -> Han
             ApiError::kafka(KafkaError::InvalidRequest, message).with_code(400)
         })?;
         let seed = rand::random();
-        let has_kafka_defaults = call.node.config.has_kafka_defaults;
-        let decide = move |view: &_| {
-            let changed = change_remote(view, &change, seed)?;
-            Ok(with_kafka_min_isr(view, has_kafka_defaults, changed))
-        };
+        let decide = move |view: &_| change_remote(view, &change, seed);
         call.propose(Confirm::Quorum, decide).await?;
         let index = call.node.raft.published().image().position.index;
         call.respond(&RemoteChanged { index })

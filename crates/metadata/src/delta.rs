@@ -110,7 +110,9 @@ impl ImageDelta {
             delta.compare_topic(topic_id, old.as_deref(), new.as_deref());
         }
         let topics = old.configs.topics_map().diff(new.configs.topics_map());
-        delta.topic_configs = topics.map(|item| into_key_old_new(item).0).collect();
+        delta
+            .topic_configs
+            .extend(topics.map(|item| into_key_old_new(item).0));
         for item in old.mirrors.topics_map().diff(new.mirrors.topics_map()) {
             let (id, before, after) = into_key_old_new(item);
             if old.mirrors.read_only_phase(id) != new.mirrors.read_only_phase(id) {
@@ -158,6 +160,9 @@ impl ImageDelta {
         match (old, new) {
             (None, Some(_)) => self.topics_created.push((topic_id, name.clone())),
             (Some(_), None) => self.topics_removed.push((topic_id, name.clone())),
+            (Some(old), Some(new)) if old.has_kafka_min_isr != new.has_kafka_min_isr => {
+                self.topic_configs.insert(name.clone());
+            }
             _ => {}
         }
         let no_partitions = OrdMap::<PartitionIndex, Arc<PartitionState>>::new();

@@ -165,6 +165,8 @@ fn topic_with_two_replicas_has_kafkas_minimum_isr_until_the_cluster_sets_one() -
         expect("two", "2").await?;
         trimaran(&servers[0], "config unset min.insync.replicas")?;
         expect("two", "1").await?;
+        trimaran(&servers[0], "reassign new-0 --to 1,2,3")?;
+        expect("new", "2").await?;
         // The previous release needs the same value as a setting of the topic.
         trimaran(&servers[0], "features downgrade --metadata-version 11")?;
         until("the topic's setting", TIMEOUT, async || {

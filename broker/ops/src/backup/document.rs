@@ -17,7 +17,7 @@ use trimaran_types::{
 };
 
 use super::checkpoint::{Checkpoint, History};
-use super::settings::inherited_retention;
+use super::settings::inherited_settings;
 
 /// How long the objects of a purged topic are deleted again, in case a leader was still uploading.
 const PURGE_MS: i64 = 10 * 60_000;
@@ -60,7 +60,8 @@ pub(super) struct SavedTopic {
     pub replication_factor: usize,
     /// The topic's own settings.
     pub configs: BTreeMap<String, String>,
-    /// The inherited values of the settings that decide when records are deleted.
+    /// The inherited values of the settings that decide when records are deleted, and Kafka's default of
+    /// `min.insync.replicas` if it applies.
     pub inherited: BTreeMap<String, String>,
     /// The partitions that must have a manifest.
     pub uploaded: BTreeSet<PartitionIndex>,
@@ -104,7 +105,7 @@ impl SavedTopic {
             },
             partitions: u32::try_from(topic.partition_count()).unwrap_or(u32::MAX),
             replication_factor: replicas.max().unwrap_or(1),
-            inherited: inherited_retention(image, topic),
+            inherited: inherited_settings(image, topic),
             configs,
             deleted_at: None,
             last_checkpoint: None,

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_metadata::record::ConfigResourceType;
 use trimaran_metadata::settings::{
-    REMOTE_COPY_DISABLE, SettingClass, TOPIC_SETTINGS, TopicSetting, topic_setting,
+    MIN_INSYNC_REPLICAS, REMOTE_COPY_DISABLE, SettingClass, TOPIC_SETTINGS, TopicSetting,
+    topic_setting,
 };
 use trimaran_metadata::{MetadataImage, MetadataRecord, TopicImage};
 use trimaran_remote_log::Manifest;
@@ -21,11 +22,24 @@ fn retention_settings() -> impl Iterator<Item = &'static TopicSetting> {
         .filter(|setting| setting.class == SettingClass::Retention)
 }
 
-/// Returns the retention that a topic inherits. If its brokers differ, the value that keeps most records counts.
-pub(super) fn inherited_retention(
+/// Returns the inherited values that a restore must not take from another cluster's defaults.
+pub(super) fn inherited_settings(
     image: &MetadataImage,
     topic: &TopicImage,
 ) -> BTreeMap<String, String> {
+    let mut inherited = inherited_retention(image, topic);
+    if topic.has_kafka_min_isr
+        && image
+            .effective_config(&topic.name, MIN_INSYNC_REPLICAS)
+            .is_none()
+    {
+        inherited.insert(MIN_INSYNC_REPLICAS.to_owned(), "1".to_owned());
+    }
+    inherited
+}
+
+/// Returns the retention that a topic inherits. If its brokers differ, the value that keeps most records counts.
+fn inherited_retention(image: &MetadataImage, topic: &TopicImage) -> BTreeMap<String, String> {
     let brokers: BTreeSet<_> = topic
         .partitions()
         .flat_map(|(_, state)| &state.replicas)
@@ -58,6 +72,12 @@ pub(super) fn restored_settings(
     settings.retain(|key, _| {
         topic_setting(key).is_none_or(|setting| setting.class != SettingClass::Placement)
     });
+    // Only a new topic gets Kafka's default, so a restored one needs it as a setting.
+    if let Some(minimum) = topic.inherited.get(MIN_INSYNC_REPLICAS)
+        && image.configs.cluster_value(MIN_INSYNC_REPLICAS).is_none()
+    {
+        settings.insert(MIN_INSYNC_REPLICAS.to_owned(), minimum.clone());
+    }
     for setting in retention_settings() {
         // The backups of earlier releases list only some of the inherited values.
         let inherited = topic.inherited.get(setting.name).map(String::as_str);

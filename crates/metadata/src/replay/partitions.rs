@@ -149,6 +149,14 @@ fn store(
         topic_id,
         partition,
     };
+    // Kafka's default of `min.insync.replicas` is only for two replicas. It never returns, because a lower minimum
+    // would invalidate the eligible leader replicas.
+    if state.settled_replicas() > 2
+        && topic(image, topic_id)?.has_kafka_min_isr
+        && let Some(topic) = image.topics.get_mut(topic_id)
+    {
+        topic.has_kafka_min_isr = false;
+    }
     let stored = image.topics.set_partition(id, state);
     stored.ok_or(InvalidRecord::UnknownTopic { topic_id })
 }
