@@ -254,8 +254,9 @@ pub fn verify_password<'a>(
     users: &'a UserSet,
     user: &str,
     password: &str,
+    mechanisms: &[ScramMechanism],
 ) -> Result<(ScramMechanism, &'a ScramCredential), CredentialError> {
-    for mechanism in ScramMechanism::ALL {
+    for &mechanism in mechanisms {
         let decoy = decoy_credential(mechanism, user, &[]);
         let stored = users.credential(user, mechanism);
         let credential = stored.unwrap_or(&decoy);

@@ -193,8 +193,11 @@ fn malformed_messages_are_rejected() {
 #[test]
 fn plain_password_may_match_either_credential() {
     let users = users(&[(Sha256, "first"), (Sha512, "zweites ü")]);
-    let verify = |user, password| verify_password(&users, user, password).map(|found| found.0);
+    let verify = |user, password| {
+        verify_password(&users, user, password, &[Sha256, Sha512]).map(|found| found.0)
+    };
     assert_eq!(verify("user", "first"), Ok(Sha256));
+    assert!(verify_password(&users, "user", "first", &[Sha512]).is_err());
     assert_eq!(verify("user", "zweites ü"), Ok(Sha512));
     assert_eq!(verify("user", ""), Err(CredentialError::WrongPassword));
     assert_eq!(verify("User", "first"), Err(CredentialError::UnknownUser));

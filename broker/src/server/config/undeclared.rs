@@ -28,7 +28,8 @@ impl ListenersConfig {
         if declared.is_empty() || !declared.iter().all(needs_login) {
             return;
         }
-        let (mut logins, has_passwords) = combined_logins(&declared);
+        let mut logins = combined_logins(&declared);
+        let has_passwords = !logins.password_mechanisms.is_empty();
         let has_tokens = logins.tokens.is_some();
         if !is_http_declared {
             logins
@@ -39,10 +40,8 @@ impl ListenersConfig {
                 .extend(has_tokens.then_some(HttpScheme::Bearer));
             self.http.security.authentication = logins;
         } else if !is_kafka_declared {
-            let scram = ScramMechanism::ALL.map(SaslMechanism::Scram);
-            logins
-                .sasl_mechanisms
-                .extend(scram.into_iter().filter(|_| has_passwords));
+            let scram = logins.password_mechanisms.iter().copied();
+            logins.sasl_mechanisms = scram.map(SaslMechanism::Scram).collect();
             logins
                 .sasl_mechanisms
                 .extend(has_tokens.then_some(SaslMechanism::OAuthBearer));
@@ -53,31 +52,39 @@ impl ListenersConfig {
     }
 }
 
-/// Returns the credentials of `listeners` that work without TLS, and whether those include passwords.
-fn combined_logins(listeners: &[&ClientListenerConfig]) -> (AuthenticationConfig, bool) {
+/// Returns the credentials of `listeners` that work without TLS.
+fn combined_logins(listeners: &[&ClientListenerConfig]) -> AuthenticationConfig {
     let mut combined = AuthenticationConfig {
         is_inherited: true,
         ..AuthenticationConfig::default()
     };
-    let mut has_passwords = false;
+    let mut unaccepted = ScramMechanism::ALL.to_vec();
     // A password or a token alone does not suffice where a certificate is required too.
     for listener in listeners
         .iter()
         .filter(|it| !it.security.requires_certificate())
     {
         let config = &listener.security.authentication;
-        let uses_password =
-            |it: &SaslMechanism| matches!(it, SaslMechanism::Plain | SaslMechanism::Scram(_));
-        has_passwords |= config.sasl_mechanisms.iter().any(uses_password)
-            || config.http_schemes.contains(&HttpScheme::Basic);
-        if config.sasl_mechanisms.contains(&SaslMechanism::Plain) {
+        let has_plain = config.sasl_mechanisms.contains(&SaslMechanism::Plain);
+        // A user may have replaced only the credential that the declared listeners accept.
+        unaccepted.retain(|mechanism| {
+            !has_plain
+                && !config.http_schemes.contains(&HttpScheme::Basic)
+                && !config
+                    .sasl_mechanisms
+                    .contains(&SaslMechanism::Scram(*mechanism))
+        });
+        if has_plain {
             combined.plain_users.extend(config.plain_users.clone());
         }
         if combined.tokens.is_none() {
             combined.tokens.clone_from(&config.tokens);
         }
     }
-    (combined, has_passwords)
+    combined
+        .password_mechanisms
+        .retain(|mechanism| !unaccepted.contains(mechanism));
+    combined
 }
 
 impl ClientListenerConfig {

@@ -303,6 +303,22 @@ fn single_node_opens_its_inter_node_port_unless_an_earlier_release_founded_its_c
 }
 
 #[test]
+fn undeclared_listener_verifies_only_the_credentials_of_the_declared_mechanisms() {
+    for (declared, expected) in [
+        ("SCRAM-SHA-512", "[Sha512]"),
+        ("SCRAM-SHA-512,PLAIN", "[Sha256, Sha512]"),
+    ] {
+        let variables = format!(
+            "{} KAFKA_SASL_ENABLED_MECHANISMS={declared}",
+            SINGLE_NODE.replace("SIDE:PLAINTEXT", "SIDE:SASL_PLAINTEXT")
+        );
+        let listeners = load(&[IN_CONTAINER, &variables]).broker.unwrap().listeners;
+        let mechanisms = listeners.http.security.authentication.password_mechanisms;
+        assert_eq!(format!("{mechanisms:?}"), expected);
+    }
+}
+
+#[test]
 fn broker_uses_the_stores_of_the_controller_listener_for_other_nodes() {
     let config = load(&[
         IN_CONTAINER,

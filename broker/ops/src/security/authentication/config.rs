@@ -9,6 +9,7 @@ use http::Uri;
 use trimaran_security::jwt::TokenRules;
 use trimaran_security::kerberos::KerberosConfig;
 use trimaran_security::sasl::SaslMechanism;
+use trimaran_security::users::ScramMechanism;
 use trimaran_security::{PrincipalMapping, Secret};
 
 /// How the clients of one listener log in. The default demands no login.
@@ -21,6 +22,8 @@ pub struct AuthenticationConfig {
     /// Whether the listener is undeclared, and demands the logins of the declared ones. It admits no client if
     /// its protocol has none of them.
     pub is_inherited: bool,
+    /// The stored credentials against which PLAIN and Basic verify a password. Only an undeclared listener omits one.
+    pub password_mechanisms: Vec<ScramMechanism>,
     /// How tokens are verified, if OAUTHBEARER or Bearer is enabled.
     pub tokens: Option<TokenConfig>,
     /// How tickets are verified, if GSSAPI is enabled.
@@ -51,6 +54,7 @@ impl Default for AuthenticationConfig {
             sasl_mechanisms: Vec::new(),
             http_schemes: Vec::new(),
             is_inherited: false,
+            password_mechanisms: ScramMechanism::ALL.to_vec(),
             tokens: None,
             kerberos: None,
             principal_mapping: PrincipalMapping::default(),

@@ -186,9 +186,11 @@ impl ListenerSecurity {
         let is_current =
             move |login: &Login| login.has_credential_in(&current_images.borrow().users);
         let user = user.to_owned();
+        let mechanisms = self.config.password_mechanisms.clone();
         let verify = move || {
             let users = images.borrow().users.clone();
-            let (mechanism, credential) = scram::verify_password(&users, &user, password.expose())?;
+            let (mechanism, credential) =
+                scram::verify_password(&users, &user, password.expose(), &mechanisms)?;
             Ok(Login::with_password(&user, mechanism, credential))
         };
         match self.passwords.verify(key, is_current, verify).await {
