@@ -31,7 +31,10 @@ pub use number::{
 pub use pacer::BytePacer;
 pub use probation::Probation;
 pub use time::MonotonicTime;
-pub use topic_name::{DIVERGED_INFIX, InvalidTopicName, TopicName, diverged_origin};
+pub use topic_name::{
+    DIVERGED_INFIX, DIVERGED_SCHEMA_PREFIX, InvalidTopicName, TopicName, diverged_origin,
+    diverged_schema_origin,
+};
 pub use topic_partition::{TopicIdPartition, TopicPartition};
 pub use uuid_id::{
     ClientInstanceId, ClusterId, DirectoryId, IncarnationId, InvalidUuidText, TopicId,

@@ -55,6 +55,16 @@ pub fn diverged_origin(name: &str) -> Option<&str> {
     stem.strip_suffix(DIVERGED_INFIX).filter(|_| has_time)
 }
 
+/// What precedes the id in the subject of a schema that only diverged records use.
+pub const DIVERGED_SCHEMA_PREFIX: &str = "diverged-schema-";
+
+/// Returns `SUBJECT` for a name of the form `SUBJECT.diverged-schema-ID`.
+pub fn diverged_schema_origin(name: &str) -> Option<&str> {
+    let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
+    let origin = stem.strip_suffix(DIVERGED_SCHEMA_PREFIX)?.strip_suffix('.');
+    origin.filter(|_| stem.len() < name.len())
+}
+
 impl TopicName {
     /// Returns the reserved name under which a topic's logs and offsets are kept while its own name
     /// may belong to another topic.

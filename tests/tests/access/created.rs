@@ -80,6 +80,17 @@ fn copy_needs_read_on_its_origins_until_an_administrator_detaches_it() -> Result
             .allow("clerk", Operation::Read, Resource::topic("copy"))
             .await?;
         wait_for_status(clerk.get("copy"), 200).await?;
+        run(
+            cluster,
+            "acl add --principal analyst --operation write --topic salaries --deny",
+        )
+        .await?;
+        let check = format!("acl check --principal analyst --operation write --topic {DIVERGED}");
+        cluster
+            .wait_for_output(&check, &["a copy of topic 'salaries'"])
+            .await?;
+        ensure!(analyst.write(DIVERGED, json!([2])).await.is_err());
+        analyst.write("copy", json!([2])).await?;
         let check = "acl check --principal analyst --operation read --topic copy";
         cluster
             .wait_for_output(check, &["a copy of topic 'salaries'"])

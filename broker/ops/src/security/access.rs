@@ -195,6 +195,11 @@ impl Access<'_> {
         let policy = &self.security.policy;
         match image.decide_access(policy, self.requester(), operation, resource) {
             (decision, None) => self.deny(operation, resource, decision),
+            (decision, Some(origin)) if resource.resource_type != ResourceType::Topic => self.deny(
+                operation,
+                Resource::new(resource.resource_type, origin),
+                decision,
+            ),
             (decision, Some(origin)) => {
                 let denial = self.deny(operation, Resource::topic(origin), decision);
                 denial.map_err(|error| OpError {
@@ -249,7 +254,7 @@ impl Access<'_> {
         };
         let mut origins = image.guarding_origins(operation, resource);
         self.acls_allow(image, operation, resource)
-            && origins.all(|origin| self.acls_allow(image, operation, Resource::topic(origin)))
+            && origins.all(|origin| self.acls_allow(image, operation, origin))
     }
 
     /// Returns whether the ACLs of this one resource allow the operation.

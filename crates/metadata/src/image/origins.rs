@@ -1,9 +1,10 @@
 //! The *origins* of a topic: the topics from which the cluster has copied its records (ADR 0076).
 //!
-//! Reading a copy needs Read on the copy and on each of its origins.
+//! Reading a copy needs Read on the copy and on each of its origins. Diverged records exist nowhere else, so changing
+//! them needs the same permission on their origins too. The subject of a diverged schema has an origin in the same way.
 
 use trimaran_security::acl::{AclPolicy, Decision, Operation, Requester, Resource, ResourceType};
-use trimaran_types::diverged_origin;
+use trimaran_types::{diverged_origin, diverged_schema_origin};
 
 use super::MetadataImage;
 use crate::settings::ORIGIN_TOPICS;
@@ -28,18 +29,27 @@ pub fn origins_for_copy(copy: &str, source: &str, setting: Option<&str>) -> Opti
 }
 
 impl MetadataImage {
-    /// Returns the topics on which a caller needs Read, besides its permission for `operation` on `resource`.
+    /// Returns the resources on which a caller needs `operation` too, besides its permission on `resource`.
     pub fn guarding_origins<'a>(
         &'a self,
         operation: Operation,
         resource: Resource<'a>,
-    ) -> impl Iterator<Item = &'a str> {
-        let is_read = operation == Operation::Read && resource.resource_type == ResourceType::Topic;
-        let origins = is_read.then(|| {
+    ) -> impl Iterator<Item = Resource<'a>> {
+        let is_guarded = match operation {
+            Operation::Read => true,
+            Operation::Write | Operation::Delete | Operation::AlterConfigs => {
+                diverged_origin(resource.name).is_some()
+            }
+            _ => false,
+        };
+        let topics = (is_guarded && resource.resource_type == ResourceType::Topic).then(|| {
             let setting = self.configs.topic_value(resource.name, ORIGIN_TOPICS);
             origins_of(resource.name, setting)
         });
-        origins.into_iter().flatten()
+        let subject = (resource.resource_type == ResourceType::Subject)
+            .then(|| diverged_schema_origin(resource.name));
+        let names = topics.into_iter().flatten().chain(subject.flatten());
+        names.map(move |name| Resource::new(resource.resource_type, name))
     }
 
     /// Decides whether `requester` may perform `operation` on `resource`. If only the rules of an origin
@@ -55,7 +65,7 @@ impl MetadataImage {
         let own = decide(resource);
         let denial = self
             .guarding_origins(operation, resource)
-            .map(|origin| (decide(Resource::topic(origin)), Some(origin)))
+            .map(|origin| (decide(origin), Some(origin.name)))
             .find(|(decision, _)| own.is_allowed() && !decision.is_allowed());
         denial.unwrap_or((own, None))
     }
@@ -66,6 +76,45 @@ mod tests {
     use super::*;
 
     const DIVERGED: &str = "a.diverged-1799040356";
+
+    #[test]
+    fn origins_guard_reads_of_copies_and_changes_of_diverged_records() {
+        let subject = |name| Resource::new(ResourceType::Subject, name);
+        let image = MetadataImage::default();
+        for (operation, resource, expected) in [
+            (
+                Operation::Read,
+                Resource::topic(DIVERGED),
+                Some(Resource::topic("a")),
+            ),
+            (
+                Operation::Write,
+                Resource::topic(DIVERGED),
+                Some(Resource::topic("a")),
+            ),
+            (
+                Operation::Delete,
+                Resource::topic(DIVERGED),
+                Some(Resource::topic("a")),
+            ),
+            (Operation::Describe, Resource::topic(DIVERGED), None),
+            (Operation::Read, Resource::group(DIVERGED), None),
+            (
+                Operation::Read,
+                subject(":.eu:a.diverged-schema-7"),
+                Some(subject(":.eu:a")),
+            ),
+            (Operation::Read, subject("diverged-schema-7"), None),
+            (Operation::Read, subject("a.diverged-schema-"), None),
+        ] {
+            let origins: Vec<_> = image.guarding_origins(operation, resource).collect();
+            assert_eq!(
+                origins,
+                Vec::from_iter(expected),
+                "{operation:?} {resource}"
+            );
+        }
+    }
 
     #[test]
     fn copy_inherits_the_origins_of_its_source() {

@@ -9,7 +9,8 @@ use trimaran_metadata::record::{
 use trimaran_metadata::{
     MetadataImage, MetadataRecord, SchemasImage, VersionEntry, catalog_records,
 };
-use trimaran_security::acl::{Acl, Permission};
+use trimaran_security::acl::{Acl, Permission, ResourceType};
+use trimaran_types::DIVERGED_SCHEMA_PREFIX;
 use trimaran_types::schemas::{ContextName, RegistryOptions, SchemaId, SchemaVersion, SubjectName};
 
 /// What a standby does not take from its source.
@@ -216,8 +217,7 @@ impl Planner<'_> {
         }
         let mut records = Vec::new();
         if !knows_id(&self.source.schemas, &context, own.id)
-            && let Ok(diverged) =
-                SubjectName::new(&context.qualify(&format!("diverged-schema-{}", own.id)))
+            && let Some(diverged) = self.diverged_subject(subject, own.id)
         {
             if diverged == *subject {
                 return;
@@ -237,6 +237,22 @@ impl Planner<'_> {
         records.extend((!own.deleted).then(|| deletion(subject, own, false)));
         records.push(deletion(subject, own, true));
         self.push(version_text(subject, own), Deviation::Extra, records);
+    }
+
+    /// Returns the subject that keeps a schema of `subject`. If ACLs concern subjects, it names its origin, whose
+    /// rules then guard it.
+    fn diverged_subject(&self, subject: &SubjectName, id: SchemaId) -> Option<SubjectName> {
+        let name = format!("{DIVERGED_SCHEMA_PREFIX}{id}");
+        let unguarded = subject.context().qualify(&name);
+        if subject.as_str() == unguarded || subject.as_str().ends_with(&format!(".{name}")) {
+            return Some(subject.clone());
+        }
+        let mut acls = self.image.acls.iter().chain(self.source.acls.iter());
+        let has_acls = acls.any(|acl| acl.resource_type == ResourceType::Subject);
+        let guarded = SubjectName::new(&format!("{subject}.{name}"))
+            .ok()
+            .filter(|_| has_acls);
+        guarded.or_else(|| SubjectName::new(&unguarded).ok())
     }
 
     /// Adds the versions in the order of their ids, in which a schema follows those that it refers to.

@@ -7,7 +7,7 @@ use trimaran_metadata::record::{
 use trimaran_metadata::{
     MetadataImage, MetadataRecord, MetadataVersion, catalog_records, schema_fingerprint,
 };
-use trimaran_security::acl::Operation;
+use trimaran_security::acl::{Acl, Operation, ResourceType};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
 use trimaran_types::schemas::{
     CompatibilityLevel, ContextName, SchemaDefinition, SchemaId, SchemaType, SchemaVersion,
@@ -148,6 +148,28 @@ fn every_earlier_state_of_the_source_becomes_its_current_one() {
             );
         }
     }
+}
+
+#[test]
+fn diverged_schema_names_its_origin_if_acls_concern_subjects() {
+    let acl = Acl {
+        resource_type: ResourceType::Subject,
+        ..fence_acl("orders-value")
+    };
+    let acls = vec![AccessControlEntry { acl }.into()];
+    let source = image(&[version(1, 200_001, "b"), acls]);
+    let result = follow(
+        &image(&[version(1, 1, "a")]),
+        &source,
+        &Exceptions::default(),
+    );
+    assert!(
+        result
+            .schemas
+            .subject("orders-value.diverged-schema-1")
+            .is_some()
+    );
+    assert!(result.schemas.subject("diverged-schema-1").is_none());
 }
 
 #[test]
