@@ -30,6 +30,7 @@ use std::pin::Pin;
 use std::process::ExitCode;
 
 use trimaran_kafka_client::{Client, ClientConfig, ClientError, ConfigError, Properties};
+use trimaran_kafka_wire::cluster::describe_source::ADMIN_SOFTWARE_NAME;
 
 use options::Options;
 
@@ -159,8 +160,15 @@ fn client_config(properties: &Properties) -> Result<ClientConfig> {
     Ok(ClientConfig::new(properties, jaas_file)?)
 }
 
+/// Returns the settings of a client that consumes nothing, and must find every topic.
+fn admin_config(properties: &Properties) -> Result<ClientConfig> {
+    let mut config = client_config(properties)?;
+    config.software_name = ADMIN_SOFTWARE_NAME;
+    Ok(config)
+}
+
 fn connect(options: &Options) -> Result<Client> {
-    let mut config = client_config(&client_properties(options)?)?;
+    let mut config = admin_config(&client_properties(options)?)?;
     config.targets_controllers = options.has("bootstrap-controller");
     Ok(Client::new(config))
 }

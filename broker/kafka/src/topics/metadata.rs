@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trimaran_broker_ops::topics::{MetadataQuery, TopicRef, is_internal_topic};
 use trimaran_broker_ops::wall_clock;
-use trimaran_kafka_wire::cluster::describe_source::MIRROR_SOFTWARE_NAME;
+use trimaran_kafka_wire::cluster::describe_source::{ADMIN_SOFTWARE_NAME, MIRROR_SOFTWARE_NAME};
 use trimaran_kafka_wire::topics::metadata::{
     Broker, MetadataRequest, MetadataResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
@@ -49,7 +49,11 @@ pub(super) async fn handle(
     let (ops, caller) = (&context.ops, &request.context);
     let mut metadata = ops.topics.cluster_metadata(caller, query).await;
     // Clients match their patterns against the list of all topics, and must not subscribe to diverged records.
-    if selected.is_none() && context.software.lock().name != MIRROR_SOFTWARE_NAME {
+    let may_subscribe = || {
+        ![ADMIN_SOFTWARE_NAME, MIRROR_SOFTWARE_NAME]
+            .contains(&context.software.lock().name.as_str())
+    };
+    if selected.is_none() && may_subscribe() {
         let is_diverged = |topic: &TopicImage| diverged_origin(topic.name.as_str()).is_some();
         metadata
             .topics

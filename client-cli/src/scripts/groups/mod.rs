@@ -14,7 +14,7 @@ use trimaran_kafka_wire::groups::offset_delete::{
 use trimaran_types::KafkaError;
 
 use super::offsets::{Partition, Topics, by_topic};
-use super::{Options, Result, Script, ScriptError, client_config, client_properties};
+use super::{Options, Result, Script, ScriptError, admin_config, client_properties};
 
 pub(super) const SCRIPT: Script = Script {
     name: "kafka-consumer-groups",
@@ -65,7 +65,7 @@ async fn run(options: &Options) -> Result {
     if let Some(timeout_ms) = options.value("timeout") {
         properties.set("default.api.timeout.ms", timeout_ms);
     }
-    let client = &mut Client::new(client_config(&properties)?);
+    let client = &mut Client::new(admin_config(&properties)?);
     // As in Kafka, only an invalid command line changes the exit status.
     match execute(client, options, action).await {
         Err(ScriptError::Failed(cause)) => {

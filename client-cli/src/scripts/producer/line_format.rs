@@ -76,8 +76,6 @@ impl LineFormat {
 
     /// Parses the line with this number, which only the errors mention.
     pub(super) fn parse(&self, line: &str, number: u64) -> Result<Record> {
-        let line = line.strip_suffix('\n').unwrap_or(line);
-        let line = line.strip_suffix('\r').unwrap_or(line);
         let failure =
             |cause: &str| ScriptError::Failed(format!("{cause} on line number {number}: '{line}'"));
         let mut rest = line;
@@ -132,6 +130,12 @@ fn require_distinct(properties: &[(&str, &str)]) -> Result {
     Ok(())
 }
 
+/// Splits a text that ends at its first line feed, or at the end of the input. As in Java, a lone carriage return ends a line too.
+pub(super) fn split_lines(text: &str) -> impl Iterator<Item = &str> {
+    let text = text.strip_suffix('\n').unwrap_or(text);
+    text.strip_suffix('\r').unwrap_or(text).split('\r')
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -143,6 +147,20 @@ mod tests {
     }
 
     #[test]
+    fn line_ends_at_a_line_feed_a_carriage_return_or_both() {
+        for (text, expected) in [
+            ("a\r\n", "a"),
+            ("a\rb\n", "a|b"),
+            ("a\r\r\n", "a|"),
+            ("a\r", "a"),
+            ("\n", ""),
+            ("a", "a"),
+        ] {
+            assert_eq!(Vec::from_iter(split_lines(text)).join("|"), expected);
+        }
+    }
+
+    #[test]
     fn headers_precede_the_key_and_may_be_null() {
         let properties = "parse.headers=true parse.key=true null.marker=-";
         let expected = Record {
@@ -150,7 +168,7 @@ mod tests {
             key: None,
             value: Some("v\tw".into()),
         };
-        assert_eq!(parse(properties, "a:1:2,b:-,\t-\tv\tw\r\n"), Ok(expected));
+        assert_eq!(parse(properties, "a:1:2,b:-,\t-\tv\tw"), Ok(expected));
         assert_eq!(parse(properties, "-\tk\tv").unwrap().headers, []);
         for invalid in ["v", "a:1\tv", "a\tk\tv", "-:1\tk\tv", "\tk\tv"] {
             assert!(parse(properties, invalid).is_err(), "{invalid}");

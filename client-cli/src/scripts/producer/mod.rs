@@ -21,7 +21,7 @@ use trimaran_records::{
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId, Timestamp};
 
 use super::{Options, Result, Script, ScriptError, client_config, timeout_ms};
-use line_format::{LineFormat, Record};
+use line_format::{LineFormat, Record, split_lines};
 use settings::{Acks, Settings};
 
 pub(super) const SCRIPT: Script = Script {
@@ -31,7 +31,7 @@ pub(super) const SCRIPT: Script = Script {
               command-property|producer-property=* reader-property|property=* topic= sync \
               reader-config= line-reader= compression-codec=? batch-size= max-partition-memory-bytes= \
               request-required-acks= message-send-max-retries= request-timeout-ms= max-block-ms= \
-              timeout= metadata-expiry-ms= socket-buffer-size=",
+              timeout= metadata-expiry-ms= socket-buffer-size= retry-backoff-ms= max-memory-bytes=",
     alternative: "'trimaran produce'",
     run: |options| Box::pin(run(options)),
 };
@@ -40,15 +40,24 @@ async fn run(options: &Options) -> Result {
     let format = LineFormat::new(options)?;
     let mut producer = Producer::new(options)?;
     let mut input = BufReader::with_capacity(1024 * 1024, io::stdin());
-    let (mut records, mut line) = (Vec::new(), Vec::new());
-    for number in 1_u64.. {
-        line.clear();
-        let read = input.read_until(b'\n', &mut line);
-        if read.map_err(|it| ScriptError::Failed(format!("cannot read the input: {it}")))? == 0 {
+    let mut records = Vec::new();
+    let mut bytes = Vec::new();
+    let mut numbers = 1_u64..;
+    loop {
+        bytes.clear();
+        let read = input.read_until(b'\n', &mut bytes);
+        if read.map_err(|error| ScriptError::Failed(format!("cannot read the input: {error}")))?
+            == 0
+        {
             break;
         }
-        let parsed = format.parse(&String::from_utf8_lossy(&line), number);
-        let parsed = parsed.map(|record| records.push(record));
+        let text = String::from_utf8_lossy(&bytes);
+        let mut lines = split_lines(&text).zip(&mut numbers);
+        let parsed = lines.try_for_each(|(line, number)| {
+            format
+                .parse(line, number)
+                .map(|record| records.push(record))
+        });
         // The next read may block, so the lines that have arrived are sent first.
         if parsed.is_err() || !input.buffer().contains(&b'\n') {
             producer.send(std::mem::take(&mut records)).await?;

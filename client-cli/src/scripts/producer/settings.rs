@@ -52,8 +52,14 @@ impl Settings {
             return Err(usage("enable.idempotence requires acks=all and retries"));
         }
         // Each line is sent at once and with fresh metadata, which satisfies any value of the first
-        // two. The operating system sizes the socket's buffer.
-        for option in ["timeout", "metadata-expiry-ms", "socket-buffer-size"] {
+        // three. The operating system sizes the socket's buffer, and the client has its own delays between attempts.
+        for option in [
+            "timeout",
+            "metadata-expiry-ms",
+            "max-memory-bytes",
+            "socket-buffer-size",
+            "retry-backoff-ms",
+        ] {
             options.number::<i64>(option)?;
         }
         let batch_bytes: Option<usize> = parsed(properties, "batch.size")?;

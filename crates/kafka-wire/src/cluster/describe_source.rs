@@ -6,6 +6,9 @@ use crate::{ErrorCode, SecretBytes};
 /// The software name with which a client learns of this API in `ApiVersions`.
 pub const MIRROR_SOFTWARE_NAME: &str = "trimaran-mirror";
 
+/// The software name of the scripts that administer topics. Like a mirror, they get diverged records in the list of all topics.
+pub const ADMIN_SOFTWARE_NAME: &str = "trimaran-admin";
+
 messages! {
     /// A query of a mirror.
     pub struct DescribeSourceRequest {
