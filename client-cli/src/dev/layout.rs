@@ -89,13 +89,22 @@ const GIT_IGNORED: &str = "\
 /logs/
 ";
 
-/// Keeps the cluster's files out of a repository, unless `directory` has its own rules.
+/// Keeps the cluster's files out of a repository. Rules of the user's own stay in front of ours.
 fn hide_from_git(directory: &Path) -> std::io::Result<()> {
     let path = directory.join(".gitignore");
-    match path.exists() {
-        true => Ok(()),
-        false => fs::write(path, GIT_IGNORED),
+    let existing = match fs::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            return fs::write(path, GIT_IGNORED);
+        }
+        existing => existing?,
+    };
+    let (heading, _) = GIT_IGNORED.split_once('\n').unwrap_or_default();
+    if String::from_utf8_lossy(&existing).contains(heading) {
+        return Ok(());
     }
+    let rules = GIT_IGNORED.replace("/.gitignore\n", "");
+    let mut file = fs::OpenOptions::new().append(true).open(path)?;
+    std::io::Write::write_all(&mut file, format!("\n{rules}").as_bytes())
 }
 
 impl Layout {

@@ -406,12 +406,19 @@ fn undeclared_kafka_listener_needs_the_login_of_the_http_listener() -> Result<()
 #[tokio::test]
 async fn files_with_secrets_are_private_and_a_dev_directory_stays_out_of_git() -> Result<()> {
     let mut dev = Dev::start(1, 1, &["--secure", "--tiered"]).await?;
+    let status = "git init -q . && git status --porcelain --untracked-files=all .trimaran-dev";
+    ensure!(dev.run(status)?.is_empty());
+    dev.run("echo /own > .trimaran-dev/.gitignore && touch .trimaran-dev/own")?;
     // A broker writes its checkpoint when it stops.
     dev.restart().await?;
     dev.run("trimaran backup checkpoint")?;
-    let untracked =
-        dev.run("git init -q . && git status --porcelain --untracked-files=all .trimaran-dev")?;
-    ensure!(untracked.is_empty(), "{untracked}");
+    let untracked = dev.run(status)?;
+    ensure!(
+        untracked.trim() == "?? .trimaran-dev/.gitignore",
+        "{untracked}"
+    );
+    let folders = dev.run("stat -c '%a' .trimaran-dev/bucket/*/")?;
+    ensure!(folders.lines().all(|mode| mode.ends_with('0')), "{folders}");
     dev.run("trimaran metadata save saved && trimaran support-bundle")?;
     let inside = "bucket controller-1 broker-1/metadata/image-checkpoint logs/*.audit.log dev.sock \
                   certs/ca.key certs/*-1.pem client/admin.password client/*.conf client/*.properties";

@@ -282,12 +282,13 @@ fn client_listener(
     }
     let own_limit = |key: &str| {
         let key = format!("{}{key}", listener_prefix(&named.name));
-        let limit = settings.optional_bounded::<u32>(&key, 1, i32::MAX.unsigned_abs());
+        let limit = settings.optional_bounded::<u32>(&key, 0, i32::MAX.unsigned_abs());
         limit.map(|limit| limit.filter(|it| *it < i32::MAX.unsigned_abs()))
     };
     Ok(ClientListenerConfig {
         connections_max: own_limit("max.connections")?.map(|limit| limit as usize),
-        accept_rate: own_limit("max.connection.creation.rate")?.and_then(NonZeroU32::new),
+        accept_rate: own_limit("max.connection.creation.rate")?
+            .map(|rate| NonZeroU32::new(rate).unwrap_or(NonZeroU32::MIN)),
         name: named.name.clone(),
         protocol: named.protocol,
         addresses: ListenerAddresses {

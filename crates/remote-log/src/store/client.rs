@@ -148,6 +148,18 @@ impl StoreClient {
         })
     }
 
+    /// In a directory, creates the top folder of `key`. It is closed to the machine's other users, even if the
+    /// operator's directory is not. The write that follows reports any failure.
+    async fn create_top_folder(&self, key: &str) {
+        if let Some(lock_file) = &self.lock_file
+            && let Some((name, _)) = key.split_once('/')
+        {
+            let folder = lock_file.with_file_name(name);
+            let create = move || DirBuilder::new().mode(0o770).create(folder);
+            drop(tokio::task::spawn_blocking(create).await);
+        }
+    }
+
     /// Compares and replaces a file under the directory's lock.
     async fn put_locked(
         self,
@@ -169,6 +181,7 @@ impl StoreClient {
             return Err(StoreError::Conflict);
         }
         let version = version_of_content(&Bytes::from(payload.clone()));
+        self.create_top_folder(&key).await;
         self.objects.put(&Path::from(key), payload).await?;
         Ok(version)
     }
@@ -221,6 +234,7 @@ impl Store for StoreClient {
             _ => &self.objects,
         };
         Box::pin(async move {
+            self.create_top_folder(key).await;
             let path = Path::from(key);
             match objects.put_opts(&path, payload, mode.into()).await {
                 Ok(written) => Ok(Version {

@@ -319,6 +319,23 @@ fn undeclared_listener_verifies_only_the_credentials_of_the_declared_mechanisms(
 }
 
 #[test]
+fn listener_can_have_connection_limits_of_zero() {
+    let limits = "KAFKA_LISTENER_NAME_INSIDE_MAX_CONNECTIONS=0 KAFKA_LISTENER_NAME_INSIDE_MAX_CONNECTION_CREATION_RATE=0";
+    let listeners = load(&[IN_CONTAINER, SINGLE_NODE, limits])
+        .broker
+        .unwrap()
+        .listeners;
+    let inside = listeners
+        .clients()
+        .find(|listener| listener.name == "INSIDE")
+        .unwrap();
+    assert_eq!(
+        (inside.connections_max, inside.accept_rate.map(u32::from)),
+        (Some(0), Some(1))
+    );
+}
+
+#[test]
 fn broker_uses_the_stores_of_the_controller_listener_for_other_nodes() {
     let config = load(&[
         IN_CONTAINER,
