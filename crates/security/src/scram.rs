@@ -245,7 +245,7 @@ impl fmt::Debug for ScramExchange {
 
 /// Returns the user's credential that `password` matches, with its mechanism.
 ///
-/// A failure always hashes the password for both mechanisms, whichever credentials exist. That takes
+/// A failure always hashes the password for all `mechanisms`, whichever credentials exist. That takes
 /// milliseconds, so this must not run on a serving thread.
 ///
 /// # Errors

@@ -154,7 +154,7 @@ fn every_earlier_state_of_the_source_becomes_its_current_one() {
 fn diverged_schema_names_its_origin_if_acls_concern_subjects() {
     let acl = Acl {
         resource_type: ResourceType::Subject,
-        ..fence_acl("orders-value")
+        ..fence_acl("orders-value", Operation::Describe)
     };
     let acls = vec![AccessControlEntry { acl }.into()];
     let source = image(&[version(1, 200_001, "b"), acls]);
