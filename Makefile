@@ -1,7 +1,7 @@
 # run            run the failover demo on six processes; ARGS=--once exits when it is done
 # build-programs build the unoptimised program, which takes less than half as long
 # build          build the optimised program, with links for its other names
-# test           install the build tools, build, and run the Rust tests; ONLY=name selects tests by a part of their name, and SKIP=name omits them
+# test           install the tools, build, and run the Rust tests; ONLY=name selects tests by a part of their name, and SKIP=name omits them
 # test-all       run every suite in its long form, as root, on the optimised programs or on those in PROGRAMS=DIR
 # verify         check formatting, lints, documentation and conventions, without changing any file
 # fix            format the code and apply clippy's fixes
@@ -67,8 +67,11 @@ build-tests: tools
 run: build-programs
 	"$(TRIMARAN_BIN_DIR)/trimaran" demo --data tests/data/flights.ndjson --dir $(DEMO_DIR) $(ARGS)
 
+# The harness reports times only as an unstable option. The runner enables that for the test executables, and not for the compiler.
 test: build-tests
-	@.ci/test-report cargo test --locked --workspace --no-fail-fast -- --test-threads $(THREADS) $(ONLY) $(addprefix --skip ,$(SKIP)) $(ARGS)
+	@$(if $(ONLY),,.ci/test-tools --rust)
+	@.ci/test-report cargo test --locked --workspace --no-fail-fast --config 'target."cfg(all())".runner="env RUSTC_BOOTSTRAP=1"' -- \
+		-Zunstable-options --report-time --test-threads $(THREADS) $(ONLY) $(addprefix --skip ,$(SKIP)) $(ARGS)
 
 # The largest requests of the long forms take an unoptimised broker minutes.
 test-all: $(if $(PROGRAMS),,build)

@@ -1,4 +1,4 @@
-# Runs .ci/run, which defines every check.
+# Runs .ci/run, which defines every check, with one job for each of its parts.
 name: CI
 
 on:
@@ -26,6 +26,12 @@ defaults:
 
 jobs:
   check:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lints, rust, suites]
+    env:
+      PART: ${{ matrix.part }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.archive && 360 || 120 }}
     steps:
@@ -56,8 +62,16 @@ jobs:
             ~/.cache/trimaran/rocksdb-*
             ~/.cargo/registry
             ~/.m2/repository
-          key: ci-${{ hashFiles('Cargo.lock', 'raft-store/compile-rocksdb', 'tests/*/pom.xml') }}
-          restore-keys: ci-
+          key: ci-${{ matrix.part }}-${{ hashFiles('Cargo.lock', 'raft-store/compile-rocksdb', 'tests/*/pom.xml') }}
+          restore-keys: ci-${{ matrix.part }}-
+
+      # .ci/cached-build compares sources by content, so a new checkout compiles only the crates that differ.
+      - uses: actions/cache@v5
+        if: ${{ !inputs.archive }}
+        with:
+          path: ~/.cache/trimaran/target/debug
+          key: build-${{ matrix.part }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml') }}-${{ github.sha }}
+          restore-keys: build-${{ matrix.part }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml') }}-
 
       - uses: actions/download-artifact@v8
         if: inputs.archive
@@ -76,7 +90,9 @@ jobs:
               slow='every_crash:: maintenance::power_cut producers::producer_state_matches_batches'
               checks=(make test-all TRIMARAN_PACKAGES="$RUNNER_TEMP/programs" PROGRAMS="$RUNNER_TEMP/programs" SKIP="$slow")
           fi
-          sudo env HOME="$HOME" PATH="$PATH" MAVEN_OPTS="-Duser.home=$HOME" "${checks[@]}" 2>&1 | tee "$RUNNER_TEMP/ci.log"
+          # Incremental data would not fit into the cache.
+          sudo env HOME="$HOME" PATH="$PATH" PART="$PART" CARGO_INCREMENTAL=0 MAVEN_OPTS="-Duser.home=$HOME" \
+              "${checks[@]}" 2>&1 | tee "$RUNNER_TEMP/ci.log"
 
       # .ci/run skips a suite whose tools cannot be installed. Here they all can.
       - name: Check that no suite was skipped
@@ -84,4 +100,4 @@ jobs:
           if grep '^======== NOT RUN' "$RUNNER_TEMP/ci.log"; then exit 1; fi
 
       - name: Make the cached files readable for the runner
-        run: sudo chown -R "$USER" ~/.cache/trimaran/rocksdb-* ~/.cargo/registry ~/.m2/repository
+        run: sudo chown -R "$USER" ~/.cache/trimaran ~/.cargo/registry ~/.m2/repository

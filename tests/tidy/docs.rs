@@ -18,6 +18,7 @@ fn pages() -> Vec<Page> {
         "",
         "deploy",
         "examples",
+        "tests",
         "docs",
         "docs/start",
         "docs/build",
@@ -67,6 +68,21 @@ fn anchors(text: &str) -> BTreeSet<String> {
             letters.collect()
         })
         .collect()
+}
+
+#[test]
+fn every_folder_of_tests_has_a_row_in_its_readme() {
+    let readme = page("tests/README.md");
+    for entry in std::fs::read_dir(root().join("tests")).unwrap() {
+        let entry = entry.unwrap();
+        let name = entry.file_name().into_string().unwrap();
+        let rows = [format!("\n| `{name}` |"), format!("\n| [`{name}`](")];
+        let is_listed = rows.iter().any(|row| readme.contains(row));
+        assert!(
+            is_listed || name.starts_with('.') || !entry.path().is_dir(),
+            "tests/{name} has no row"
+        );
+    }
 }
 
 #[test]

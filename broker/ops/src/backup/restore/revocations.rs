@@ -406,7 +406,11 @@ mod tests {
                 stored_key: vec![2],
                 server_key: vec![3],
             };
-            MetadataRecord::from(UserScramCredential { name: name.to_owned(), mechanism, credential })
+            MetadataRecord::from(UserScramCredential {
+                name: name.to_owned(),
+                mechanism,
+                credential,
+            })
         };
         let earlier = ["kept", "moved"].map(|name| credential(name, ScramMechanism::Sha256));
         let added = ["kept", "moved", "new"].map(|name| credential(name, ScramMechanism::Sha512));
