@@ -67,6 +67,26 @@ async fn topics_are_created_listed_extended_and_deleted() -> Result<()> {
 }
 
 #[tokio::test]
+async fn scripts_find_diverged_records_although_patterns_do_not() -> Result<()> {
+    let mut server = Server::combined()?;
+    server.start().await?;
+    let name = "orders.diverged-1799040356";
+    let target = format!("--bootstrap-server {} --topic {name}", server.address);
+    output(&format!("kafka-topics {target} --create")).await?;
+    assert_eq!(
+        output(&format!("kafka-get-offsets {target}")).await?,
+        format!("{name}:0:0\n")
+    );
+    let reset =
+        format!("kafka-consumer-groups {target} --group g --reset-offsets --to-earliest --execute");
+    assert!(output(&reset).await?.contains(name));
+    output(&format!("kafka-topics {target} --delete --if-exists")).await?;
+    // This would fail if the topic still existed.
+    output(&format!("kafka-topics {target} --create")).await?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn settings_users_and_quotas_are_changed_and_described() -> Result<()> {
     let mut server = Server::combined()?;
     server.start().await?;

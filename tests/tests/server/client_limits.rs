@@ -195,6 +195,42 @@ fn topic_with_two_replicas_has_kafkas_minimum_isr_until_the_cluster_sets_one() -
 }
 
 #[test]
+fn restored_topic_with_two_replicas_keeps_its_minimum_isr() -> Result<()> {
+    in_namespace(2, async || {
+        let voter = "1@localhost:11093";
+        let listeners =
+            "PLAINTEXT://localhost:11092,HTTP://localhost:11082,CONTROLLER://localhost:11093";
+        let mut servers = vec![
+            kafka_style_node(1, "broker,controller", listeners, voter)?,
+            kafka_style_node(2, "broker", "PLAINTEXT://localhost:12092", voter)?,
+        ];
+        let bucket = tempfile::tempdir()?;
+        for server in &mut servers {
+            server.set(
+                "remote.log.storage.url",
+                format!("file://{}", bucket.path().display()),
+            );
+            server.set("remote.log.manager.task.interval.ms", 100);
+        }
+        start_all(&mut servers).await?;
+        let run = |arguments: &str| trimaran(&servers[0], arguments);
+        run("config set remote.log.backup.all.topics=true min.insync.replicas=2")?;
+        create_topic(SERVERS, "strict", 2).await?;
+        run("config unset min.insync.replicas")?;
+        create_topic(SERVERS, "lenient", 2).await?;
+        run("backup checkpoint")?;
+        for (topic, minimum) in [("strict", 2), ("lenient", 1)] {
+            run(&format!("restore --yes --topic {topic} --as {topic}-copy"))?;
+            let setting = run(&format!(
+                "config get min.insync.replicas --topic {topic}-copy"
+            ))?;
+            assert_contains(&setting, &[&format!("min.insync.replicas={minimum}")]);
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn listener_has_its_own_connection_limit_and_offers_no_telemetry_that_is_off() -> Result<()> {
     block_on(async {
         let mut server = Server::combined()?;
