@@ -158,6 +158,19 @@ def tasks_move_after_they_are_released(s: Session) -> None:
 
 
 @case()
+def heartbeat_interval_while_a_task_moves(s: Session) -> None:
+    """Only the interval is compared, because either task may move."""
+    topic, group = create_topic(s, 2), Group(s)
+    source = part(0, [topic.name])
+
+    def interval(response: Message) -> Fields:
+        return {"HeartbeatIntervalMs": response.HeartbeatIntervalMs}
+
+    for name in ("a", "b"):
+        Member(group, name).join(source, view=interval)
+
+
+@case()
 def static_member_keeps_its_tasks(s: Session) -> None:
     topic, group = create_topic(s, 2), Group(s)
     source, first, successor = part(0, [topic.name]), Member(group, "a"), Member(group, "b")
