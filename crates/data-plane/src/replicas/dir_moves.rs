@@ -21,6 +21,7 @@ use trimaran_types::heartbeat::{DirectoryAssignment, SpaceLevel};
 use trimaran_types::limits::REPLICAS_REPORTED_MAX;
 use trimaran_types::{BytePacer, DirectoryId, TopicIdPartition};
 
+use super::overview::{ReplicaInDir, describe_replica};
 use super::{DataDir, Replicas};
 use crate::partition::PartitionHandle;
 
@@ -63,6 +64,8 @@ pub(super) struct DirMoves {
     queued: Mutex<BTreeMap<TopicIdPartition, DirMove>>,
     changed: Notify,
     ready: Mutex<Option<ReadyCopy>>,
+    /// The replica that is closed for its switch, as it was in its old directory. The table lacks it in the meantime.
+    pub(super) switching: Mutex<Option<(DirectoryId, ReplicaInDir)>>,
     failures: Mutex<BTreeMap<TopicIdPartition, (Instant, String)>>,
 }
 
@@ -417,6 +420,8 @@ impl Replicas {
             switched,
         } = ready;
         let log = (replica.topic().clone(), replica.id());
+        let described = (replica.directory_id(), describe_replica(&replica));
+        *self.moves.switching.lock() = Some(described);
         let result = if self.table.remove_open(&replica) {
             self.close_for_parking(&replica).await;
             self.in_directory(replica.directory_id(), move |replicas, source| {
@@ -432,6 +437,7 @@ impl Replicas {
             Err(io::Error::other("the replica went out of service"))
         };
         let reopened = reopen.await;
+        *self.moves.switching.lock() = None;
         if result.is_ok() {
             tracing::info!(partition = %replica.topic(), directory = %target, "moved a replica to another log directory");
         }

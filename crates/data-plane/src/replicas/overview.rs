@@ -284,17 +284,25 @@ impl Replicas {
 
     /// Returns every log directory with its replicas.
     pub fn log_dirs(&self) -> Vec<LogDirContent> {
+        // The lock keeps a switch from beginning or ending while the table is read.
+        let guard = self.moves.switching.lock();
         let handles = self.table.all();
+        let switching =
+            guard.filter(|(_, closed)| handles.iter().all(|open| open.id() != closed.partition));
+        drop(guard);
         let usable = self.dirs.iter().map(|dir| {
             let dir_replicas = handles
                 .iter()
                 .filter(|entry| entry.directory_id() == dir.id());
+            let closed = switching
+                .filter(|(id, _)| *id == dir.id())
+                .map(|(_, replica)| replica);
             let path = dir.dir.data_dir();
             LogDirContent {
                 path: path.to_owned(),
                 has_failed: dir.has_failed(),
                 space: dir.dir.context().disk.space(path),
-                replicas: dir_replicas.map(describe_replica).collect(),
+                replicas: dir_replicas.map(describe_replica).chain(closed).collect(),
                 id: Some(dir.id()),
                 future_replicas: self
                     .dir_moves()
@@ -328,7 +336,7 @@ impl Replicas {
     }
 }
 
-fn describe_replica(replica: &PartitionHandle) -> ReplicaInDir {
+pub(super) fn describe_replica(replica: &PartitionHandle) -> ReplicaInDir {
     let (size, status) = (replica.size(), replica.status());
     ReplicaInDir {
         partition: size.partition,
