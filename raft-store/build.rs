@@ -2,7 +2,7 @@
 //!
 //! That crate would compile RocksDB for every profile and build directory. `.cargo/config.toml`
 //! prevents this by giving `ROCKSDB_LIB_DIR` an empty default directory, and `compile-rocksdb`
-//! compiles the same source once for each machine instead.
+//! compiles the same source once for each machine instead: optimised for release builds, and unoptimised for the others.
 
 use std::env;
 use std::error::Error;
@@ -30,6 +30,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let output = Command::new("./compile-rocksdb")
         .arg(env::var("DEP_ROCKSDB_CARGO_MANIFEST_DIR")?)
+        .arg(env::var("PROFILE")?)
         .stderr(Stdio::inherit())
         .output()?;
     if !output.status.success() {

@@ -22,7 +22,7 @@ def test_cargo_installs_every_name_of_the_program(tmp_path: Path) -> None:
         "CARGO_TARGET_DIR": str(tmp_path / "target"),
         "RUSTUP_TOOLCHAIN": run("rustc", "--version", cwd=REPOSITORY).split()[1],
         # This library and --debug only shorten the build.
-        "ROCKSDB_LIB_DIR": run(REPOSITORY / "raft-store/compile-rocksdb", rocksdb, timeout=3600).strip(),
+        "ROCKSDB_LIB_DIR": run(REPOSITORY / "raft-store/compile-rocksdb", rocksdb, "debug", timeout=3600).strip(),
         "CARGO_INCREMENTAL": "0",
     }
     run(*command.replace("URL", REPOSITORY.as_uri()).split(), "--debug", env=variables, cwd=tmp_path, timeout=7200)
