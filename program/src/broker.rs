@@ -9,7 +9,7 @@ use trimaran_broker::server::config::BrokerConfig;
 use trimaran_broker::server::{self, Fatal, ReadinessProbe, logging};
 use trimaran_config::ConfigError;
 use trimaran_controller::EXIT_NEEDS_OPERATOR;
-use trimaran_server::RoleProgram;
+use trimaran_node::RoleProgram;
 
 use crate::key_and_value;
 

@@ -11,7 +11,7 @@ use tracing_subscriber::EnvFilter;
 use trimaran_config::Settings;
 use trimaran_controller::{ControllerConfig, EXIT_NEEDS_OPERATOR, RecoverArguments, recover};
 use trimaran_logging::levels;
-use trimaran_server::RoleProgram;
+use trimaran_node::RoleProgram;
 
 /// The default log filter. openraft's `info` output is useful only to its developers.
 const LOG_DEFAULT: &str = "info,openraft=warn";

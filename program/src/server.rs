@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
-use trimaran_server::{HEALTH_SOCKET_VARIABLE, NodeConfig, Sources};
+use trimaran_node::{HEALTH_SOCKET_VARIABLE, NodeConfig, Sources};
 
 use crate::key_and_value;
 
@@ -84,7 +84,7 @@ pub(crate) fn main() -> ExitCode {
         Err(error) => {
             // The log may not have started, and writes one line per event.
             eprintln!("trimaran-server: {error:#}");
-            ExitCode::from(trimaran_server::exit_status(&error))
+            ExitCode::from(trimaran_node::exit_status(&error))
         }
     }
 }
@@ -97,9 +97,9 @@ fn start(arguments: Arguments) -> anyhow::Result<()> {
         overrides: arguments.settings,
     })?;
     if !arguments.check_config {
-        return trimaran_server::run(config, arguments.health_socket.as_deref());
+        return trimaran_node::run(config, arguments.health_socket.as_deref());
     }
-    trimaran_server::check(&config)?;
+    trimaran_node::check(&config)?;
     for note in config.notes() {
         println!("{note}");
     }
@@ -117,7 +117,7 @@ fn variables() -> BTreeMap<String, String> {
 }
 
 fn print_health(socket: &Path) -> ExitCode {
-    match trimaran_server::query_health(socket) {
+    match trimaran_node::query_health(socket) {
         Ok(()) => {
             println!("ready");
             ExitCode::SUCCESS
@@ -132,7 +132,7 @@ fn print_health(socket: &Path) -> ExitCode {
 fn wait_until_stoppable(socket: &Path, timeout: Duration) -> ExitCode {
     let started = Instant::now();
     let mut printed = String::new();
-    while let Err(reason) = trimaran_server::query_can_stop(socket) {
+    while let Err(reason) = trimaran_node::query_can_stop(socket) {
         if started.elapsed() >= timeout {
             println!("cannot stop: {reason}");
             return ExitCode::FAILURE;

@@ -14,7 +14,10 @@ const LAYERS: &[&str] = &[
     "mirror kafka-import broker-cluster",
     "broker-coordinators",
     "broker-ops",
-    "broker-kafka broker-rest test-broker",
+    "broker-backup broker-rest-common",
+    "broker-mirrors",
+    "broker-kafka broker-rest-admin test-broker",
+    "broker-rest",
     "broker controller cli",
     "node tests",
     "client-cli server simulation tidy",
@@ -38,9 +41,11 @@ const FORBIDDEN: &[(&str, &str)] = &[
     ),
     // The front ends reach partitions and coordinators through the operations.
     (
-        "broker-kafka broker-rest",
+        "broker-kafka broker-rest broker-rest-admin broker-rest-common",
         "broker-cluster broker-coordinators coordinator data-plane commit-log",
     ),
+    ("broker-rest", "broker-kafka test-broker"),
+    ("broker-kafka broker-mirrors", "broker-rest-common"),
 ];
 
 /// Dependencies, each with the only crates that may have it.

@@ -28,6 +28,7 @@ const OPERATIONS: Layering = Layering {
     layers: &[
         &[
             "aborted_batches",
+            "attached",
             "config",
             "context",
             "error",
@@ -41,8 +42,7 @@ const OPERATIONS: Layering = Layering {
         &["transactions", "undelete"],
         &["records"],
         &["consumers", "queues"],
-        &["backup", "http_transactions"],
-        &["mirrors"],
+        &["http_transactions"],
         &["cluster", "status"],
         &["diagnosis", "summary"],
         &["subjects"],

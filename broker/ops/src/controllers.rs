@@ -18,7 +18,7 @@ use crate::{OpError, OpResult, Reason, RequestContext};
 
 /// Sends clients' requests to the controllers.
 #[derive(Debug, Clone)]
-pub(crate) struct Controllers {
+pub struct Controllers {
     pub(crate) request_timeout: Duration,
     pub(crate) client: Arc<ControllerClient>,
 }
@@ -46,7 +46,7 @@ impl Controllers {
     ///
     /// # Errors
     /// Fails as [`Controllers::send_change`] does.
-    pub(crate) async fn post_change<T: DeserializeOwned>(
+    pub async fn post_change<T: DeserializeOwned>(
         &self,
         context: &RequestContext,
         path: &str,

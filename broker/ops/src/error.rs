@@ -5,6 +5,9 @@ use serde_json::Value;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{ApiError, with_outcome};
 use trimaran_kafka_admin::ResponseError;
+use trimaran_mirror::rules::selection::InvalidPattern;
+use trimaran_mirror::source::SourceError;
+use trimaran_remote_log::RemoteError;
 use trimaran_types::KafkaError;
 
 /// The result of an operation.
@@ -124,14 +127,14 @@ impl OpError {
 
     /// Sets the specific cause.
     #[must_use]
-    pub(crate) const fn with_reason(mut self, reason: Reason) -> Self {
+    pub const fn with_reason(mut self, reason: Reason) -> Self {
         self.reason = Some(reason);
         self
     }
 
     /// Overrides whether the same request may succeed later.
     #[must_use]
-    pub(crate) const fn with_retriable(mut self, is_retriable: bool) -> Self {
+    pub const fn with_retriable(mut self, is_retriable: bool) -> Self {
         self.is_retriable = is_retriable;
         self
     }
@@ -215,5 +218,39 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
             error_code,
             has_kafka_error,
         } => (error_code, has_kafka_error),
+    }
+}
+
+impl From<RemoteError> for OpError {
+    fn from(error: RemoteError) -> Self {
+        match error {
+            RemoteError::Unavailable { .. } | RemoteError::Conflict { .. } => {
+                Self::new(KafkaError::KafkaStorageError, error.to_string())
+            }
+            _ => Self::new(KafkaError::InvalidRequest, error.to_string())
+                .with_reason(Reason::BackupConflict),
+        }
+    }
+}
+
+impl From<InvalidPattern> for OpError {
+    fn from(error: InvalidPattern) -> Self {
+        Self::new(KafkaError::InvalidRequest, error.to_string())
+    }
+}
+
+impl From<SourceError> for OpError {
+    fn from(error: SourceError) -> Self {
+        let invalid = || Self::new(KafkaError::InvalidRequest, error.to_string());
+        match &error {
+            SourceError::Config(_) => invalid(),
+            SourceError::OtherCluster { .. } => invalid().with_reason(Reason::MirrorConflict),
+            SourceError::Client(cause) => {
+                let message = format!("a request to the source failed: {error}");
+                Self::new(KafkaError::NetworkException, message)
+                    .with_reason(Reason::SourceFailed)
+                    .with_retriable(cause.is_retriable())
+            }
+        }
     }
 }

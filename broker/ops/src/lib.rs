@@ -5,10 +5,11 @@
 //! protocol versions. Every rule that must hold for all clients is applied here, once.
 //!
 //! Each subject has a folder: `security`, `topics`, `schemas`, `settings`, `groups`, `transactions`, `undelete`,
-//! `records`, `consumers` (the consumer instances of the REST API), `queues`, `http_transactions`, `backup`, `mirrors`, `cluster`, `status`,
+//! `records`, `consumers` (the consumer instances of the REST API), `queues`, `http_transactions`, `cluster`, `status`,
 //! `summary` and `diagnosis`. It may call only those before it in this list.
 //!
 //! - `subjects` connects them, and defines [`Ops`], through which the front ends reach them.
+//! - `attached` lets the crates above this one add their subjects: backups and mirrors.
 //! - `app` defines [`App`], the front ends' state, which exists before there is an [`Ops`].
 //! - `context` and `error` define the caller and the error of every operation.
 //! - `metadata`, `controllers`, `leaders`, `forwarding`, `memory`, `readiness` and `traffic` are the
@@ -21,7 +22,7 @@
 
 mod aborted_batches;
 mod app;
-pub mod backup;
+mod attached;
 pub mod cluster;
 mod config;
 pub mod consumers;
@@ -36,7 +37,6 @@ pub mod http_transactions;
 pub mod leaders;
 mod memory;
 mod metadata;
-pub mod mirrors;
 pub mod queues;
 pub mod readiness;
 pub mod records;
@@ -52,11 +52,14 @@ pub mod transactions;
 pub mod undelete;
 
 pub use app::App;
+pub use attached::AttachedSubject;
 pub use config::{ReplicaSelector, RequestsConfig, TelemetryConfig, TopicDefaults};
 pub use context::{ClientListener, ForwardedContext, RequestContext, TokenScope};
+pub use controllers::Controllers;
 pub use error::{OpError, OpResult, Reason};
 pub use memory::MemoryBudgets;
-pub use subjects::{Ops, OpsParts};
+pub use metadata::BrokerMetadata;
+pub use subjects::{Components, Ops, OpsParts};
 pub use traffic::notable;
 // These types are part of the operations' signatures.
 pub use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};

@@ -70,7 +70,7 @@ Err(OpError::new(KafkaError::PolicyViolation, message))
     }
 
     /// Returns the time by which stored data expires; see [`ClusterClock::expiry_time`].
-    pub(crate) fn expiry_time(&self) -> Timestamp {
+    pub fn expiry_time(&self) -> Timestamp {
         self.clock.expiry_time()
     }
 
@@ -83,24 +83,24 @@ Err(OpError::new(KafkaError::PolicyViolation, message))
     }
 
     /// Returns the latest metadata image.
-    pub(crate) fn image(&self) -> Arc<MetadataImage> {
+    pub fn image(&self) -> Arc<MetadataImage> {
         Arc::clone(&self.image.borrow())
     }
 
     /// Reads the latest metadata image without sharing it. `read` must be quick, because it delays the
     /// next image.
-    pub(crate) fn with_image<T>(&self, read: impl FnOnce(&MetadataImage) -> T) -> T {
+    pub fn with_image<T>(&self, read: impl FnOnce(&MetadataImage) -> T) -> T {
         read(&self.image.borrow())
     }
 
     /// Returns a receiver for waiting on newer metadata images.
-    pub(crate) fn images(&self) -> watch::Receiver<Arc<MetadataImage>> {
+    pub fn images(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.image.clone()
     }
 
     /// Waits, up to a timeout, until a change made by the controllers appears in this broker's
     /// metadata. The change is committed even if the wait times out.
-    pub(crate) async fn wait_until(&self, is_applied: impl Fn(&MetadataImage) -> bool) {
+    pub async fn wait_until(&self, is_applied: impl Fn(&MetadataImage) -> bool) {
         let mut images = self.images();
         let applied = images.wait_for(|image| is_applied(image));
         let _ = tokio::time::timeout(METADATA_WAIT_TIMEOUT, applied).await;

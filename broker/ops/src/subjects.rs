@@ -1,5 +1,6 @@
 //! [`Ops`]: builds each subject from its components and from the subjects below it.
 
+use std::any::{Any, type_name};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::ShareGroupSettings;
 use trimaran_types::{BrokerId, ClusterId};
 
-use crate::backup::BackupOps;
+use crate::attached::AttachedSubject;
 use crate::cluster::ClusterOps;
 use crate::consumers::ConsumerOps;
 use crate::controllers::Controllers;
@@ -28,7 +29,6 @@ use crate::http_transactions::HttpTransactionOps;
 use crate::leaders::Leaders;
 use crate::memory::MemoryBudgets;
 use crate::metadata::BrokerMetadata;
-use crate::mirrors::MirrorOps;
 use crate::queues::{QueueOps, ShareSessions};
 use crate::records::RecordOps;
 use crate::schemas::{RegistryState, SchemaOps};
@@ -85,6 +85,8 @@ pub struct OpsParts {
     pub codecs: CodecWork,
     /// The ids for idempotent producers.
     pub producer_ids: Arc<ProducerIdAllocator>,
+    /// Creates the subjects of the crates above this one.
+    pub attach: fn(&Ops, &Components) -> Vec<Arc<dyn AttachedSubject>>,
 }
 
 /// The subjects, for the front ends. It has no operations of its own, and no operation can reach it.
@@ -104,8 +106,6 @@ pub struct Ops {
     pub consumers: Arc<ConsumerOps>,
     pub queues: Arc<QueueOps>,
     pub http_transactions: Arc<HttpTransactionOps>,
-    pub mirrors: Arc<MirrorOps>,
-    pub backup: Arc<BackupOps>,
     pub cluster: Arc<ClusterOps>,
     pub summary: Arc<SummaryOps>,
     pub diagnosis: Arc<DiagnosisOps>,
@@ -113,9 +113,31 @@ pub struct Ops {
     pub request_timeout: Duration,
     /// This broker's client address as `host:port`.
     pub client_address: String,
+    pub(crate) attached: Vec<Arc<dyn AttachedSubject>>,
+}
+
+/// The components that attached subjects may hold, and that the front ends cannot reach.
+#[derive(Debug)]
+pub struct Components {
+    pub controllers: Arc<Controllers>,
+    pub router: Arc<PartitionRouter>,
+    pub peers: PeerClient,
+    pub codecs: CodecWork,
+    /// `None` if this broker has no bucket.
+    pub tiering: Option<Arc<LogTiering>>,
 }
 
 impl Ops {
+    /// Returns the attached subject of type `T`.
+    ///
+    /// # Panics
+    /// Panics unless [`OpsParts::attach`] has created it.
+    pub fn subject<T: AttachedSubject>(&self) -> &T {
+        let mut subjects = self.attached.iter();
+        let found = subjects.find_map(|subject| (subject.as_ref() as &dyn Any).downcast_ref());
+        found.unwrap_or_else(|| panic!("{} is not attached", type_name::<T>()))
+    }
+
     #[expect(
         clippy::too_many_lines,
         reason = "one list shows all dependencies between the subjects"
@@ -293,33 +315,6 @@ impl Ops {
             records: Arc::clone(&records),
             consumers: Arc::clone(&consumers),
         });
-        let backup = Arc::new(BackupOps {
-            metadata: Arc::clone(&metadata),
-            controllers: Arc::clone(&controllers),
-            authorizer: Arc::clone(&authorizer),
-            groups: Arc::clone(&groups),
-            queues: Arc::clone(&queues),
-            router: Arc::clone(&router),
-            transactions: Arc::clone(&transactions),
-            tiering: parts.tiering,
-            writer: Arc::default(),
-        });
-        let mirrors = Arc::new(MirrorOps {
-            backup: Arc::clone(&backup),
-            queues: Arc::clone(&queues),
-            catalog_revision: Arc::default(),
-            key_scans: Arc::default(),
-            metadata: Arc::clone(&metadata),
-            controllers: Arc::clone(&controllers),
-            authorizer: Arc::clone(&authorizer),
-            topics: Arc::clone(&topics),
-            groups: Arc::clone(&groups),
-            schemas: Arc::clone(&schemas),
-            router: Arc::clone(&router),
-            peers: parts.peers.clone(),
-            codecs: parts.codecs.clone(),
-            local: Arc::default(),
-        });
         let cluster = Arc::new(ClusterOps {
             metadata: Arc::clone(&metadata),
             controllers: Arc::clone(&controllers),
@@ -351,7 +346,7 @@ impl Ops {
             peers: parts.peers.clone(),
             status: Arc::clone(status),
         });
-        Self {
+        let mut ops = Self {
             metadata,
             authorizer,
             forwarder,
@@ -366,13 +361,21 @@ impl Ops {
             consumers,
             queues,
             http_transactions,
-            mirrors,
-            backup,
             cluster,
             summary,
             diagnosis,
             request_timeout: requests.timeout,
             client_address: parts.client_address,
-        }
+            attached: Vec::new(),
+        };
+        let components = Components {
+            controllers,
+            router,
+            peers: parts.peers,
+            codecs: parts.codecs,
+            tiering: parts.tiering,
+        };
+        ops.attached = (parts.attach)(&ops, &components);
+        ops
     }
 }

@@ -7,21 +7,20 @@ use axum::extract::Request;
 use axum::http::Uri;
 use axum::http::uri::PathAndQuery;
 use axum::middleware::{from_fn, from_fn_with_state};
-use axum::routing::{delete, get, post};
 use tower::ServiceExt as _;
-use trimaran_api::paths;
+use trimaran_broker_ops::App;
 use trimaran_broker_ops::security::ListenerSecurity;
+use trimaran_broker_rest_admin as admin;
+use trimaran_broker_rest_common::DocumentedRoutes;
+use trimaran_broker_rest_common::error::unknown_path;
+use trimaran_transport::routing::{FurtherMethods as _, delete, get, post};
 
 use super::common_routes::{self, with_common_routes};
 use super::compat::with_default_compat;
 use super::content_type::{require_supported_accept, with_v2_middleware};
 use super::fast_path::{ClientRoutes, TOPIC};
 use super::group_forwarding::{self, GroupRoutesState};
-use super::openapi::{self, DocumentedRoutes};
-use super::{
-    App, RestCompat, cluster_changes, console, diagnosis, queues, schemas, search, security,
-    summary, v2, v3, views,
-};
+use super::{RestCompat, native, openapi, queues, search, v2, v3};
 
 /// Builds the router of the client listener. Every route is documented in `openapi/describe`.
 pub fn client_router(
@@ -44,6 +43,7 @@ pub fn client_router(
 }
 
 /// Returns the paths of all routes of the client listener.
+#[cfg(test)]
 pub(super) fn route_paths() -> Vec<String> {
     let routes = routes(&|routes, _| routes);
     routes.merge(common_routes::routes()).into_paths()
@@ -51,7 +51,7 @@ pub(super) fn route_paths() -> Vec<String> {
 
 /// Returns the routes for a single consumer group, as served by its coordinator to other brokers.
 pub(super) fn coordinated_routes() -> DocumentedRoutes {
-    with_v2_conventions(coordinated_v2_routes()).nest("/v3", coordinated_v3_routes())
+    with_v2_conventions(coordinated_v2_routes()).nest("/v3", admin::v3::coordinated_routes())
 }
 
 /// Returns all routes. `forward_to_coordinator` wraps the routes for a single group so that they
@@ -61,7 +61,12 @@ fn routes(
     forward_to_coordinator: &dyn Fn(DocumentedRoutes, &'static str) -> DocumentedRoutes,
 ) -> DocumentedRoutes {
     let v3 = || {
-        let routes = v3_routes().merge(forward_to_coordinator(coordinated_v3_routes(), "/v3"));
+        let routes = v3::routes()
+            .merge(admin::v3::routes())
+            .merge(forward_to_coordinator(
+                admin::v3::coordinated_routes(),
+                "/v3",
+            ));
         routes.map_router(|router| router.layer(from_fn(require_supported_accept)))
     };
     let v2 = v2_routes().merge(forward_to_coordinator(coordinated_v2_routes(), ""));
@@ -69,21 +74,13 @@ fn routes(
         .merge(with_v2_conventions(v2))
         .nest("/v3", v3())
         .nest("/kafka/v3", v3())
-        .merge(view_routes())
-        .merge(diagnosis::routes())
-        .merge(summary::routes())
-        .merge(crate::maintenance::routes())
-        .merge(crate::mirrors::routes())
-        .merge(crate::backup::routes())
-        .merge(crate::native::routes())
+        .merge(native::routes())
         .merge(search::routes())
         .merge(queues::routes())
-        .merge(security::routes())
-        .merge(schemas::routes())
-        .merge(console::routes())
+        .merge(admin::routes())
         .route("/openapi.json", get(openapi::description))
         .route("/docs", get(openapi::page))
-        .map_router(|router| router.fallback(common_routes::unknown_path))
+        .map_router(|router| router.fallback(unknown_path))
 }
 
 fn with_v2_conventions(routes: DocumentedRoutes) -> DocumentedRoutes {
@@ -102,12 +99,12 @@ fn coordinated_v2_routes() -> DocumentedRoutes {
         .route(
             &subpath("/subscription"),
             get(consumers::subscription)
-                .post(consumers::subscribe)
-                .delete(consumers::unsubscribe),
+                .or_post(consumers::subscribe)
+                .or_delete(consumers::unsubscribe),
         )
         .route(
             &subpath("/assignments"),
-            get(consumers::assignments).post(consumers::assign),
+            get(consumers::assignments).or_post(consumers::assign),
         )
         .route(&subpath("/records"), get(consumers::records))
         .route(
@@ -116,7 +113,7 @@ fn coordinated_v2_routes() -> DocumentedRoutes {
         )
         .route(
             &subpath("/offsets"),
-            get(consumers::committed).post(consumers::commit),
+            get(consumers::committed).or_post(consumers::commit),
         )
         .route(&subpath("/positions"), post(consumers::seek))
         .route(
@@ -130,11 +127,11 @@ fn v2_routes() -> DocumentedRoutes {
     DocumentedRoutes::new()
         .route("/brokers", get(v2::brokers))
         .route("/topics", get(v2::topics))
-        .route(TOPIC, get(v2::topic).post(v2::produce_to_topic))
+        .route(TOPIC, get(v2::topic).or_post(v2::produce_to_topic))
         .route("/topics/{topic}/partitions", get(v2::partitions))
         .route(
             "/topics/{topic}/partitions/{partition}",
-            get(v2::partition).post(v2::produce_to_partition),
+            get(v2::partition).or_post(v2::produce_to_partition),
         )
         .route(
             "/topics/{topic}/partitions/{partition}/offsets",
@@ -150,196 +147,6 @@ fn v2_routes() -> DocumentedRoutes {
         )
 }
 
-fn v3_routes() -> DocumentedRoutes {
-    DocumentedRoutes::new()
-        .route("/clusters", get(v3::clusters))
-        .route("/clusters/{cluster}", get(v3::cluster))
-        .route(
-            "/clusters/{cluster}/acls",
-            get(v3::acls).post(v3::create_acl).delete(v3::delete_acls),
-        )
-        .route("/clusters/{cluster}/acls:batch", post(v3::create_acls))
-        .route(
-            "/clusters/{cluster}/consumer-groups",
-            get(v3::consumer_groups::groups),
-        )
-        .merge(v3_broker_routes("/clusters/{cluster}"))
-        .route(
-            "/clusters/{cluster}/topics",
-            get(v3::topics).post(v3::create),
-        )
-        .route(
-            "/clusters/{cluster}/topics/{topic}",
-            get(v3::topic).patch(v3::add_partitions).delete(v3::delete),
-        )
-        .route(
-            "/clusters/{cluster}/topics/-/partitions/-/reassignment",
-            get(v3::reassignments).post(v3::begin_reassignments),
-        )
-        .route(
-            "/clusters/{cluster}/topics/-/configs",
-            get(v3::all_topic_configs),
-        )
-        .route(
-            "/clusters/{cluster}/topics/-/configs:alter",
-            post(v3::alter_topics),
-        )
-        .merge(v3_topic_routes("/clusters/{cluster}/topics/{topic}"))
-}
-
-/// Returns the v3 routes under a single consumer group.
-fn coordinated_v3_routes() -> DocumentedRoutes {
-    use v3::consumer_groups as groups;
-    let subpath = |path: &str| format!("/clusters/{{cluster}}/consumer-groups/{{group}}{path}");
-    DocumentedRoutes::new()
-        .route(&subpath(""), get(groups::group).delete(groups::delete))
-        .route(&subpath("/consumers"), get(groups::members))
-        .route(
-            &subpath("/consumers/{consumer}"),
-            get(groups::member).delete(groups::remove_member),
-        )
-        .route(
-            &subpath("/consumers/{consumer}/assignments"),
-            get(groups::assignments),
-        )
-        .route(
-            &subpath("/consumers/{consumer}/assignments/{topic}/partitions/{partition}"),
-            get(groups::assignment),
-        )
-        .route(&subpath("/lag-summary"), get(groups::lag_summary))
-        .route(&subpath("/lags"), get(groups::lags))
-        .route(
-            &subpath("/lags/{topic}/partitions/{partition}"),
-            get(groups::lag),
-        )
-        .route(
-            &subpath("/offsets"),
-            get(groups::offsets)
-                .put(groups::set_offsets)
-                .delete(groups::delete_offsets),
-        )
-}
-
-/// Returns the v3 routes for brokers and their subresources.
-fn v3_broker_routes(cluster: &str) -> DocumentedRoutes {
-    let subpath = |path: &str| format!("{cluster}{path}");
-    DocumentedRoutes::new()
-        .route(&subpath("/brokers"), get(v3::brokers))
-        .route(&subpath("/brokers/{broker}"), get(v3::broker))
-        .route(
-            &subpath("/brokers/{broker}/configs"),
-            get(v3::broker_configs),
-        )
-        .route(
-            &subpath("/brokers/{broker}/configs/{name}"),
-            get(v3::broker_config)
-                .put(v3::set_broker_config)
-                .delete(v3::reset_broker_config),
-        )
-        .route(
-            &subpath("/brokers/{broker}/configs:alter"),
-            post(v3::batch_alter_broker_configs),
-        )
-        .route(&subpath("/brokers/-/configs"), get(v3::all_broker_configs))
-        .route(
-            &subpath("/brokers/{broker}/partition-replicas"),
-            get(v3::broker_replicas),
-        )
-        .route(&subpath("/broker-configs"), get(v3::cluster_configs))
-        .route(
-            &subpath("/broker-configs/{name}"),
-            get(v3::cluster_config)
-                .put(v3::set_cluster_config)
-                .delete(v3::reset_cluster_config),
-        )
-        .route(
-            &subpath("/broker-configs:alter"),
-            post(v3::batch_alter_cluster_configs),
-        )
-}
-
-/// Returns the v3 routes under a single topic.
-fn v3_topic_routes(topic: &str) -> DocumentedRoutes {
-    let subpath = |path: &str| format!("{topic}{path}");
-    DocumentedRoutes::new()
-        .route(&subpath("/partitions"), get(v3::partitions))
-        .route(
-            &subpath("/partitions/{partition}"),
-            get(v3::partition).post(v3::truncate),
-        )
-        .route(
-            &subpath("/partitions/{partition}/replicas"),
-            get(v3::replicas),
-        )
-        .route(
-            &subpath("/partitions/{partition}/replicas/{broker}"),
-            get(v3::replica),
-        )
-        .route(
-            &subpath("/partitions/{partition}/offset"),
-            get(v3::partition_offset),
-        )
-        .route(
-            &subpath("/partitions/-/reassignment"),
-            get(v3::topic_reassignments),
-        )
-        .route(
-            &subpath("/partitions/{partition}/reassignment"),
-            get(v3::reassignment)
-                .post(v3::begin_reassignment)
-                .delete(v3::cancel_reassignment),
-        )
-        .route(
-            &subpath("/partitions/{partition}/election"),
-            post(v3::elect),
-        )
-        .route(&subpath("/configs"), get(v3::configs))
-        .route(
-            &subpath("/configs/{name}"),
-            get(v3::config)
-                .put(v3::set_topic_config)
-                .delete(v3::reset_topic_config),
-        )
-        .route(
-            &subpath("/configs:alter"),
-            post(v3::batch_alter_topic_configs),
-        )
-        .route(&subpath("/records"), post(v3::produce::open))
-        .route(&subpath("/records:batch"), post(v3::produce::batch))
-}
-
-/// Returns the routes for the controllers' views and for cluster-level changes.
-fn view_routes() -> DocumentedRoutes {
-    DocumentedRoutes::new()
-        .route(paths::CLUSTER, get(views::cluster))
-        .route(paths::QUORUM, get(views::quorum))
-        .route(
-            paths::QUORUM_TRANSFER,
-            post(cluster_changes::transfer_leadership),
-        )
-        .route(paths::QUORUM_ADD, post(cluster_changes::add_controller))
-        .route(
-            paths::QUORUM_REMOVE,
-            post(cluster_changes::remove_controller),
-        )
-        .route(paths::BROKERS, get(views::view))
-        .route(
-            paths::BROKER_REMOVE,
-            post(cluster_changes::handle_remove_broker),
-        )
-        .route(
-            paths::FEATURES,
-            get(views::view).post(cluster_changes::update_features),
-        )
-        .route(paths::REBALANCE, get(cluster_changes::plan_rebalance))
-        .route(paths::TOPICS, get(views::view))
-        .route(paths::TOPIC, get(views::topic))
-        .route(paths::METADATA_LOG, get(views::log))
-        .route(paths::METADATA_SNAPSHOT, get(views::view))
-        .route(paths::METADATA_TREE, get(views::view))
-        .route(paths::METADATA_GET, get(views::subtree))
-}
-
 /// Makes every route of `router` reachable with a trailing slash, because some clients end every
 /// path with one.
 ///
@@ -348,7 +155,7 @@ fn view_routes() -> DocumentedRoutes {
 fn allow_trailing_slash(router: Router) -> Router {
     let fallback = router
         .clone()
-        .map_request(|request| schemas::resolve_context_path(without_slash(request)));
+        .map_request(|request| admin::resolve_context_path(without_slash(request)));
     router.fallback_service(fallback)
 }
 

@@ -4,11 +4,11 @@ use axum::body::Body;
 use axum::http::Request;
 use serde_json::{Value, json};
 use trimaran_api::ApiError;
+use trimaran_broker_rest_common::HttpError;
 use trimaran_test_broker::{TestBroker, cluster_id};
 use trimaran_test_replicas::partition;
 use trimaran_types::KafkaError;
 
-use super::HttpError;
 use crate::test_client::HttpClient;
 
 const JSON: &str = "application/vnd.kafka.json.v2+json";

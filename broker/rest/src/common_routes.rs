@@ -10,7 +10,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{Route, get};
+use axum::routing::Route;
 use axum::{Json, Router};
 use serde_json::json;
 use tower::layer::layer_fn;
@@ -19,11 +19,12 @@ use trimaran_api::problems::ProblemsResponse;
 use trimaran_api::{ApiError, Probe, exposition, paths};
 use trimaran_broker_ops::readiness::DataDirStatus;
 use trimaran_broker_ops::{App, RequestContext};
+use trimaran_broker_rest_common::DocumentedRoutes;
+use trimaran_broker_rest_common::authentication::Identity;
+use trimaran_broker_rest_common::caller::ClientContext;
+use trimaran_broker_rest_common::{HttpError, HttpResult};
+use trimaran_transport::routing::get;
 
-use super::authentication::Identity;
-use super::caller::ClientContext;
-use super::openapi::DocumentedRoutes;
-use super::{HttpError, HttpResult};
 use crate::metrics::RequestTimer;
 
 /// Extracts the context of a request on the inter-node listener. That listener authorises its
@@ -42,12 +43,6 @@ impl From<NodeContext> for RequestContext {
     fn from(_: NodeContext) -> Self {
         // None of the common routes waits for a deadline.
         Self::internal(Duration::ZERO)
-    }
-}
-
-impl From<ClientContext> for RequestContext {
-    fn from(ClientContext(context): ClientContext) -> Self {
-        context
     }
 }
 
@@ -172,12 +167,6 @@ async fn metrics(
     let page = app.status.authorized_metrics_page(&context).await?;
     let (content_type, text) = exposition(&headers, page);
     Ok(([(CONTENT_TYPE, content_type)], text).into_response())
-}
-
-/// Responds with 404 on the client listener.
-pub(super) async fn unknown_path(request: Request) -> HttpError {
-    let path: String = request.uri().path().chars().take(256).collect();
-    ApiError::new(404, format!("no resource exists at {path}")).into()
 }
 
 /// Responds with 404 on the inter-node listener, and points the caller to the client listener.

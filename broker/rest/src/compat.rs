@@ -15,8 +15,7 @@ use axum::response::Response;
 use tower::ServiceExt as _;
 use trimaran_api::{ApiError, ErrorBody, headers};
 use trimaran_broker_ops::consumers::OffsetReset;
-
-use super::params::bad_request;
+use trimaran_broker_rest_common::params::bad_request;
 
 /// Maximum size of an error body whose code is rewritten. All of the broker's error bodies are
 /// smaller.

@@ -146,7 +146,9 @@ async fn error_status_and_code_follow_the_selected_proxy() {
 #[tokio::test]
 async fn broker_default_applies_to_requests_without_a_compat_header() {
     let broker = TestBroker::serving().await;
-    let router = super::authentication::anonymous_routes(broker.client_routes().router);
+    let router = trimaran_broker_rest_common::authentication::anonymous_routes(
+        broker.client_routes().router,
+    );
     let strimzi = compat::with_default_compat(router, RestCompat::Strimzi);
     for (proxy, code) in [(None, 404), (Some("confluent"), 40403)] {
         let mut request = Request::get("/topics/none");

@@ -14,10 +14,11 @@ use tower::layer::layer_fn;
 use tower::{Service as _, service_fn};
 use trimaran_api::rest::EmbeddedFormat;
 use trimaran_api::{ApiError, accepted_media_types};
+use trimaran_broker_rest_common::{HttpError, request_body};
 
+use super::RestCompat;
 use super::compat::with_status_as_code;
 use super::record_stream::StreamFormat;
-use super::{HttpError, RestCompat, request_body};
 
 /// Middleware that rejects a request, before its handler runs, if `Accept` lists no supported media
 /// type.

@@ -15,7 +15,7 @@ use std::task::{Context, Poll};
 use axum::Router;
 use axum::body::Body;
 use axum::http::request::Parts;
-use axum::http::{Method, Request, header};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -25,13 +25,18 @@ use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{headers, paths};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::security::ListenerSecurity;
+use trimaran_broker_rest_common::authentication::{
+    Authenticator, Identity, abort_stream_at, is_open,
+};
+use trimaran_broker_rest_common::memory::{self, ResponseKind};
+use trimaran_broker_rest_common::params::records_topic;
+use trimaran_broker_rest_common::request_body;
+use trimaran_broker_rest_common::scoped_tokens;
 use trimaran_security::quota::QuotaKind;
 use trimaran_security::tokens::TokenId;
 
-use super::authentication::{Authenticator, Identity, abort_stream_at, is_open};
 use super::content_type::set_v2_error_content_type;
-use super::memory::{self, ResponseKind};
-use super::{RestCompat, console, native, release, request_body, scoped_tokens, usage, v2};
+use super::{RestCompat, native, release, usage, v2};
 use crate::content_type::accepted_format;
 use crate::metrics::RequestTimer;
 
@@ -119,7 +124,7 @@ impl ClientRoutes {
             None => self.authenticator().log_in(request).await,
         };
         identity.map_err(|mut response| {
-            console::suppress_login_dialog(&request.headers, response.headers_mut());
+            suppress_login_dialog(&request.headers, response.headers_mut());
             (UNAUTHENTICATED, response)
         })
     }
@@ -182,7 +187,7 @@ impl ClientRoutes {
             });
         }
         if request.method() == Method::POST
-            && native::records_topic(request.uri().path()).is_some_and(is_plain_topic)
+            && records_topic(request.uri().path()).is_some_and(is_plain_topic)
         {
             return Box::pin(async move {
                 let response = pin!(post(&listener.app, request));
@@ -238,7 +243,7 @@ async fn produce(listener: &ListenerState, request: Request<Body>) -> Response {
 async fn post(app: &App, request: Request<Body>) -> Response {
     let (head, body) = request.into_parts();
     let timer = RequestTimer::start(&head);
-    let topic = native::records_topic(head.uri.path()).unwrap_or_default();
+    let topic = records_topic(head.uri.path()).unwrap_or_default();
     let response = native::post_records(app, topic, &head, body)
         .await
         .into_response();
@@ -282,6 +287,51 @@ impl TowerService<Request<Body>> for ClientRoutes {
                 .map(|result| result.map(native::error_as_event))
                 .boxed(),
             false => response,
+        }
+    }
+}
+
+/// Renames the `Basic` challenge of a 401 response to the console. For `Basic`, the browser would
+/// open its own login dialog instead of letting the console show its form.
+fn suppress_login_dialog(request: &HeaderMap, response: &mut HeaderMap) {
+    let requester = request.get("x-requested-with");
+    if requester.is_none_or(|requester| requester != "trimaran-console") {
+        return;
+    }
+    for (name, value) in response {
+        if name == header::WWW_AUTHENTICATE && value.as_bytes().starts_with(b"Basic ") {
+            *value = HeaderValue::from_static(r#"X-Basic realm="trimaran""#);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
+        let header = |&(name, value): &(&'static str, &str)| {
+            (
+                header::HeaderName::from_static(name),
+                value.parse().unwrap(),
+            )
+        };
+        pairs.iter().map(header).collect()
+    }
+
+    #[test]
+    fn basic_challenge_is_renamed_only_for_the_console() {
+        let basic = r#"Basic realm="trimaran""#;
+        let bearer = r#"Bearer realm="trimaran""#;
+        for (requester, expected) in [
+            ("trimaran-console", r#"X-Basic realm="trimaran""#),
+            ("XMLHttpRequest", basic),
+        ] {
+            let mut response =
+                headers(&[("www-authenticate", basic), ("www-authenticate", bearer)]);
+            suppress_login_dialog(&headers(&[("x-requested-with", requester)]), &mut response);
+            let challenges: Vec<_> = response.values().collect();
+            assert_eq!(challenges, [expected, bearer]);
         }
     }
 }

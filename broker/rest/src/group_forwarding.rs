@@ -26,15 +26,15 @@ use trimaran_broker_ops::forwarding::{
     is_coordinator_unavailable, without_forwarding,
 };
 use trimaran_broker_ops::{App, OpError, OpResult};
+use trimaran_broker_rest_common::HttpResult;
+use trimaran_broker_rest_common::authentication::anonymous_routes;
+use trimaran_broker_rest_common::params::{PREFIXED_CONSUMER_TOKEN, validate_path};
+use trimaran_broker_rest_common::{Caller, HttpError, memory, request_body};
 use trimaran_transport::Peer;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
-use super::authentication::anonymous_routes;
 use super::client_router::coordinated_routes;
-use super::error::HttpResult;
-use super::params::{PREFIXED_CONSUMER_TOKEN, validate_path};
 use super::record_stream::{StreamFormat, UNBUFFERED};
-use super::{Caller, HttpError, memory, request_body};
 
 /// The request headers that are forwarded to the coordinator. Credentials must never be among them.
 const FORWARDED_HEADERS: [HeaderName; 5] = [
@@ -240,8 +240,8 @@ fn relay_stream(response: rpc::Response, peer: Peer) -> Body {
 
 #[cfg(test)]
 mod tests {
-    use super::super::params::QueryArgs;
     use super::*;
+    use trimaran_broker_rest_common::params::QueryArgs;
 
     #[tokio::test]
     async fn every_poll_gets_a_read_number_and_the_number_of_the_client_wins() {

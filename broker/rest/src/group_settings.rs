@@ -7,16 +7,15 @@ use trimaran_api::rest::SettingData;
 use trimaran_api::rest::queue_settings::{QueueSetting, QueueSettings, QueueSettingsUpdate};
 use trimaran_broker_ops::settings::SettingsResource;
 use trimaran_broker_ops::{Ops, RequestContext};
+use trimaran_broker_rest_common::json::json_response;
+use trimaran_broker_rest_common::params::PathParams;
+use trimaran_broker_rest_common::strict_body::StrictBody;
+use trimaran_broker_rest_common::{Caller, HttpResult};
 use trimaran_metadata::settings::{
     descriptions, group_setting, is_consumer_setting, is_streams_setting,
 };
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
-
-use super::cluster_changes::json_response;
-use super::params::PathParams;
-use super::v3::strict_body::StrictBody;
-use super::{Caller, HttpResult};
 
 /// Returns every setting of a queue. The group need not exist.
 pub(super) async fn get(Caller { ops, context, .. }: Caller, path: PathParams) -> HttpResult {

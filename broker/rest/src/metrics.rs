@@ -10,12 +10,12 @@ use tokio::time::Instant;
 use trimaran_api::{ErrorBody, paths};
 use trimaran_broker_ops::notable::SLOW;
 use trimaran_broker_ops::{App, RequestContext};
+use trimaran_broker_rest_common::authentication::Identity;
 use trimaran_security::Principal;
 use trimaran_security::quota::QuotaKind;
 use trimaran_security::tokens::hide_tokens;
 use trimaran_transport::Peer;
 
-use crate::authentication::Identity;
 use crate::usage::byte_quota;
 
 /// What is needed of a request once its response exists.

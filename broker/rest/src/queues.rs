@@ -6,7 +6,6 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
-use axum::routing::{get, post};
 use trimaran_api::limits::Limit;
 use trimaran_api::rest::queues::{
     ExtendBody, LEASE_MS_MAX, LEASE_MS_MIN, QUEUE_RECORDS_MAX, QueuePosition, QueuePurgeBody,
@@ -16,14 +15,18 @@ use trimaran_api::{ApiError, paths};
 use trimaran_broker_ops::groups::GroupId;
 use trimaran_broker_ops::queues::{DELAY_MS_MAX, Disposition, ReceiveJson};
 use trimaran_broker_ops::response_body::budgeted_body;
+use trimaran_broker_rest_common::DocumentedRoutes;
+use trimaran_broker_rest_common::json::json_response;
+use trimaran_broker_rest_common::params::group_id;
+use trimaran_broker_rest_common::params::{
+    PathParams, QueryArgs, bad_request, partition_index, topic_name,
+};
+use trimaran_broker_rest_common::strict_body::{OptionalStrictBody, StrictBody};
+use trimaran_broker_rest_common::{Caller, HttpResult};
+use trimaran_transport::routing::{FurtherMethods as _, get, post};
 use trimaran_types::limits::LONG_POLL_MS_MAX;
 
-use super::cluster_changes::json_response;
-use super::openapi::DocumentedRoutes;
-use super::params::{PathParams, QueryArgs, bad_request, partition_index, topic_name};
-use super::v2::consumers::group_id;
-use super::v3::strict_body::{OptionalStrictBody, StrictBody};
-use super::{Caller, HttpResult, group_settings};
+use super::group_settings;
 
 const RECORDS_DEFAULT: u32 = 1;
 const BYTES_DEFAULT: u32 = 1024 * 1024;
@@ -34,7 +37,7 @@ const WAIT_MS_DEFAULT: u32 = 20_000;
 pub(super) fn routes() -> DocumentedRoutes {
     DocumentedRoutes::new()
         .route(paths::QUEUES, get(list))
-        .route(paths::QUEUE, get(describe).delete(delete))
+        .route(paths::QUEUE, get(describe).or_delete(delete))
         .route(paths::QUEUE_RECEIVE, post(receive))
         .route(paths::QUEUE_ACKNOWLEDGE, post(acknowledge))
         .route(paths::QUEUE_EXTEND, post(extend))
@@ -45,7 +48,7 @@ pub(super) fn routes() -> DocumentedRoutes {
         .route(paths::QUEUE_PURGE, post(purge))
         .route(
             paths::QUEUE_SETTINGS,
-            get(group_settings::get).put(group_settings::update),
+            get(group_settings::get).or_put(group_settings::update),
         )
 }
 

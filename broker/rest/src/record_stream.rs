@@ -10,9 +10,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use trimaran_api::{ApiError, accepted_media_types};
 use trimaran_broker_ops::consumers::{DeliveryId, RecordStream, StreamEvent, StreamItem};
+use trimaran_broker_rest_common::params::QueryArgs;
 use trimaran_types::{Offset, PartitionIndex, TopicName, TopicPartition};
-
-use crate::params::QueryArgs;
 
 /// The response header that tells nginx to pass on each chunk as it arrives.
 pub(super) const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");

@@ -5,17 +5,16 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
-use axum::routing::post;
 use trimaran_api::paths;
 use trimaran_api::rest::search::SearchRequest;
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::response_body::{budgeted_body, reserve_response};
-
-use super::openapi::DocumentedRoutes;
-use super::params::{PathParams, topic_name};
-use super::v3::strict_body::StrictBody;
-use super::{Caller, HttpResult};
-use crate::memory;
+use trimaran_broker_rest_common::DocumentedRoutes;
+use trimaran_broker_rest_common::memory;
+use trimaran_broker_rest_common::params::{PathParams, topic_name};
+use trimaran_broker_rest_common::strict_body::StrictBody;
+use trimaran_broker_rest_common::{Caller, HttpResult};
+use trimaran_transport::routing::post;
 
 /// Returns the search route.
 pub(super) fn routes() -> DocumentedRoutes {

@@ -21,14 +21,15 @@ use trimaran_api::limits::Limit;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_broker_ops::security::{Allowance, ListedConnection};
 use trimaran_broker_ops::{Ops, RequestContext};
+use trimaran_broker_rest_common::authentication::Identity;
+use trimaran_broker_rest_common::caller::request_context;
+use trimaran_broker_rest_common::params::idempotency_key;
+use trimaran_broker_rest_common::params::records_topic;
+use trimaran_broker_rest_common::request_body;
 use trimaran_security::quota::QuotaKind;
 use trimaran_transport::Peer;
 
-use super::authentication::Identity;
-use super::caller::request_context;
-use super::params::idempotency_key;
 use super::record_stream::StreamFormat;
-use super::{native, request_body};
 
 /// How often a paused stream checks whether its quota has changed.
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -68,7 +69,7 @@ pub(super) fn list_client(ops: &Ops, request: &Parts) {
 /// Returns whether the request may open a stream of records that has no predetermined end.
 pub(super) fn is_unbounded_stream(request: &Parts) -> bool {
     let path = request.uri.path();
-    if native::records_topic(path).is_some() {
+    if records_topic(path).is_some() {
         request.method != Method::POST && StreamFormat::from_accept(&request.headers).is_some()
     } else if request.method == Method::POST {
         is_records_path(path) && !request.headers.contains_key(header::CONTENT_LENGTH)
@@ -78,7 +79,7 @@ pub(super) fn is_unbounded_stream(request: &Parts) -> bool {
 }
 
 fn is_records_path(path: &str) -> bool {
-    path.trim_end_matches('/').ends_with("/records") && native::records_topic(path).is_none()
+    path.trim_end_matches('/').ends_with("/records") && records_topic(path).is_none()
 }
 
 /// Passes the request to `serve` unless its client is over a quota, and counts what it uses.
@@ -267,8 +268,8 @@ mod tests {
     use trimaran_test_broker::{TestBroker, open_listener};
 
     use super::*;
-    use crate::authentication::Authenticator;
     use crate::test_client::HttpClient;
+    use trimaran_broker_rest_common::authentication::Authenticator;
 
     const JSON_V2: &str = "application/vnd.kafka.json.v2+json";
 

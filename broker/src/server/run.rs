@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use trimaran_api::limits::{self, Reporter};
 use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_broker_backup::BackupOps;
 use trimaran_broker_cluster::peer::routing::PartitionRouter;
 use trimaran_broker_cluster::session::{SessionIntent, SessionState};
 use trimaran_broker_coordinators::groups::GroupCoordinators;
@@ -15,9 +16,8 @@ use trimaran_broker_coordinators::runtime::ReplicaGrowth;
 use trimaran_broker_coordinators::transactions::{
     MarkerSender, TransactionCoordinators, TransactionsContext,
 };
-use trimaran_broker_ops::backup::BackupOps;
+use trimaran_broker_mirrors::{MirrorOps, attach_with_backup};
 use trimaran_broker_ops::groups::GroupOps;
-use trimaran_broker_ops::mirrors::MirrorOps;
 use trimaran_broker_ops::queues::QueueOps;
 use trimaran_broker_ops::readiness::{Phase, Readiness};
 use trimaran_broker_ops::security::{Security, SecurityOps};
@@ -263,6 +263,7 @@ async fn start(
         client_address,
         codecs: CodecWork::within(config.requests.codec_bytes_max),
         producer_ids: Arc::default(),
+        attach: attach_with_backup,
     });
     start_operation_tasks(config, ops, &images, tasks, &data_plane.stop);
     prepare_logins(config, app, ops, images, tasks, &data_plane.stop).await;
@@ -307,11 +308,11 @@ fn start_operation_tasks(
     tasks.run_forever(
         "mirrors",
         stop,
-        MirrorOps::clone(&ops.mirrors).run_mirror_tasks(),
+        MirrorOps::clone(ops.subject()).run_mirror_tasks(),
     );
     if let Some(remote) = &config.remote {
         let backups =
-            BackupOps::clone(&ops.backup).run_backups(images.clone(), remote.backup_interval);
+            BackupOps::clone(ops.subject()).run_backups(images.clone(), remote.backup_interval);
         tasks.run_forever("backups", stop, backups);
     }
 }

@@ -7,13 +7,14 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
-use axum::routing::{MethodRouter, delete, get, post};
+use axum::routing::MethodRouter;
 use trimaran_api::controller::{
     AlterPartitionsRequest, BootstrapRequest, HeartbeatRequest, ProducerIdsRequest,
     RegisterBrokerRequest,
 };
 use trimaran_api::{ApiError, headers, paths};
 use trimaran_metadata::MetadataVersion;
+use trimaran_transport::routing::{delete, get, post};
 use trimaran_transport::{NodeName, Peer};
 
 use super::access::{self, Rule};

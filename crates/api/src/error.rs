@@ -1,7 +1,6 @@
 //! [`ApiError`]: the error response of every HTTP listener, and the mapping from Kafka errors to HTTP statuses and codes.
 
 use http::StatusCode;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_limits::Limit;
 use trimaran_types::KafkaError;
@@ -10,7 +9,8 @@ use trimaran_types::KafkaError;
 ///
 /// `error_code` and `message` follow Confluent's REST APIs, so that their clients understand them.
 /// `kafka_error` and `retriable` are additions.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ErrorBody {
     /// The HTTP status, optionally followed by two more digits, such as 404 or 40403.
     pub error_code: u32,
@@ -206,10 +206,14 @@ mod tests {
     use super::*;
 
     /// The directories whose code creates error responses.
-    const ERROR_SOURCES: [&str; 7] = [
+    const ERROR_SOURCES: [&str; 11] = [
+        "broker/backup/src",
         "broker/cluster/src",
+        "broker/mirrors/src",
         "broker/ops/src",
         "broker/rest/src",
+        "broker/rest-admin/src",
+        "broker/rest-common/src",
         "controller/src",
         "crates/api/src",
         "crates/rest-body/src",

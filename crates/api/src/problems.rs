@@ -1,6 +1,5 @@
 //! The problems that brokers report about themselves.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_disk_health::{DiskCall, DiskStatus};
 use trimaran_limits::{Reached, Reporter};
@@ -105,9 +104,8 @@ pub mod kinds {
 }
 
 /// How much a problem affects clients.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
     /// Worth knowing; the cluster still counts as healthy.
@@ -119,7 +117,8 @@ pub enum Severity {
 }
 
 /// A current problem of one broker.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Problem {
     /// A stable name for programs, such as `file-descriptors`.
     pub kind: String,
@@ -210,14 +209,16 @@ impl Problem {
 }
 
 /// Response to `GET /v1/problems`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProblemsResponse {
     /// The problems of the responding broker, the most severe first.
     pub problems: Vec<Problem>,
 }
 
 /// The problems of one broker in a [`ClusterProblemsResponse`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BrokerProblems {
     /// The broker.
     pub broker_id: BrokerId,
@@ -226,7 +227,8 @@ pub struct BrokerProblems {
 }
 
 /// Response to `GET /v1/brokers/problems`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterProblemsResponse {
     /// Every broker in service, by id.
     pub brokers: Vec<BrokerProblems>,

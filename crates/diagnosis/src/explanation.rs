@@ -1,6 +1,5 @@
 //! [`explain`] describes the state of one [`Subject`], with its causes, effects and remedies.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, TopicPartition};
 
@@ -59,8 +58,9 @@ pub fn explain(
 }
 
 /// A verdict or an explanation, as a broker returns it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "{T}Diagnosis")]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "{T}Diagnosis"))]
 pub struct Diagnosis<T> {
     /// The verdict or the explanation.
     #[serde(flatten)]
@@ -71,7 +71,8 @@ pub struct Diagnosis<T> {
 }
 
 /// The state of a resource, with its causes, effects and remedies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Explanation {
     /// The resource and its current state.
     pub state: String,

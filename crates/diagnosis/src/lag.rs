@@ -1,6 +1,5 @@
 //! [`LagReport`]: the lag of a consumer group in each partition, and in total.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_api::rest::LagData;
 use trimaran_types::{PartitionIndex, Timestamp, TopicName};
@@ -24,7 +23,8 @@ impl LagFilter {
 }
 
 /// One measurement of a group's lag.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LagReport {
     /// The group.
     pub group: String,

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_types::BrokerId;
@@ -24,9 +23,8 @@ const EXPLAINED_PARTITIONS_MAX: usize = 5;
 
 /// The overall health of a cluster. The values are the exit codes, and follow the convention of
 /// monitoring plugins.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum HealthState {
     /// No problems were found.
@@ -38,7 +36,8 @@ pub enum HealthState {
 }
 
 /// The number of partitions in total and in each unhealthy state.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartitionCounts {
     /// All partitions.
     pub all: usize,
@@ -56,7 +55,8 @@ pub struct PartitionCounts {
 }
 
 /// The health of a cluster, with explanations of its problems.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Verdict {
     /// The overall health.
     pub state: HealthState,

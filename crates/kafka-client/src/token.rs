@@ -1,12 +1,12 @@
 //! [`TokenSource`]: gets the bearer token for OAUTHBEARER from a file, or with OAuth's client
 //! credentials grant.
 
-use std::error::Error as _;
 use std::time::Duration;
 
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{StatusCode, Url};
 use trimaran_certificates::{Keystore, crypto_provider};
+use trimaran_transport::http_client_builder;
 
 use crate::{ClientError, ConfigError, Properties, tls};
 
@@ -121,10 +121,8 @@ pub(crate) fn http_client(
             .map_err(|error| ConfigError::new("ssl.keystore.key", error))?,
         None => tls.with_no_client_auth(),
     };
-    let builder = reqwest::Client::builder()
+    let builder = http_client_builder()
         .tls_backend_preconfigured(tls)
-        .redirect(reqwest::redirect::Policy::none())
-        .no_proxy()
         .timeout(TIMEOUT);
     (builder.build()).map_err(|error| ConfigError::new("TLS", error))
 }
@@ -135,7 +133,5 @@ fn unavailable(error: reqwest::Error) -> ClientError {
 
 /// Omits the URL, which may hold a secret.
 pub(crate) fn root_cause(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let cause = std::iter::successors(error.source(), |it| (*it).source()).last();
-    cause.map_or_else(|| error.to_string(), ToString::to_string)
+    trimaran_transport::root_cause(&error.without_url())
 }

@@ -214,7 +214,7 @@ pub(crate) fn io_error_kind(error: &(dyn Error + 'static)) -> Option<io::ErrorKi
 }
 
 /// Returns the message of the innermost source of `error`.
-pub(crate) fn root_cause(error: &(dyn Error + 'static)) -> String {
+pub fn root_cause(error: &(dyn Error + 'static)) -> String {
     causes(error).last().unwrap_or(error).to_string()
 }
 

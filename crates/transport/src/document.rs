@@ -5,21 +5,18 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::{Body, Bytes};
-use futures_util::StreamExt as _;
-use http::header::{ACCEPT, AUTHORIZATION, HOST, LOCATION, PROXY_AUTHORIZATION, USER_AGENT};
-use http::{HeaderValue, Request, StatusCode, Uri};
+use axum::body::Bytes;
+use http::header::{ACCEPT, LOCATION};
+use http::{StatusCode, Uri};
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
-use hyper_util::rt::TokioIo;
+use reqwest::{Client, Proxy};
 use rustls::ClientConfig;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use trimaran_certificates::{crypto_provider, read_truststore};
 use url::Url;
 
-use crate::dial::{Dialer, root_cause};
-use crate::stream::Stream;
-use crate::tls::{ServerVerifier, outbound};
+use crate::dial::root_cause;
+use crate::http_client::{http_client_builder, tls_cause};
+use crate::tls::{ServerVerifier, to_io_error};
 
 /// Why a document could not be fetched. No message repeats the URL, which may hold a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -50,8 +47,6 @@ pub enum DocumentError {
 }
 
 const REDIRECTS_MAX: usize = 5;
-/// The maximum size of a proxy's response to `CONNECT`.
-const TUNNEL_RESPONSE_BYTES_MAX: usize = 16 * 1024;
 
 /// What a server requires besides its URL. It has no `Debug` output, because it holds a secret.
 #[derive(Default)]
@@ -99,13 +94,19 @@ async fn get_through(
             .as_str()
             .parse()
             .map_err(|_| DocumentError::InvalidUrl)?;
+        let has_user = !url.username().is_empty() || url.password().is_some();
+        if has_user || !matches!(url.scheme(), "http" | "https") {
+            return Err(DocumentError::InvalidUrl);
+        }
         let token = access.token.as_deref().filter(|_| url.origin() == origin);
         let attempt = |proxy: Option<Intercept>| {
-            let uri = &uri;
+            let url = &url;
             Box::pin(async move {
                 let fetching = async {
-                    let stream = connect(uri, proxy.as_ref(), access, timeout).await?;
-                    exchange(stream, request(uri, proxy.as_ref(), token)?, bytes_max).await
+                    let client = client(url, proxy, access).await;
+                    let client =
+                        client.map_err(|error| DocumentError::Unreachable(error.to_string()))?;
+                    exchange(&client, url, token, bytes_max).await
                 };
                 tokio::time::timeout(timeout, fetching)
                     .await
@@ -135,110 +136,36 @@ async fn get_through(
     Err(DocumentError::Redirect)
 }
 
-fn request(
-    url: &Uri,
-    proxy: Option<&Intercept>,
-    token: Option<&str>,
-) -> Result<Request<Body>, DocumentError> {
-    // A proxy reads only the requests that it does not tunnel.
-    let proxy = proxy.filter(|_| url.scheme_str() == Some("http"));
-    let path = url.path_and_query().map_or("/", |target| target.as_str());
-    let mut request = Request::get(if proxy.is_some() {
-        url.to_string()
-    } else {
-        path.to_owned()
-    })
-    .header(HOST, url.authority().map_or("", |it| it.as_str()))
-    .header(ACCEPT, "application/json, */*")
-    .header(USER_AGENT, "trimaran");
-    if let Some(login) = proxy.and_then(Intercept::basic_auth) {
-        request = request.header(PROXY_AUTHORIZATION, login);
-    }
-    if let Some(token) = token {
-        request = request.header(AUTHORIZATION, format!("Bearer {token}"));
-    }
-    request
-        .body(Body::empty())
-        .map_err(|_| DocumentError::Broken("the token is not one line of text".to_owned()))
-}
-
-async fn open_tunnel(
-    socket: &mut TcpStream,
-    address: &str,
-    login: Option<&HeaderValue>,
-) -> io::Result<()> {
-    let login = login
-        .and_then(|it| it.to_str().ok())
-        .map(|it| format!("Proxy-Authorization: {it}\r\n"))
-        .unwrap_or_default();
-    socket
-        .write_all(
-            format!("CONNECT {address} HTTP/1.1\r\nHost: {address}\r\n{login}\r\n").as_bytes(),
-        )
-        .await?;
-    let mut head = String::new();
-    while !head.ends_with("\r\n\r\n") && head.len() < TUNNEL_RESPONSE_BYTES_MAX {
-        head.push(socket.read_u8().await?.into());
-    }
-    match head.split_whitespace().nth(1).unwrap_or_default() {
-        "200" => Ok(()),
-        status => Err(io::Error::other(format!(
-            "the proxy responded with status {status:.3}"
-        ))),
-    }
-}
-
-async fn connect(
-    url: &Uri,
-    proxy: Option<&Intercept>,
+async fn client(
+    url: &Url,
+    proxy: Option<Intercept>,
     access: &DocumentAccess,
-    timeout: Duration,
-) -> Result<Stream, DocumentError> {
-    let (is_https, default_port) = match url.scheme_str() {
-        Some("http") => (false, 80),
-        Some("https") => (true, 443),
-        _ => return Err(DocumentError::InvalidUrl),
-    };
-    let authority = url.authority().filter(|it| !it.as_str().contains('@'));
-    let host = authority.ok_or(DocumentError::InvalidUrl)?.host();
-    let address = format!("{host}:{}", url.port_u16().unwrap_or(default_port));
-    let connecting = async {
-        let next_hop = match proxy.map(Intercept::uri) {
-            Some(it) if it.scheme_str() != Some("http") => {
-                return Err(io::Error::other("the proxy's URL must start with http://"));
-            }
-            Some(it) => format!(
-                "{}:{}",
-                it.host().unwrap_or_default(),
-                it.port_u16().unwrap_or(80)
-            ),
-            None => address.clone(),
-        };
-        let mut socket = Dialer::new(timeout).connect_tcp(&next_hop).await?;
-        if !is_https {
-            return Ok(Stream::new(socket, None));
+) -> io::Result<Client> {
+    let invalid = |error: reqwest::Error| io::Error::other(root_cause(&error.without_url()));
+    let mut builder = http_client_builder().user_agent("trimaran");
+    if let Some(selected) = proxy {
+        if selected.uri().scheme_str() != Some("http") {
+            return Err(io::Error::other("the proxy's URL must start with http://"));
         }
-        if let Some(proxy) = proxy {
-            open_tunnel(&mut socket, &address, proxy.basic_auth()).await?;
+        let mut proxy = Proxy::all(selected.uri().to_string()).map_err(invalid)?;
+        if let Some(login) = selected.basic_auth() {
+            proxy = proxy.custom_http_auth(login.clone());
         }
+        builder = builder.proxy(proxy);
+    }
+    builder = if url.scheme() == "https" {
         let authorities = access.authorities.clone();
         let password = access.authorities_password.clone();
         let read_config = move || trust_config(authorities.as_deref(), password.as_deref());
-        let config = trimaran_runtime::spawn_blocking(read_config).await??;
-        match outbound::handshake(config, &mut socket, host).await? {
-            Some(session) => Ok(Stream::new(socket, Some(session))),
-            None => Err(io::Error::other("the server does not speak TLS")),
-        }
+        builder.tls_backend_preconfigured(trimaran_runtime::spawn_blocking(read_config).await??)
+    } else {
+        builder.tls_certs_only([])
     };
-    let stream: io::Result<Stream> = connecting.await;
-    stream.map_err(|error| DocumentError::Unreachable(error.to_string()))
+    builder.build().map_err(invalid)
 }
 
 /// Reads the system's trust store, unless `authorities` replace it. This function blocks.
-fn trust_config(
-    authorities: Option<&[u8]>,
-    password: Option<&str>,
-) -> io::Result<Arc<ClientConfig>> {
+fn trust_config(authorities: Option<&[u8]>, password: Option<&str>) -> io::Result<ClientConfig> {
     let verifier = ServerVerifier::new(match authorities {
         Some(store) => read_truststore(store, password).map_err(io::Error::other)?,
         None => rustls_native_certs::load_native_certs().certs,
@@ -247,48 +174,55 @@ fn trust_config(
     let builder = builder.with_safe_default_protocol_versions();
     let builder = builder.map_err(io::Error::other)?.dangerous();
     let builder = builder.with_custom_certificate_verifier(Arc::new(verifier));
-    Ok(Arc::new(builder.with_no_client_auth()))
+    Ok(builder.with_no_client_auth())
 }
 
 async fn exchange(
-    stream: Stream,
-    request: Request<Body>,
+    client: &Client,
+    url: &Url,
+    token: Option<&str>,
     bytes_max: usize,
 ) -> Result<Reply, DocumentError> {
-    let broken =
-        |error: &(dyn std::error::Error + 'static)| DocumentError::Broken(root_cause(error));
+    let mut request = client
+        .get(url.clone())
+        .header(ACCEPT, "application/json, */*");
+    if let Some(token) = token {
+        request = request.bearer_auth(token);
+    }
+    let mut response = request.send().await.map_err(request_error)?;
+    if response.status().is_redirection()
+        && let Some(location) = response.headers().get(LOCATION)
+    {
+        let location = String::from_utf8_lossy(location.as_bytes());
+        return Ok(Reply::Redirect(location.into_owned()));
+    }
+    if response.status() != StatusCode::OK {
+        return Err(DocumentError::Status(response.status()));
+    }
+    let mut document = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(request_error)? {
+        if document.len() + chunk.len() > bytes_max {
+            return Err(DocumentError::TooLarge(bytes_max));
+        }
+        document.extend_from_slice(&chunk);
+    }
+    Ok(Reply::Document(document.into()))
+}
 
-    let http = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-    let (mut sender, connection) = http.map_err(|error| broken(&error))?;
-    let receiving = async {
-        let response = sender.send_request(request).await;
-        let response = response.map_err(|error| broken(&error))?;
-        if response.status().is_redirection()
-            && let Some(location) = response.headers().get(LOCATION)
-        {
-            return Ok(Reply::Redirect(
-                String::from_utf8_lossy(location.as_bytes()).into_owned(),
-            ));
-        }
-        if response.status() != StatusCode::OK {
-            return Err(DocumentError::Status(response.status()));
-        }
-        let mut chunks = Body::new(response.into_body()).into_data_stream();
-        let mut document = Vec::new();
-        while let Some(chunk) = chunks.next().await {
-            let chunk = chunk.map_err(|error| broken(&error))?;
-            if document.len() + chunk.len() > bytes_max {
-                return Err(DocumentError::TooLarge(bytes_max));
-            }
-            document.extend_from_slice(&chunk);
-        }
-        Ok(Reply::Document(document.into()))
+fn request_error(error: reqwest::Error) -> DocumentError {
+    let error = error.without_url();
+    if error.is_builder() {
+        return DocumentError::Broken("the token is not one line of text".to_owned());
+    }
+    let cause = match tls_cause(&error) {
+        Some(rustls::Error::InvalidMessage(_)) => "the server does not speak TLS".to_owned(),
+        Some(cause) => to_io_error(cause.clone()).to_string(),
+        None => root_cause(&error),
     };
-    tokio::pin!(receiving);
-    tokio::select! {
-        document = &mut receiving => document,
-        // The connection passes its data or its error to the response before it ends.
-        _ = connection => receiving.await,
+    if error.is_connect() {
+        DocumentError::Unreachable(cause)
+    } else {
+        DocumentError::Broken(cause)
     }
 }
 
@@ -296,6 +230,9 @@ async fn exchange(
 mod tests {
     use axum::Router;
     use axum::routing::get;
+    use http::header::AUTHORIZATION;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpStream;
     use tokio_util::sync::CancellationToken;
 
     use super::*;
@@ -338,6 +275,15 @@ mod tests {
         let error = get_directly(&url, LONG, 100).await.unwrap_err().to_string();
         let causes = ["not issued by a CA in the truststore", "trusts no CA"];
         assert!(causes.iter().any(|cause| error.contains(cause)), "{error}");
+    }
+
+    #[tokio::test]
+    async fn plaintext_server_at_an_https_url_is_named() {
+        let server = Server::http(None).await;
+        let url = format!("https://{}/", server.address);
+        let cause = "the server does not speak TLS".to_owned();
+        let result = get_directly(&url, LONG, 100).await;
+        assert_eq!(result, Err(DocumentError::Unreachable(cause)));
     }
 
     async fn get_directly(

@@ -8,8 +8,9 @@
 //! The [`Connector`] sends requests to other nodes. Both use TLS if they are given a [`Tls`].
 //! [`NodeSecurity`] holds the credentials with which nodes recognise each other.
 //!
-//! Sockets are created in two places only: `Listener::accept` and `Dialer::connect_tcp`. A
-//! simulation replaces them, and all name lookups, with a [`SimulatedNetwork`].
+//! A cluster's sockets are created in two places only: `Listener::accept` and `Dialer::connect_tcp`. A
+//! simulation replaces them, and all name lookups, with a [`SimulatedNetwork`]. Requests to other servers
+//! start at [`http_client_builder`].
 
 mod accept;
 mod address_limits;
@@ -21,6 +22,7 @@ mod connector;
 mod dial;
 mod document;
 mod host;
+mod http_client;
 mod keepalive;
 mod kerberos;
 mod limits;
@@ -29,6 +31,7 @@ mod login;
 mod node_security;
 mod reserve;
 mod resolver;
+pub mod routing;
 mod serve;
 mod simulated;
 mod socket_buffers;
@@ -43,7 +46,9 @@ pub use bind::{BindError, bind};
 pub use browser::{AllowedHost, AllowedOrigin, BrowserPolicy};
 pub use connection::{Peer, WeakPeer};
 pub use connector::{Connector, ResponseBody, TransportError, Upgraded, upgrade};
+pub use dial::root_cause;
 pub use document::{DocumentAccess, DocumentError, get_document};
+pub use http_client::{http_client_builder, tls_cause};
 pub use kerberos::keytab;
 pub use limits::Limits;
 pub use listener::Listener;

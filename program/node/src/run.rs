@@ -19,6 +19,9 @@ use trimaran_kafka_import::ImportError;
 use crate::config::{InvalidConfig, NodeConfig};
 use crate::health::{self, Probes, SocketKind};
 
+/// Log filters select this module by the name of the program.
+const LOG_TARGET: &str = "trimaran_server::run";
+
 /// The target of the line that announces readiness. No log level hides it.
 const READY_TARGET: &str = "trimaran_server::ready";
 /// How often readiness is checked until the node is ready for the first time.
@@ -141,7 +144,7 @@ async fn serve(config: NodeConfig, health_socket: Option<&Path>) -> anyhow::Resu
             // The broker's metadata is the evidence that the other controllers have lost theirs. Without its
             // report, they would issue ids again.
             if has_broker && let Err(error @ controller::Fatal::Diverged(_)) = &result {
-                tracing::error!("{error}. The broker keeps running: see `trimaran health`");
+                tracing::error!(target: LOG_TARGET, "{error}. The broker keeps running: see `trimaran health`");
                 stop_request.await?;
             }
             return Ok(result?);
@@ -200,6 +203,7 @@ fn report_readiness(probes: Probes, health_socket: Option<&Path>) {
         match health::bind(&path) {
             Ok(listener) => drop(tokio::spawn(health::serve(listener, probes.clone(), kind))),
             Err(error) => tracing::warn!(
+                target: LOG_TARGET,
                 path = %path.display(),
                 %error,
                 "cannot open the health socket, so 'trimaran-server health' or --can-stop will fail; set {} to \

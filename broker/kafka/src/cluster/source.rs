@@ -1,5 +1,6 @@
 //! `DescribeSource`: serves the queries of another Trimaran cluster's mirror.
 
+use trimaran_broker_mirrors::MirrorOps;
 use trimaran_kafka_wire::cluster::describe_source::{
     DescribeSourceRequest, DescribeSourceResponse,
 };
@@ -13,7 +14,7 @@ pub(super) async fn describe(
 ) -> DescribeSourceResponse {
     let result = context
         .ops
-        .mirrors
+        .subject::<MirrorOps>()
         .describe_source(&request.context, &request.body.query)
         .await;
     let (result, error_code, error_message) = result_fields(result);

@@ -126,7 +126,7 @@ impl Forwarder {
     ///
     /// # Errors
     /// Returns the operation's error, or fails if no coordinator is available in time.
-    pub(crate) async fn run_at_coordinator<O: GroupOperation>(
+    pub async fn run_at_coordinator<O: GroupOperation>(
         &self,
         ops: &O::Subject,
         context: &RequestContext,

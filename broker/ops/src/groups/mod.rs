@@ -71,9 +71,9 @@ pub mod streams_types {
 /// The operations on consumer groups.
 #[derive(Debug, Clone)]
 pub struct GroupOps {
-    pub(crate) metadata: Arc<BrokerMetadata>,
+    pub metadata: Arc<BrokerMetadata>,
     pub(crate) authorizer: Arc<Authorizer>,
-    pub(crate) forwarder: Arc<Forwarder>,
+    pub forwarder: Arc<Forwarder>,
     pub(crate) topics: Arc<TopicOps>,
     pub(crate) router: Arc<PartitionRouter>,
     pub(crate) peers: PeerClient,

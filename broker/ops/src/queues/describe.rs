@@ -128,7 +128,7 @@ impl QueueOps {
     }
 
     /// Describes the queues of the cluster. It checks no permission.
-    pub(crate) async fn all_queues(&self) -> OpResult<Vec<QueueDescription>> {
+    pub async fn all_queues(&self) -> OpResult<Vec<QueueDescription>> {
         let brokers = self.groups.coordinating_brokers()?;
         let queries = brokers.iter().map(|(broker_id, address)| async move {
             match *broker_id == self.metadata.broker_id() {

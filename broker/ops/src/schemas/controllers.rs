@@ -72,7 +72,7 @@ impl SchemaOps {
     ///
     /// # Errors
     /// Fails with a retriable error if no controller is active, or if the image stays behind.
-    pub(crate) fn catch_up_with_registry(&self) -> BoxFuture<'_, OpResult<()>> {
+    pub fn catch_up_with_registry(&self) -> BoxFuture<'_, OpResult<()>> {
         Box::pin(async move {
             let query = Box::pin(self.query_read_index());
             let index = self.registry.barrier.read_index(query).await?;

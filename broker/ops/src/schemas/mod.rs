@@ -64,11 +64,11 @@ const SUBJECT_LOCKS: usize = 32;
 /// The operations on schemas.
 #[derive(Debug, Clone)]
 pub struct SchemaOps {
-    pub(crate) metadata: Arc<BrokerMetadata>,
+    pub metadata: Arc<BrokerMetadata>,
     pub(crate) controllers: Arc<Controllers>,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) codecs: CodecWork,
-    pub(crate) request_timeout: Duration,
+    pub request_timeout: Duration,
     /// The caches and limits of the schema registry.
     pub(crate) registry: Arc<RegistryState>,
 }

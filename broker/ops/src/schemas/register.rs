@@ -297,7 +297,7 @@ impl SchemaOps {
     ///
     /// # Errors
     /// Fails if the version's number or id belongs to another schema.
-    pub(crate) async fn is_imported(
+    pub async fn is_imported(
         &self,
         subject: SubjectName,
         submission: SchemaSubmission,

@@ -107,12 +107,12 @@ pub struct Access<'a> {
 #[derive(Debug, Clone)]
 pub struct Authorizer {
     pub(crate) metadata: Arc<BrokerMetadata>,
-    pub(crate) security: Arc<Security>,
+    pub security: Arc<Security>,
 }
 
 impl Authorizer {
     /// Returns the current permissions of the caller.
-    pub(crate) fn access<'a>(&'a self, context: &'a RequestContext) -> Access<'a> {
+    pub fn access<'a>(&'a self, context: &'a RequestContext) -> Access<'a> {
         let security = &self.security;
         let is_exempt = security.mode() == AuthorizerMode::Off
             || security.policy.is_super_user(&context.principal);
@@ -145,7 +145,7 @@ impl Authorizer {
     }
 
     /// Requires permission for `operation` on the cluster.
-    pub(crate) fn require_on_cluster(
+    pub fn require_on_cluster(
         &self,
         context: &RequestContext,
         operation: Operation,
@@ -185,7 +185,7 @@ impl Access<'_> {
     ///
     /// # Errors
     /// Returns Kafka's authorisation error for the type of the resource. In report mode it never fails.
-    pub(crate) fn require(&self, operation: Operation, resource: Resource<'_>) -> OpResult<()> {
+    pub fn require(&self, operation: Operation, resource: Resource<'_>) -> OpResult<()> {
         if self.is_granted(operation, resource) {
             return Ok(());
         }
@@ -334,7 +334,7 @@ pub(crate) fn require_on_topics<'a>(
 }
 
 /// Returns whether a response may name a topic that the request did not.
-pub(crate) fn is_topic_visible(access: &Access<'_>, topic: &TopicName) -> bool {
+pub fn is_topic_visible(access: &Access<'_>, topic: &TopicName) -> bool {
     access.is_visible(Operation::Describe, Resource::topic(topic.as_str()))
 }
 

@@ -86,7 +86,7 @@ impl Security {
 impl Authorizer {
     /// Records an administrative change that the caller was allowed to attempt, with its outcome.
     /// `action` names the operation, and `details` must hold no secret.
-    pub(crate) fn audit_change<T>(
+    pub fn audit_change<T>(
         &self,
         context: &RequestContext,
         action: &'static str,

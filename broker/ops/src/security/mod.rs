@@ -34,8 +34,9 @@ use crate::controllers::Controllers;
 use crate::metadata::BrokerMetadata;
 
 pub use access::Authorizer;
+pub use access::is_topic_visible;
+pub(crate) use access::require_on_topics;
 pub use access::{Access, AuthorizerMode, Security};
-pub(crate) use access::{is_topic_visible, require_on_topics};
 pub use audit::LoginAttempt;
 pub(crate) use audit::{audited_settings, is_denial, partition_details};
 pub use authentication::ListenerSecurity;

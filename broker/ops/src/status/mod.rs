@@ -17,10 +17,9 @@ use trimaran_types::KafkaError;
 use self::metrics::Metrics;
 use self::problems::Problems;
 use self::security::SecurityStatus;
-use crate::backup::BackupOps;
+use crate::attached::AttachedSubject;
 use crate::groups::GroupOps;
 use crate::memory::MemoryBudgets;
-use crate::mirrors::MirrorOps;
 use crate::queues::QueueOps;
 use crate::readiness::{MissingKeysProbe, OutOfService, Readiness, ReadinessReport};
 use crate::security::{Authorizer, AuthorizerMode, Security, SecurityOps};
@@ -46,8 +45,7 @@ pub(crate) struct StatusSources {
     pub security: Arc<SecurityOps>,
     pub groups: Arc<GroupOps>,
     pub queues: Arc<QueueOps>,
-    pub mirrors: Arc<MirrorOps>,
-    pub backup: Arc<BackupOps>,
+    pub attached: Vec<Arc<dyn AttachedSubject>>,
     pub transactions: Arc<TransactionOps>,
     pub replicas: Arc<Replicas>,
     pub memory: Arc<MemoryBudgets>,
@@ -171,8 +169,7 @@ impl StatusOps {
             problems.extend(Box::pin(ops.queues.queue_problems()).await);
             problems.extend(Box::pin(ops.groups.streams_problems()).await);
             problems.extend(ops.groups.offset_problems());
-            problems.extend(ops.mirrors.mirror_problems());
-            problems.extend(ops.backup.backup_problems());
+            problems.extend(ops.attached.iter().flat_map(|subject| subject.problems()));
             problems.extend(ops.transactions.hanging_problems());
         }
         problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
@@ -194,8 +191,9 @@ impl StatusOps {
                 let registry = registry.sub_registry_with_prefix("trimaran_broker");
                 ops.security.clients.register_metrics(registry);
                 ops.security.throttles.register_metrics(registry);
-                ops.mirrors.register_metrics(registry);
-                ops.backup.register_metrics(registry);
+                for subject in &ops.attached {
+                    subject.register_metrics(registry);
+                }
                 metrics::register_space(registry, &ops.replicas.log_dirs());
                 metrics::register_load(registry, &ops.replicas, &ops.memory);
                 self.metrics

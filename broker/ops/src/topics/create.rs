@@ -264,7 +264,7 @@ impl TopicOps {
     }
 
     /// Returns the replication factor of a new topic, unless the controllers choose it.
-    pub(crate) fn default_replication_factor(&self) -> Option<i64> {
+    pub fn default_replication_factor(&self) -> Option<i64> {
         self.default_topic_counts().replication_factor
     }
 

@@ -341,7 +341,7 @@ impl TransactionOps {
         Ok(by_broker)
     }
 
-    pub(crate) async fn call_broker<T: serde::de::DeserializeOwned>(
+    pub async fn call_broker<T: serde::de::DeserializeOwned>(
         &self,
         broker: BrokerId,
         request: Request,

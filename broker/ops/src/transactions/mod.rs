@@ -54,8 +54,8 @@ pub struct TransactionOps {
     pub(crate) replicas: Arc<Replicas>,
     pub(crate) router: Arc<PartitionRouter>,
     pub(crate) peers: PeerClient,
-    pub(crate) group_coordinators: Arc<GroupCoordinators>,
-    pub(crate) transaction_coordinators: Arc<TransactionCoordinators>,
+    pub group_coordinators: Arc<GroupCoordinators>,
+    pub transaction_coordinators: Arc<TransactionCoordinators>,
     /// Allocates ids for idempotent producers.
     pub(crate) producer_ids: Arc<ProducerIdAllocator>,
     /// The hanging transactions that the latest check found in the partitions that this broker leads.

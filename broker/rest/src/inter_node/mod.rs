@@ -1,35 +1,23 @@
 //! The routes for the requests of other nodes that need the operations.
 //!
 //! - `access` checks the certificate of every caller of the listener.
-//! - `backup` takes part in checkpoints and repairs.
-//! - `deleted_topics` reports the clients and the sizes that concern deleted topics.
-//! - `forwarded` runs the operations on groups and consumers that another broker forwards to their
+//! - `forwarded` runs the operations on consumers and queues that another broker forwards to their
 //!   coordinator.
-//! - `queries` reports the state that only this broker has, such as its settings and its groups.
 //! - `transactions` verifies transactions, and finds and ends those that lack a marker.
 //!
-//! The requests for this broker's partitions are served by `peer::server` instead, on the same
-//! listener. Requests are never forwarded from here.
+//! [`admin::inter_node`] has the routes for administration. The requests for this broker's partitions are
+//! served by `peer::server` instead, on the same listener. Requests are never forwarded from here.
 
 mod access;
-mod backup;
-mod deleted_topics;
 mod forwarded;
-mod queries;
 mod transactions;
 
 use std::sync::Arc;
 
-use axum::extract::FromRequestParts;
-use axum::extract::rejection::JsonRejection;
-use axum::http::header::CONTENT_TYPE;
-use axum::http::request::Parts;
-use axum::response::{IntoResponse, Response};
-use axum::{Json, Router};
-use serde::Serialize;
-use trimaran_api::{ApiError, body, headers, paths};
-use trimaran_broker_ops::{App, Ops};
-use trimaran_types::KafkaError;
+use axum::Router;
+use trimaran_api::paths;
+use trimaran_broker_ops::App;
+use trimaran_broker_rest_admin as admin;
 
 use crate::{common_routes, group_forwarding};
 pub use access::{NodeLinks, require_node};
@@ -42,66 +30,20 @@ pub fn router(app: &Arc<App>) -> Router {
         .peer_server
         .routes_with(
             forwarded::routes()
-                .merge(queries::routes())
-                .merge(backup::routes())
-                .merge(deleted_topics::routes())
+                .merge(admin::inter_node::routes())
                 .merge(transactions::routes())
                 .nest(paths::COORDINATOR, group_routes),
         )
-        .merge(queries::open_routes())
+        .merge(admin::inter_node::open_routes())
         .fallback(common_routes::unknown_inter_node_path);
     common_routes::with_common_node_routes(routes, Arc::clone(app))
-}
-
-/// Extracts the operations. It fails until the logs are open, but not while the broker is fenced.
-#[derive(Debug)]
-struct StartedOps(Arc<Ops>);
-
-impl FromRequestParts<Arc<App>> for StartedOps {
-    type Rejection = NodeError;
-
-    async fn from_request_parts(_: &mut Parts, app: &Arc<App>) -> NodeResult<Self> {
-        Ok(Self(Arc::clone(app.started_ops()?)))
-    }
-}
-
-/// The result of a request handler.
-type NodeResult<T = Response> = Result<T, NodeError>;
-
-/// An error that converts into a response with its status and JSON body.
-#[derive(Debug)]
-struct NodeError(ApiError);
-
-impl<E: Into<ApiError>> From<E> for NodeError {
-    fn from(error: E) -> Self {
-        Self(error.into())
-    }
-}
-
-impl IntoResponse for NodeError {
-    fn into_response(self) -> Response {
-        self.0.to_response()
-    }
-}
-
-/// A JSON request body, or the reason why it cannot be parsed.
-type JsonBody<T> = Result<Json<T>, JsonRejection>;
-
-fn parse_body<T>(body: JsonBody<T>) -> NodeResult<T> {
-    let Json(value) =
-        body.map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.body_text()))?;
-    Ok(value)
-}
-
-fn msgpack_response(value: &impl Serialize) -> NodeResult {
-    let bytes = body::to_msgpack(value).map_err(|error| ApiError::new(500, error.to_string()))?;
-    Ok(([(CONTENT_TYPE, headers::MSGPACK)], bytes).into_response())
 }
 
 #[cfg(test)]
 mod tests {
     use axum::body::Body;
     use http::{Request, StatusCode};
+    use trimaran_api::headers;
     use trimaran_security::acl::{Operation, Resource};
     use trimaran_test_broker::{TestBroker, cluster_id};
 

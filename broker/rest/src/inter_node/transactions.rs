@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use axum::routing::post;
 use axum::{Json, Router};
 use trimaran_api::paths;
 use trimaran_api::replica::{MissingMarker, RunningTransactionsQuery, TransactionPartition};
 use trimaran_api::rest::transactions::{EndHangingTransaction, EndedTransaction};
 use trimaran_broker_ops::App;
+use trimaran_broker_rest_common::node_request::{JsonBody, NodeResult, StartedOps, parse_body};
+use trimaran_transport::routing::post;
 use trimaran_types::{ProducerId, TopicIdPartition, TopicPartition};
-
-use super::{JsonBody, NodeResult, StartedOps, parse_body};
 
 pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()

@@ -5,25 +5,16 @@ mod read;
 mod stream;
 mod write;
 
-use axum::routing::{get, post};
 use trimaran_api::paths;
+use trimaran_transport::routing::{FurtherMethods as _, get, post};
 
 pub(super) use stream::{error_as_event, is_event_source};
 pub(super) use write::post_records;
 
-use crate::openapi::DocumentedRoutes;
+use trimaran_broker_rest_common::DocumentedRoutes;
 
 pub(super) fn routes() -> DocumentedRoutes {
     DocumentedRoutes::new()
-        .route(paths::RECORDS, get(read::follow).post(write::post))
+        .route(paths::RECORDS, get(read::follow).or_post(write::post))
         .route(paths::TRANSACTIONS, post(write::commit_transaction))
-}
-
-/// Returns the undecoded topic, if the path is that of a topic's records.
-pub(super) fn records_topic(path: &str) -> Option<&str> {
-    let topic = path
-        .strip_prefix("/v1/topics/")?
-        .trim_end_matches('/')
-        .strip_suffix("/records")?;
-    (!topic.is_empty() && !topic.contains('/')).then_some(topic)
 }

@@ -14,15 +14,15 @@ use trimaran_broker_ops::App;
 use trimaran_broker_ops::records::ReadStart;
 use trimaran_broker_ops::records::follow::{BatchLimits, Follow, Follower};
 use trimaran_broker_ops::response_body::{budgeted_body, reserve_response};
+use trimaran_broker_rest_common::json::json_bytes;
+use trimaran_broker_rest_common::params::{PathParams, bad_request, topic_name};
+use trimaran_broker_rest_common::{Caller, HttpResult};
 use trimaran_rest_body::native::{Cursor, StrictQuery, split_assignment};
 use trimaran_types::TopicName;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, REQUEST_RECORDS_MAX};
 
 use super::stream::{FollowerStream, push_array, records_response};
-use crate::error::json_bytes;
-use crate::params::{PathParams, bad_request, topic_name};
 use crate::record_stream::StreamFormat;
-use crate::{Caller, HttpResult};
 
 const PARAMETERS: &[&str] = &[
     "from",

@@ -19,11 +19,11 @@ use trimaran_api::{ApiError, ErrorBody};
 use trimaran_broker_ops::records::follow::{BatchLimits, Follower};
 use trimaran_broker_ops::response_body::{budgeted_bytes, reserve_response};
 use trimaran_broker_ops::{App, ByteBudget, RequestContext};
+use trimaran_broker_rest_common::params::records_topic;
 use trimaran_transport::Peer;
 use trimaran_types::PartitionIndex;
 use trimaran_types::limits::REQUEST_RECORDS_MAX;
 
-use super::records_topic;
 use crate::record_stream::{StreamFormat, UNBUFFERED};
 
 /// The longest time between two chunks.

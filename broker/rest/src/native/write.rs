@@ -15,15 +15,17 @@ use trimaran_api::rest::native::{StoredPlace, StoredRecords};
 use trimaran_api::{ApiError, with_outcome};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::records::produce::{RecordResult, are_all_duplicates};
+use trimaran_broker_rest_common::json::json_bytes;
+use trimaran_broker_rest_common::params::{
+    PathParams, bad_request, idempotency_key, replayed_header, topic_name,
+};
+use trimaran_broker_rest_common::request_body::{self, BufferedBody};
+use trimaran_broker_rest_common::{Caller, HttpResult};
 use trimaran_rest_body::TextDecoder;
 use trimaran_rest_body::native::{PostOptions, StrictQuery, is_gzip};
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
-use crate::error::json_bytes;
-use crate::params::{PathParams, bad_request, idempotency_key, replayed_header, topic_name};
-use crate::request_body::{self, BufferedBody};
 use crate::v2::required_acks;
-use crate::{Caller, HttpResult};
 
 /// A body that is drained unless it is read, so that the client receives an early error.
 struct UnreadBody(Body);

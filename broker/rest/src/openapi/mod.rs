@@ -1,38 +1,38 @@
 //! `/openapi.json`, the OpenAPI description of the client listener, and `/docs`, a page for
 //! browsing it.
 //!
-//! Each route is described in a file under `describe`; a test fails if a route has no description
-//! or a description has no route. Schemas are generated from the request and response types.
+//! The program only embeds `openapi.json`. A test generates that file from the other modules and from the
+//! request and response types, and fails if it has changed.
 //!
-//! `operation` is the builder that the descriptions use, `path_params` and `produce_bodies`
-//! describe what several routes share, and `document` assembles the result. `routes` records the
-//! paths of the router for the comparison.
+//! Each route is described in a file under `describe`; a test fails if a route has no description
+//! or a description has no route. `operation` is the builder that the descriptions use, `path_params` and
+//! `produce_bodies` describe what several routes share, and `document` assembles the result.
 
+#[cfg(test)]
 mod describe;
+#[cfg(test)]
 mod document;
+#[cfg(test)]
 mod generators;
+#[cfg(test)]
+mod openapi_test;
+#[cfg(test)]
 mod operation;
+#[cfg(test)]
 mod path_params;
+#[cfg(test)]
 mod produce_bodies;
-mod routes;
 
 use std::sync::LazyLock;
 
 use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
 
-pub(super) use routes::DocumentedRoutes;
+const DOCUMENT: &str = include_str!("openapi.json");
 
-use super::client_router::route_paths;
-
-/// The serialised document, which is built once per process.
-static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
-    let document = document::document(&describe::operations(), &route_paths());
-    serde_json::to_vec(&generators::JsonRecordsFirst(&document))
-        .expect("a JSON value serialises")
-        .into()
-});
+/// The document without its indentation, which is a third of the file.
+static COMPACT_DOCUMENT: LazyLock<String> =
+    LazyLock::new(|| DOCUMENT.lines().map(str::trim_start).collect());
 
 /// The content security policy of the docs page: it may run only its inline code and connect only
 /// to this broker.
@@ -42,7 +42,11 @@ const PAGE_POLICY: &str = "default-src 'none'; script-src 'unsafe-inline'; \
 
 /// Returns the OpenAPI document.
 pub(super) async fn description() -> Response {
-    ([(CONTENT_TYPE, "application/json")], DOCUMENT.clone()).into_response()
+    (
+        [(CONTENT_TYPE, "application/json")],
+        COMPACT_DOCUMENT.as_str(),
+    )
+        .into_response()
 }
 
 /// Returns the HTML page that renders the OpenAPI document.
@@ -53,6 +57,3 @@ pub(super) async fn page() -> Response {
     ];
     (headers, include_str!("docs.html")).into_response()
 }
-
-#[cfg(test)]
-mod openapi_test;

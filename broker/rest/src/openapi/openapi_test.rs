@@ -19,8 +19,10 @@ use trimaran_types::Timestamp;
 
 use super::describe::operations;
 use super::document::{document, error_statuses};
+use super::generators::JsonRecordsFirst;
 use super::operation::Operation;
-use super::{path_params, route_paths};
+use super::{DOCUMENT, path_params};
+use crate::client_router::route_paths;
 use crate::test_client::HttpClient;
 
 /// A setting that has the same name for topics, brokers and the cluster.
@@ -361,6 +363,20 @@ async fn invalid_header_values_are_rejected_as_described() {
         }
     }
     assert!(rejected > 5, "only {rejected}");
+}
+
+#[test]
+fn checked_in_document_is_current() {
+    let document = document(&operations(), &route_paths());
+    let mut text = Vec::new();
+    let formatter = serde_json::ser::PrettyFormatter::with_indent(b" ");
+    let mut serializer = serde_json::Serializer::with_formatter(&mut text, formatter);
+    serde::Serialize::serialize(&JsonRecordsFirst(&document), &mut serializer).unwrap();
+    text.push(b'\n');
+    if text != DOCUMENT.as_bytes() {
+        std::fs::write("src/openapi/openapi.json", text).unwrap();
+        panic!("openapi.json was outdated, and has been regenerated; review and commit it");
+    }
 }
 
 #[test]

@@ -8,10 +8,10 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::records::json::JsonEncoder;
+use trimaran_broker_rest_common::params::{PathParams, QueryArgs};
+use trimaran_broker_rest_common::{Caller, HttpResult};
 
 use super::records::{budgeted_response, parse_read};
-use crate::params::{PathParams, QueryArgs};
-use crate::{Caller, HttpResult};
 
 /// Returns up to `count` records (default 1) starting at `offset`, without waiting for more.
 pub(crate) async fn messages(

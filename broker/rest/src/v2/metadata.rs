@@ -5,13 +5,13 @@ use axum::response::IntoResponse;
 use serde::Serialize;
 use trimaran_api::rest::{BrokersV2, PartitionV2, ReplicaV2, TopicV2};
 use trimaran_broker_ops::settings::InheritedFrom;
+use trimaran_broker_rest_common::json::json_bytes;
+use trimaran_broker_rest_common::params::{PathParams, partition_index, topic_name};
+use trimaran_broker_rest_common::{Caller, HttpResult};
 use trimaran_metadata::{PartitionState, TopicImage};
 use trimaran_types::{BrokerId, PartitionIndex, TopicName};
 
 use crate::content_type::V2;
-use crate::error::json_bytes;
-use crate::params::{PathParams, partition_index, topic_name};
-use crate::{Caller, HttpResult};
 
 /// Lists the names of all topics except the internal ones, which Kafka also omits.
 pub(crate) async fn topics(caller: Caller) -> HttpResult {

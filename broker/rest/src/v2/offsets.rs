@@ -6,12 +6,12 @@ use axum::response::IntoResponse;
 use trimaran_api::ApiError;
 use trimaran_api::rest::{OffsetsAtTimeV2, OffsetsV2};
 use trimaran_broker_ops::records::OffsetQuery;
+use trimaran_broker_rest_common::params::{PathParams, QueryArgs, partition_index, topic_name};
+use trimaran_broker_rest_common::{Caller, HttpResult};
 
 use super::records::parse_isolation;
 use super::time_query::parse_timestamp_query;
 use crate::content_type::V2;
-use crate::params::{PathParams, QueryArgs, partition_index, topic_name};
-use crate::{Caller, HttpResult};
 
 /// Returns the leader's log start offset and its end offset for the requested isolation level. With
 /// `timestamp=`, also returns the first record at or after that time; with `timestamp=max`, the

@@ -11,25 +11,25 @@ use axum::response::IntoResponse;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::EmbeddedFormat;
 use trimaran_api::{ApiError, headers};
+use trimaran_broker_ops::App;
 use trimaran_broker_ops::records::produce::{
     Draft, ProduceRecords, ProduceRecordsError, RecordDecoder, RecordResult, RequestKey,
     are_all_duplicates,
 };
-use trimaran_broker_ops::{App, OpResult};
+use trimaran_broker_rest_common::error::{produce_error, schema_error};
+use trimaran_broker_rest_common::params::{
+    PathParams, QueryArgs, idempotency_key, partition_index, replayed_header, topic_name,
+};
+use trimaran_broker_rest_common::request_body;
+use trimaran_broker_rest_common::{Caller, HttpResult};
 use trimaran_rest_body::DataKind;
 use trimaran_rest_body::v2::{ParsedBody, parse_records, parse_schema_records};
-use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 use trimaran_types::schemas::SchemaType;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
 use super::produce_response;
+use crate::RestCompat;
 use crate::content_type::{V2, request_format};
-use crate::error::{produce_error, schema_error};
-use crate::params::{
-    PathParams, QueryArgs, idempotency_key, partition_index, replayed_header, topic_name,
-};
-use crate::request_body::{self, BufferedBody};
-use crate::{Caller, HttpResult, RestCompat};
 
 /// The REST Proxy's error code for a schema that cannot be found or registered.
 const SCHEMA_LOOKUP_FAILED: u32 = 40801;
@@ -116,56 +116,6 @@ pub(crate) async fn produce(
     let response_json = produce_response::encode(results, schema_ids)?;
     let content_type = [(CONTENT_TYPE, HeaderValue::from_static(V2))];
     Ok((status, content_type, replayed, response_json).into_response())
-}
-
-impl Caller {
-    /// Returns the size limit of a produce body, whose size may be known.
-    pub(crate) async fn produce_body_limit(
-        &self,
-        topic: &TopicName,
-        bytes: Option<u64>,
-    ) -> OpResult<usize> {
-        match bytes {
-            Some(bytes) if bytes <= REQUEST_BODY_BYTES_MAX as u64 => {
-                self.ops.records.produce_body_limit(&self.context, topic)
-            }
-            _ => {
-                self.ops
-                    .records
-                    .latest_produce_body_limit(&self.context, topic)
-                    .await
-            }
-        }
-    }
-
-    /// Buffers the body of a produce request, whose size limit follows the topic's settings. The body
-    /// is discarded if the caller may not write to the topic.
-    pub(crate) async fn read_produce_body(
-        &self,
-        app: &App,
-        topic: &TopicName,
-        headers: &HeaderMap,
-        body: Body,
-    ) -> Result<BufferedBody, ApiError> {
-        match self
-            .produce_body_limit(topic, request_body::declared_bytes(headers))
-            .await
-        {
-            Ok(bytes_max) => {
-                request_body::read_up_to(
-                    bytes_max,
-                    &app.memory.for_bodies(&self.context.principal),
-                    headers,
-                    body,
-                )
-                .await
-            }
-            Err(denial) => {
-                request_body::discard(body);
-                Err(denial.into())
-            }
-        }
-    }
 }
 
 /// Parses the records of a v2 body.

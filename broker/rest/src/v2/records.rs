@@ -15,12 +15,14 @@ use trimaran_broker_ops::App;
 use trimaran_broker_ops::records::json::JsonEncoder;
 use trimaran_broker_ops::records::{ReadPosition, ReadStart};
 use trimaran_broker_ops::response_body::{budgeted_body, reserve_response};
+use trimaran_broker_rest_common::params::{
+    PathParams, QueryArgs, bad_request, partition_index, topic_name,
+};
+use trimaran_broker_rest_common::{Caller, HttpResult, memory};
 use trimaran_types::Offset;
 
 use super::time_query::parse_timestamp_query;
 use crate::content_type::accepted_format;
-use crate::params::{PathParams, QueryArgs, bad_request, partition_index, topic_name};
-use crate::{Caller, HttpResult, memory};
 
 /// Default time to wait for a record, in milliseconds.
 const TIMEOUT_MS_DEFAULT: u64 = 1_000;

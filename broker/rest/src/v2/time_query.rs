@@ -2,8 +2,7 @@
 
 use trimaran_api::replica::TimestampQuery;
 use trimaran_api::{ApiError, time_text};
-
-use crate::params::{QueryArgs, bad_request};
+use trimaran_broker_rest_common::params::{QueryArgs, bad_request};
 
 /// Returns the lookup that the query requests: the first record at or after a time, or the record
 /// with the largest timestamp. Returns `None` if the parameter is absent.

@@ -314,6 +314,11 @@ impl TestBroker {
         let (groups, transactions) = (Arc::new(groups), Arc::new(transactions));
         partitions.set_marker_writer(Arc::clone(&groups) as _);
         app.start(OpsParts {
+            // The unit tests of `ops` include this file, and cannot use the crates above it.
+            #[cfg(test)]
+            attach: |_, _| Vec::new(),
+            #[cfg(not(test))]
+            attach: trimaran_broker_mirrors::attach_with_backup,
             tiering: None,
             transactions: Arc::clone(&transactions),
             groups: Arc::clone(&groups),

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use http::StatusCode;
+use trimaran_transport::root_cause;
 
 use super::{BufferedResponse, CallError};
 use crate::rpc::response::{collect_body, decode_error};
@@ -64,12 +65,4 @@ impl CallError {
             }
         }
     }
-}
-
-pub(super) fn root_cause(error: &dyn std::error::Error) -> String {
-    let mut cause = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }

@@ -1,15 +1,13 @@
 //! Builds the HTTP client of the CLI and the tests.
 
 use std::fmt;
-use std::sync::Once;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{Certificate, Client, ClientBuilder, Identity};
-
-use super::call::root_cause;
+use trimaran_transport::{http_client_builder, root_cause};
 
 /// The certificate authorities that a client trusts, and the credentials that it presents.
 #[derive(Clone, Default)]
@@ -111,20 +109,8 @@ fn add_credentials(
     Ok(builder)
 }
 
-#[expect(
-    deprecated,
-    reason = "ring lacks post-quantum key exchange, but builds much faster than the alternative"
-)]
 fn builder(connect_timeout: Duration) -> ClientBuilder {
-    // reqwest is built without a cryptography provider, and panics unless the process has one.
-    static INSTALL_PROVIDER: Once = Once::new();
-    INSTALL_PROVIDER.call_once(|| {
-        // This fails only if the process already has a provider.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-    });
-    Client::builder()
-        .no_proxy()
-        .redirect(reqwest::redirect::Policy::none())
+    http_client_builder()
         .connect_timeout(connect_timeout)
         .tcp_nodelay(true)
         .tcp_keepalive(Duration::from_secs(10))

@@ -1,7 +1,6 @@
 //! [`TlsFailure`]: the TLS problem behind a failed request.
 
 use std::error::Error;
-use std::io;
 
 use rustls::{AlertDescription, CertificateError};
 
@@ -34,17 +33,7 @@ pub enum TlsFailure {
 impl TlsFailure {
     /// Returns the TLS problem among the causes of `error`, if there is one.
     pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
-        let mut cause = error;
-        loop {
-            if let Some(error) = cause.downcast_ref::<rustls::Error>() {
-                return Some(Self::classify(error));
-            }
-            // `source` of an I/O error skips the error that it wraps.
-            cause = match cause.downcast_ref::<io::Error>() {
-                Some(error) => error.get_ref()?,
-                None => cause.source()?,
-            };
-        }
+        trimaran_transport::tls_cause(error).map(Self::classify)
     }
 
     fn classify(error: &rustls::Error) -> Self {
@@ -81,6 +70,8 @@ impl TlsFailure {
 
 #[cfg(test)]
 mod tests {
+    use std::io;
+
     use super::*;
 
     #[test]

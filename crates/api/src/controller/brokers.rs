@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_clock::TimeBounds;
 use trimaran_disk_health::DiskStatus;
@@ -180,7 +179,8 @@ pub struct DiskVerdict {
 }
 
 /// The state of a registered broker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum BrokerState {
     /// The broker is registered, but may not serve.
@@ -192,7 +192,8 @@ pub enum BrokerState {
 }
 
 /// A broker's status, with the reason for its state.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BrokerStatus {
     /// The broker's id.
     pub broker_id: BrokerId,
@@ -243,14 +244,16 @@ pub struct BrokerStatus {
 }
 
 /// The response to `GET /v1/brokers`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BrokersResponse {
     /// All registered brokers, ordered by id.
     pub brokers: Vec<BrokerStatus>,
 }
 
 /// Body of `POST /v1/brokers/remove`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RemoveBrokerRequest {
     /// The broker to remove permanently.
@@ -258,7 +261,8 @@ pub struct RemoveBrokerRequest {
 }
 
 /// The response to `POST /v1/brokers/remove`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RemoveBrokerResponse {
     /// The remaining brokers.
     pub brokers: Vec<BrokerId>,

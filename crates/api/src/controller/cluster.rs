@@ -1,12 +1,12 @@
 //! The identity and version of a node.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{ClusterId, Timestamp};
 
 /// The response to `GET /v1/cluster`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterStatus {
     /// The cluster id. It is absent until the cluster's first start is complete.
     pub cluster_id: Option<ClusterId>,
@@ -16,7 +16,7 @@ pub struct ClusterStatus {
     pub version: String,
     /// The newest `metadata.version` that the node supports.
     #[serde(default)]
-    #[schemars(with = "u16")]
+    #[cfg_attr(feature = "schema", schemars(with = "u16"))]
     pub metadata_version_max: MetadataVersion,
     /// The state of the node's certificates. Only a controller with TLS reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -33,7 +33,8 @@ pub struct ClusterStatus {
 }
 
 /// The certificate of a node that expires first, and whether the node can reload its certificates.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CertificateStatus {
     /// The earliest expiry among the node's own certificate and the authorities that it trusts.
     pub expires_at: Timestamp,

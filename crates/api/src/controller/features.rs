@@ -1,7 +1,6 @@
 //! The cluster's feature level, and the levels that its nodes support (Kafka's `UpdateFeatures`,
 //! KIP-584).
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::Timestamp;
@@ -9,21 +8,23 @@ use trimaran_types::Timestamp;
 use super::CertificateStatus;
 
 /// The response to `GET /v1/features`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FeaturesStatus {
     /// The cluster's current `metadata.version`.
-    #[schemars(with = "u16")]
+    #[cfg_attr(feature = "schema", schemars(with = "u16"))]
     pub metadata_version: MetadataVersion,
     /// The newest version that all nodes support. It is absent while a node that must support it
     /// does not respond.
-    #[schemars(with = "Option<u16>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<u16>"))]
     pub metadata_version_possible: Option<MetadataVersion>,
     /// Every controller and every registered broker.
     pub nodes: Vec<NodeFeatures>,
 }
 
 /// The versions that one node supports.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeFeatures {
     /// The node's name, such as `controller-1` or `broker-2`.
     pub node: String,
@@ -31,7 +32,7 @@ pub struct NodeFeatures {
     pub version: Option<String>,
     /// The newest `metadata.version` that the node supports. It is absent if the node does not
     /// respond.
-    #[schemars(with = "Option<u16>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<u16>"))]
     pub metadata_version_max: Option<MetadataVersion>,
     /// The state of the node's certificates. Only a controller with TLS reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -51,7 +52,8 @@ pub struct NodeFeatures {
 }
 
 /// The bounds of the difference between two clocks. A slow response widens them, but they stay true.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClockOffset {
     /// The lower bound, in milliseconds.
     pub min_ms: i64,
@@ -71,12 +73,13 @@ impl ClockOffset {
 }
 
 /// Body of `POST /v1/features`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct UpdateFeaturesRequest {
     /// The `metadata.version` to switch to. The default is the newest that all nodes support.
     #[serde(default)]
-    #[schemars(with = "Option<u16>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<u16>"))]
     pub metadata_version: Option<MetadataVersion>,
     /// Whether the new level may be lower than the current one.
     #[serde(default)]
@@ -87,12 +90,13 @@ pub struct UpdateFeaturesRequest {
 }
 
 /// The response to `POST /v1/features`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UpdateFeaturesResponse {
     /// The previous `metadata.version`.
-    #[schemars(with = "u16")]
+    #[cfg_attr(feature = "schema", schemars(with = "u16"))]
     pub from: MetadataVersion,
     /// The new `metadata.version`. With `validate_only`, it is the version that would apply.
-    #[schemars(with = "u16")]
+    #[cfg_attr(feature = "schema", schemars(with = "u16"))]
     pub to: MetadataVersion,
 }

@@ -1,6 +1,5 @@
 //! The metadata feed, through which brokers and operators read the committed metadata log.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::{History, MetadataRecord};
 use trimaran_types::{ClusterId, MetadataOffset, Timestamp};
@@ -25,7 +24,8 @@ pub struct MetadataLogQuery {
 }
 
 /// One committed Raft entry, as it was applied to the metadata image.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FeedEntry {
     /// The entry's Raft index.
     pub index: u64,
@@ -46,12 +46,13 @@ pub struct FeedEntry {
     /// The entry's records. A reader must check `base_offset` and `decided_in_term` before
     /// replaying them, as the controllers do. A blank entry has no records.
     #[serde(default)]
-    #[schemars(with = "Vec<serde_json::Value>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<serde_json::Value>"))]
     pub records: Vec<MetadataRecord>,
 }
 
 /// Points to the snapshot from which to start when the requested entry is no longer available.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SnapshotPointer {
     /// Raft index of the last entry in the snapshot.
     pub index: u64,
@@ -62,7 +63,8 @@ pub struct SnapshotPointer {
 }
 
 /// The response to `GET /v1/metadata/log`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MetadataLogPage {
     /// The cluster.
     pub cluster_id: ClusterId,
@@ -74,7 +76,7 @@ pub struct MetadataLogPage {
     pub applied_end: u64,
     /// Tells this log apart from an earlier one with the same cluster id.
     #[serde(default)]
-    #[schemars(with = "serde_json::Value")]
+    #[cfg_attr(feature = "schema", schemars(with = "serde_json::Value"))]
     pub history: History,
     /// Set instead of `entries` if the requested index was purged, or is beyond any entry that this
     /// controller has had.

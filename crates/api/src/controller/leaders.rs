@@ -1,12 +1,12 @@
 //! Leader elections on request (Kafka's ElectLeaders, KIP-183, KIP-460), and the records that they
 //! may lose.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, MetadataOffset, Offset, Timestamp, TopicIdPartition};
 
 /// Which replica an election chooses.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ElectionType {
     /// The first replica of the assignment, if it is in sync.
@@ -60,7 +60,8 @@ pub struct UncleanElection {
 /// The acknowledged records that the new leader may lack after an unclean election.
 ///
 /// Only the replicas that have those records know their number, and those replicas are offline.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PossibleLoss {
     /// Acknowledged records from this offset on may be lost. It is absent if the new leader did not report
     /// its log end.

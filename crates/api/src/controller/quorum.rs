@@ -1,6 +1,5 @@
 //! The status of the quorum and changes to it, in the terms of Kafka's `kafka-metadata-quorum`.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_disk_health::DiskStatus;
 use trimaran_types::{ClusterId, ControllerId, DirectoryId};
@@ -8,7 +7,8 @@ use trimaran_types::{ClusterId, ControllerId, DirectoryId};
 use crate::problems::Problem;
 
 /// The response to `GET /v1/quorum`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuorumStatus {
     /// The cluster.
     pub cluster_id: ClusterId,
@@ -37,7 +37,8 @@ pub struct QuorumStatus {
 }
 
 /// The Raft role of a voter.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum VoterRole {
     /// The voter is the leader.
@@ -53,7 +54,8 @@ pub enum VoterRole {
 }
 
 /// One voter as the observer sees it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VoterStatus {
     /// The voter's id.
     pub controller_id: ControllerId,
@@ -79,7 +81,8 @@ pub struct VoterStatus {
 }
 
 /// Body of `POST /v1/quorum/transfer`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TransferLeadershipRequest {
     /// The new leader. The default is the voter with the most complete log.
@@ -88,7 +91,8 @@ pub struct TransferLeadershipRequest {
 }
 
 /// Body of `POST /v1/quorum/add`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AddControllerRequest {
     /// The new voter.
@@ -98,7 +102,8 @@ pub struct AddControllerRequest {
 }
 
 /// Body of `POST /v1/quorum/remove`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RemoveControllerRequest {
     /// The voter to remove.
@@ -106,7 +111,8 @@ pub struct RemoveControllerRequest {
 }
 
 /// The response to a change of the quorum.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuorumChange {
     /// The current leader, as far as the responding controller knows.
     pub leader_id: Option<ControllerId>,

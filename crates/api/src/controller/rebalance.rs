@@ -1,6 +1,5 @@
 //! Plans that balance the partitions across the brokers.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, DirectoryId, TopicIdPartition};
 
@@ -25,7 +24,8 @@ pub struct PartitionSize {
 }
 
 /// The response to `GET /v1/rebalance`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RebalancePlan {
     /// The reassignments, in the form that `POST …/topics/-/partitions/-/reassignment` accepts.
     pub plan: ReassignmentPlan,
@@ -44,7 +44,8 @@ pub struct RebalancePlan {
 }
 
 /// A broker's load before and after the plan.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BrokerLoad {
     /// The broker.
     pub broker_id: BrokerId,

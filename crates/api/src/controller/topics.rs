@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::DeletedTopic;
 use trimaran_types::{
@@ -13,7 +12,8 @@ use trimaran_types::{
 use crate::rest::lenient;
 
 /// A setting and its value. A missing value selects the default.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ConfigEntry {
     /// Kafka's name of the setting.
@@ -59,7 +59,8 @@ pub struct CreateTopicResponse {
 }
 
 /// A partition's state, with the reason for its last change.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartitionStatus {
     /// The partition's index.
     pub partition: PartitionIndex,
@@ -86,7 +87,8 @@ pub struct PartitionStatus {
 }
 
 /// A topic with its settings and partitions.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicStatus {
     /// The topic's name.
     pub name: TopicName,
@@ -102,7 +104,8 @@ pub struct TopicStatus {
 }
 
 /// The numbers of a topic's partitions.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartitionCounts {
     /// All partitions.
     pub partitions: usize,
@@ -115,7 +118,8 @@ pub struct PartitionCounts {
 }
 
 /// The response to `GET /v1/topics`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicsResponse {
     /// All topics, ordered by name.
     pub topics: Vec<TopicStatus>,
@@ -147,7 +151,8 @@ pub struct AddPartitionsRequest {
 }
 
 /// A request to restore a deleted topic.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct UndeleteTopicRequest {
     /// Selects one of several deleted topics with the same name. It is required if there are several.
@@ -161,7 +166,8 @@ pub struct UndeleteTopicRequest {
 }
 
 /// The result of a restoration.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RestoredTopic {
     /// The topic, as it was listed while it was deleted.
     #[serde(flatten)]
@@ -190,7 +196,8 @@ pub struct DeletedLogs {
 }
 
 /// A deleted topic that can be restored.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeletedTopicStatus {
     /// The topic's name.
     pub name: TopicName,
@@ -217,7 +224,8 @@ impl From<&DeletedTopic> for DeletedTopicStatus {
 }
 
 /// A list of deleted topics.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeletedTopics {
     /// The topics.
     pub topics: Vec<DeletedTopicStatus>,

@@ -1,6 +1,5 @@
 //! The messages of the routes that describe, verify and restore the backup in a cluster's bucket.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicName};
 
@@ -18,7 +17,8 @@ pub struct BackupQuery {
 }
 
 /// The points in time to which a backup can be restored.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckpointList {
     /// The prefix in the store.
     pub url: String,
@@ -29,7 +29,8 @@ pub struct CheckpointList {
 }
 
 /// A cut through all records, offsets and metadata.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupCheckpoint {
     /// When it was written. It reflects no later change, and a restore selects it by this time.
     pub at: Timestamp,
@@ -46,14 +47,16 @@ pub struct BackupCheckpoint {
 }
 
 /// Response of `POST /v1/backup/checkpoints`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RequestedCheckpoint {
     /// The request is fulfilled once the newest checkpoint's `complete_at` is later than this.
     pub requested_at: Timestamp,
 }
 
 /// What a restore would get.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupStatus {
     /// The prefix in the store.
     pub url: String,
@@ -75,7 +78,8 @@ pub struct BackupStatus {
 }
 
 /// The parts of a backup other than its topics.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupContents {
     /// The cluster that wrote the backup: its id, a dot, and the time of its creation.
     pub cluster: String,
@@ -101,7 +105,8 @@ pub struct BackupContents {
 }
 
 /// What the bucket has of a topic's records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum BackupRecords {
     /// The topic uses tiered storage, and a restore serves its records from the bucket.
@@ -113,7 +118,8 @@ pub enum BackupRecords {
 }
 
 /// Whether a topic existed when the backup was written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum BackupTopicState {
     /// It existed.
@@ -126,7 +132,8 @@ pub enum BackupTopicState {
 }
 
 /// A topic in a backup.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupTopic {
     /// Its name.
     pub name: TopicName,
@@ -144,7 +151,8 @@ pub struct BackupTopic {
 }
 
 /// A partition in a backup.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupPartition {
     /// Its index.
     pub partition: PartitionIndex,
@@ -171,7 +179,8 @@ pub struct BackupPartition {
 }
 
 /// A transaction whose end is not in the bucket.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupTransaction {
     /// Its producer.
     pub producer_id: ProducerId,
@@ -180,7 +189,8 @@ pub struct BackupTransaction {
 }
 
 /// Body of `POST /v1/backup/verify`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct VerifyBackupRequest {
     /// The topic, by the id that `GET /v1/backup` reports.
@@ -196,7 +206,8 @@ pub struct VerifyBackupRequest {
 }
 
 /// Body of `POST /v1/backup/repair`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RepairBackupRequest {
     /// The topic.
@@ -209,14 +220,16 @@ pub struct RepairBackupRequest {
 }
 
 /// The result of a partition's repair.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupRepair {
     /// The damage that remains, because neither the leader nor another object has the records.
     pub errors: Vec<String>,
 }
 
 /// The result of one step of a verification, which takes some seconds.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupVerification {
     /// The number of segments that were read.
     pub segments: usize,
@@ -232,7 +245,8 @@ pub struct BackupVerification {
 }
 
 /// Body of `POST /v1/backup/purge`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PurgeBackupRequest {
     /// The name of the topics. One that exists or can be undeleted is not affected.
@@ -240,14 +254,16 @@ pub struct PurgeBackupRequest {
 }
 
 /// The topics that have left the backup.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PurgedBackups {
     /// Their ids.
     pub topic_ids: Vec<TopicId>,
 }
 
 /// Body of `POST /v1/restore`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RestoreRequest {
     /// The URL of the backup. The cluster takes its own prefix over, and only reads any other.
@@ -282,7 +298,8 @@ pub struct RestoreRequest {
 }
 
 /// What a restore would do.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RestorePreview {
     /// The selected part of the backup.
     pub backup: BackupStatus,
@@ -291,7 +308,8 @@ pub struct RestorePreview {
 }
 
 /// The result of one step of a restore. Repeat the request until `is_complete` is set.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Restoration {
     /// The backup that is restored. With a list of topics, only its offsets apply.
     pub contents: BackupContents,

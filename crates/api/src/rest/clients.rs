@@ -1,11 +1,11 @@
 //! The response of `GET /v1/clients`: who is connected to the brokers, how securely, and with what latency.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, ClientInstanceId};
 
 /// The clients that are connected to the brokers, or were within the last hour.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClientList {
     /// One entry for each broker, listener, address, principal and client id.
     pub clients: Vec<Client>,
@@ -22,7 +22,8 @@ pub struct ClientList {
 }
 
 /// The connections of one client to one listener.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Client {
     /// The broker that the client connected to.
     pub broker_id: BrokerId,
@@ -43,7 +44,8 @@ pub struct Client {
 }
 
 /// A producer or consumer that pushes its own metrics (KIP-714). The broker does not verify them.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClientInstance {
     /// The id of this run of the client.
     pub instance_id: ClientInstanceId,
@@ -72,7 +74,8 @@ pub struct ClientInstance {
 }
 
 /// The latency and the errors that a client has measured. A value that it does not report is null.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClientSummary {
     /// What the client does.
     pub kind: Option<ClientKind>,
@@ -91,7 +94,8 @@ pub struct ClientSummary {
 }
 
 /// What a client does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ClientKind {
     /// It produces records.
@@ -103,7 +107,8 @@ pub enum ClientKind {
 }
 
 /// One series that a client has pushed.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClientMetric {
     /// The metric, such as `org.apache.kafka.producer.request.latency.avg`.
     pub name: String,
@@ -114,7 +119,8 @@ pub struct ClientMetric {
 }
 
 /// A label of a series.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MetricLabel {
     /// The label, such as `node_id`.
     pub name: String,

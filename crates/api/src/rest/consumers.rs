@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{Offset, PartitionIndex, TopicName};
 
 use super::lenient;
 
 /// Body of `POST /consumers/{group}`. The body and all of its fields are optional.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct CreateConsumerBody {
     /// The consumer's name within its group. A random name is generated if it is omitted.
@@ -103,7 +103,8 @@ pub struct CreateConsumerBody {
 }
 
 /// Response to the creation of a consumer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CreatedConsumer {
     /// The consumer's name.
     pub instance_id: String,
@@ -112,7 +113,8 @@ pub struct CreatedConsumer {
 }
 
 /// Body of `POST …/subscription`. Set either `topics` or `topic_pattern`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct SubscriptionBody {
     /// Topics by name; they need not exist yet.
@@ -128,7 +130,8 @@ pub struct SubscriptionBody {
 }
 
 /// Response to `GET …/subscription`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SubscriptionV2 {
     /// The subscribed topics.
     pub topics: Vec<TopicName>,
@@ -141,7 +144,8 @@ pub struct SubscriptionV2 {
 }
 
 /// A topic name and partition index.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicPartitionV2 {
     /// The topic.
     pub topic: TopicName,
@@ -151,14 +155,16 @@ pub struct TopicPartitionV2 {
 }
 
 /// A list of partitions, used in assignment and seek requests and in assignment responses.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConsumerPartitions {
     /// The partitions.
     pub partitions: Vec<TopicPartitionV2>,
 }
 
 /// An offset of a partition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConsumerOffset {
     /// The topic.
     pub topic: TopicName,
@@ -174,7 +180,8 @@ pub struct ConsumerOffset {
 }
 
 /// A time to seek to in a partition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConsumerTime {
     /// The topic.
     pub topic: TopicName,
@@ -188,7 +195,8 @@ pub struct ConsumerTime {
 
 /// Body of `POST …/offsets`. A request without a body commits all records delivered to the
 /// consumer.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct CommitBody {
     /// Offsets of the last processed records. Each offset plus one is committed.
@@ -200,7 +208,8 @@ pub struct CommitBody {
 }
 
 /// Body of `POST …/positions`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct SeekBody {
     /// The next record to read, by offset. It may also be named `partitions`, as in a commit.
@@ -216,7 +225,8 @@ pub struct SeekBody {
 }
 
 /// Response to `GET …/offsets`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CommittedOffsets {
     /// The offset of the next record to read in each partition.
     pub offsets: Vec<ConsumerOffset>,

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use trimaran_metadata::record::MirrorScope;
 use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
@@ -11,7 +10,8 @@ use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicId, Topic
 /// The settings of Kafka's Java client for the source, such as `security.protocol` and
 /// `sasl.jaas.config`. Certificates and keys are PEM text, as in `ssl.truststore.certificates`, because
 /// brokers read no files for a mirror. No response repeats these settings.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct SourceConfig(pub BTreeMap<String, String>);
 
@@ -31,7 +31,8 @@ impl<'de> Deserialize<'de> for SourceConfig {
 }
 
 /// What a mirror copies, and how. Patterns are regular expressions that must match a whole name.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct MirrorOptions {
     /// The patterns of the topics. Without any, all topics but the internal ones are copied.
@@ -81,7 +82,8 @@ convert_options!(MirrorOptions => MirrorScope);
 convert_options!(MirrorScope => MirrorOptions);
 
 /// Body of `POST /v1/mirror-check`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CheckMirrorRequest {
     /// The source's bootstrap servers, as `host:port` with commas.
@@ -95,7 +97,8 @@ pub struct CheckMirrorRequest {
 }
 
 /// What a mirror of a cluster would copy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MirrorCheck {
     /// The source's cluster id.
     pub source_cluster_id: String,
@@ -126,7 +129,8 @@ pub struct MirrorCheck {
 }
 
 /// A topic that a mirror would copy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckedTopic {
     /// The topic's name.
     pub name: String,
@@ -143,7 +147,8 @@ pub struct CheckedTopic {
 }
 
 /// A topic of the source that is not copied.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SkippedTopic {
     /// The topic's name.
     pub name: String,
@@ -152,7 +157,8 @@ pub struct SkippedTopic {
 }
 
 /// Body of `POST /v1/mirrors`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateMirrorRequest {
     /// The mirror's name, which follows the rules for a topic's name.
@@ -168,7 +174,8 @@ pub struct CreateMirrorRequest {
 }
 
 /// Body of `PATCH /v1/mirrors/{mirror}`. An absent field stays unchanged.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct UpdateMirrorRequest {
     /// Other bootstrap servers of the same cluster. Stored credentials are never sent to a new address,
@@ -181,7 +188,8 @@ pub struct UpdateMirrorRequest {
 }
 
 /// Body of `POST /v1/mirrors/{mirror}/resume`, which also retries the stopped partitions.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct ResumeMirrorRequest {
     /// The patterns of the topics whose stopped partitions are retried; all by default.
@@ -191,7 +199,8 @@ pub struct ResumeMirrorRequest {
 }
 
 /// Response to `GET /v1/mirrors`. The topics have no partitions.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MirrorList {
     /// The mirrors, by name.
     pub mirrors: Vec<MirrorStatus>,
@@ -199,9 +208,8 @@ pub struct MirrorList {
 
 /// The state of a mirror, a topic or a partition. That of a mirror or a topic is the first in this
 /// list that one of its parts has.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum MirrorState {
     /// Copying has stopped until an operator decides how to continue.
@@ -244,7 +252,8 @@ impl MirrorState {
 }
 
 /// A mirror with its topics.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MirrorStatus {
     /// The mirror's name.
     pub name: String,
@@ -279,7 +288,8 @@ pub struct MirrorStatus {
 }
 
 /// A group's position that differs from its position in the source.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OffsetConflict {
     /// The group id.
     pub group: String,
@@ -316,7 +326,8 @@ impl fmt::Display for OffsetConflict {
 }
 
 /// Whether a mirror can fail over now, and what that would lose.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FailoverReadiness {
     /// The verdict.
     pub verdict: FailoverVerdict,
@@ -331,7 +342,8 @@ pub struct FailoverReadiness {
 }
 
 /// Whether a mirror can fail over now.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum FailoverVerdict {
     /// At most the changes of the last minute would be lost.
@@ -343,7 +355,8 @@ pub enum FailoverVerdict {
 }
 
 /// A topic of a mirror.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MirroredTopicStatus {
     /// The topic's name.
     pub name: TopicName,
@@ -373,7 +386,8 @@ pub struct MirroredTopicStatus {
 }
 
 /// A partition of a mirror.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MirroredPartitionStatus {
     /// The partition's index.
     pub partition: PartitionIndex,
@@ -404,7 +418,8 @@ pub struct MirroredPartitionStatus {
 }
 
 /// A transaction that was open at the end of a copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OpenTransaction {
     /// The id of its producer.
     pub producer_id: i64,
@@ -413,7 +428,8 @@ pub struct OpenTransaction {
 }
 
 /// Body of `POST /v1/mirrors/{mirror}/verify`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct VerifyMirrorRequest {
     /// The patterns of the topics; all by default.
@@ -423,7 +439,8 @@ pub struct VerifyMirrorRequest {
 }
 
 /// The position at which a verification continues.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct VerifyCursor {
     /// The topic.
@@ -437,7 +454,8 @@ pub struct VerifyCursor {
 }
 
 /// The result of a few seconds of verification. The counts cover only this response.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Verification {
     /// The number of partitions in the selected topics.
     pub partitions_total: usize,
@@ -462,7 +480,8 @@ pub struct Verification {
 }
 
 /// A topic, setting, offset, schema or access rule in which the two sides differ.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Mismatch {
     /// The item, such as `topic orders`.
     pub subject: String,
@@ -471,7 +490,8 @@ pub struct Mismatch {
 }
 
 /// An offset at which the two sides differ.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Difference {
     /// The topic.
     pub topic: TopicName,
@@ -484,7 +504,8 @@ pub struct Difference {
 }
 
 /// Body of `POST /v1/mirrors/{mirror}/promote`. A promotion that is rejected changes nothing.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct PromoteMirrorRequest {
     /// The patterns of the topics. By default all are promoted, and the mirror adds no more topics.
@@ -501,7 +522,8 @@ pub struct PromoteMirrorRequest {
 }
 
 /// Body of `POST /v1/mirrors/{mirror}/failover`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct FailOverMirrorRequest {
     /// The patterns of the topics. By default all fail over, and the mirror adds no more topics.
@@ -515,7 +537,8 @@ pub struct FailOverMirrorRequest {
 }
 
 /// The result of a promotion or a failover.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Promotion {
     /// The selected topics. One that is still `promoting` waits for its replicas, and then becomes
     /// writable without another request.
@@ -532,7 +555,8 @@ pub struct Promotion {
 
 /// Body of `POST /v1/mirrors/{mirror}/reverse`, which is sent to the former source. Its topics become
 /// mirrors of the topics that were promoted or failed over.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReverseMirrorRequest {
     /// The bootstrap servers of the cluster that is writable now.

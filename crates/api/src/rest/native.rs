@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
 /// How a key or value is represented in JSON.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FieldFormat {
     /// As itself, because the stored bytes are JSON.
@@ -36,7 +36,8 @@ impl FieldFormat {
 }
 
 /// Where a record is stored.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StoredPlace {
     /// The partition.
     pub partition: PartitionIndex,
@@ -45,7 +46,8 @@ pub struct StoredPlace {
 }
 
 /// The result of a successful write.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StoredRecords {
     /// The partition of a single record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -62,7 +64,8 @@ pub struct StoredRecords {
 }
 
 /// The next records of a topic.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FollowedRecords {
     /// The records. Those of one partition are in order.
     pub records: Vec<FollowedRecord>,
@@ -79,7 +82,8 @@ pub struct FollowedRecords {
 }
 
 /// A record that was read.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FollowedRecord {
     /// The partition.
     pub partition: PartitionIndex,
@@ -109,7 +113,8 @@ pub struct FollowedRecord {
 }
 
 /// A header of a record that was read.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FollowedHeader {
     /// The name.
     pub name: String,
@@ -121,7 +126,8 @@ pub struct FollowedHeader {
 }
 
 /// Records and a consumer's progress, which are committed together or not at all.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TransactionBody {
     /// The records to write.
@@ -133,7 +139,8 @@ pub struct TransactionBody {
 }
 
 /// A record of a transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TransactionRecord {
     /// The topic.
@@ -161,7 +168,8 @@ pub struct TransactionRecord {
 }
 
 /// One poll of an HTTP consumer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TransactionConsumer {
     /// The consumer's group.
@@ -173,14 +181,16 @@ pub struct TransactionConsumer {
 }
 
 /// The outcome of a committed transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CommittedTransaction {
     /// The partitions that received records.
     pub partitions: Vec<WrittenPartition>,
 }
 
 /// The records of a transaction in one partition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WrittenPartition {
     /// The topic.
     pub topic: TopicName,

@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::PartitionIndex;
 
 /// The log levels of a node.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LogLevels {
     /// The level of each logger, such as `INFO` for `root`.
     pub levels: BTreeMap<String, String>,
 }
 
 /// Changes log levels until the node restarts.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LogLevelChanges {
     /// The new level of each logger: `TRACE`, `DEBUG`, `INFO`, `WARN`, `ERROR` or `FATAL`. Null
@@ -24,14 +25,16 @@ pub struct LogLevelChanges {
 }
 
 /// The log directories of a broker.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LogDirList {
     /// The directories, in the order of `log.dirs`.
     pub log_dirs: Vec<LogDirStatus>,
 }
 
 /// A log directory and its replicas. Only the path of an offline directory is known.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LogDirStatus {
     /// The absolute path.
     pub path: PathBuf,
@@ -48,7 +51,8 @@ pub struct LogDirStatus {
 }
 
 /// A replica in a log directory.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReplicaUsage {
     /// The partition.
     pub partition: PartitionIndex,
@@ -62,7 +66,8 @@ pub struct ReplicaUsage {
 }
 
 /// A request to move a replica to another log directory of its broker.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MoveReplicaRequest {
     /// The topic.

@@ -1,7 +1,6 @@
 //! The response to `POST /v3/clusters/{cluster}/topics/{topic}/records:batch` (Confluent's REST API
 //! v3).
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{ClusterId, Offset, PartitionIndex, TopicName};
 
@@ -9,7 +8,8 @@ use super::{ProducedData, ProducedRecord};
 use crate::ErrorBody;
 
 /// The result of each entry. Every id appears in exactly one of the two lists.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BatchResults {
     /// The entries that were acknowledged.
     pub successes: Vec<BatchSuccess>,
@@ -18,7 +18,8 @@ pub struct BatchResults {
 }
 
 /// An entry that was acknowledged.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BatchSuccess {
     /// The entry's id.
     pub id: String,
@@ -58,7 +59,8 @@ impl BatchSuccess {
 }
 
 /// An entry that was rejected or whose outcome is unknown.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BatchFailure {
     /// The entry's id.
     pub id: String,

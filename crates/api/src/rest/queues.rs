@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
 
@@ -17,7 +16,8 @@ pub const LEASE_MS_MIN: u32 = 1_000;
 pub const LEASE_MS_MAX: u32 = 3_600_000;
 
 /// How a key or a value is represented.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum QueueFormat {
     /// The stored bytes, which are a JSON value.
@@ -32,27 +32,28 @@ pub enum QueueFormat {
 }
 
 /// Body of `POST /v1/queues/{group}/receive`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReceiveBody {
     /// The topic.
     pub topic: TopicName,
     /// The most records to return. The default is 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 10_000))]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 10_000)))]
     pub max_records: Option<u32>,
     /// A soft limit on the stored size of the records, in bytes. The default is 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1))]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1)))]
     pub max_bytes: Option<u32>,
     /// How long to wait for the first record, in milliseconds. The default is 20,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(max = 60_000))]
+    #[cfg_attr(feature = "schema", schemars(range(max = 60_000)))]
     pub wait_ms: Option<u32>,
     /// How long no other worker receives the records, in milliseconds. The default is the group's
     /// `share.record.lock.duration.ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1_000, max = 3_600_000))]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1_000, max = 3_600_000)))]
     pub lease_ms: Option<u32>,
     /// The representation of keys and values. The default is `json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -60,7 +61,8 @@ pub struct ReceiveBody {
 }
 
 /// Response to `POST /v1/queues/{group}/receive`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReceivedRecords {
     /// The duration of the leases, in milliseconds.
     pub lease_ms: u32,
@@ -69,7 +71,8 @@ pub struct ReceivedRecords {
 }
 
 /// A record that one worker holds.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LeasedRecord {
     /// The topic.
     pub topic: TopicName,
@@ -99,42 +102,46 @@ pub struct LeasedRecord {
 }
 
 /// Body of `POST /v1/queues/{group}/acknowledge` and `…/reject`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReceiptsBody {
     /// The receipts of the records.
-    #[schemars(length(max = 10_000))]
+    #[cfg_attr(feature = "schema", schemars(length(max = 10_000)))]
     pub receipts: Vec<String>,
 }
 
 /// Body of `POST /v1/queues/{group}/extend`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExtendBody {
     /// The receipts of the records. They stay valid.
-    #[schemars(length(max = 10_000))]
+    #[cfg_attr(feature = "schema", schemars(length(max = 10_000)))]
     pub receipts: Vec<String>,
     /// The new duration from now, in milliseconds. The default is the lease's previous duration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1_000, max = 3_600_000))]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1_000, max = 3_600_000)))]
     pub lease_ms: Option<u32>,
 }
 
 /// Body of `POST /v1/queues/{group}/release`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReleaseBody {
     /// The receipts of the records.
-    #[schemars(length(max = 10_000))]
+    #[cfg_attr(feature = "schema", schemars(length(max = 10_000)))]
     pub receipts: Vec<String>,
     /// The time until the next delivery, in milliseconds. The default is the group's backoff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(max = 86_400_000))]
+    #[cfg_attr(feature = "schema", schemars(range(max = 86_400_000)))]
     pub delay_ms: Option<u32>,
 }
 
 /// Response to a request with receipts, all of which were valid.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AppliedReceipts {
     /// The number of distinct receipts.
     pub applied: usize,
@@ -142,7 +149,8 @@ pub struct AppliedReceipts {
 
 /// The `details` of the error for a request in which some receipts were no longer valid. The others
 /// were applied.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FailedReceipts {
     /// The number of distinct receipts that were applied.
     pub applied: usize,
@@ -151,7 +159,8 @@ pub struct FailedReceipts {
 }
 
 /// A receipt that was not applied.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FailedReceipt {
     /// The receipt.
     pub receipt: String,
@@ -166,7 +175,8 @@ pub struct FailedReceipt {
 }
 
 /// Why a receipt was not applied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ReceiptFailure {
     /// The record was already acknowledged or given up, and is not delivered again.
@@ -180,12 +190,13 @@ pub enum ReceiptFailure {
 }
 
 /// Body of `POST /v1/queues/{group}/redrive`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RedriveBody {
     /// The most dead letters to process. The default is 10,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 10_000))]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 10_000)))]
     pub max_records: Option<u32>,
     /// Whether to send back letters that a client or an earlier release wrote, although ACLs are enforced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -193,7 +204,8 @@ pub struct RedriveBody {
 }
 
 /// Response to `POST /v1/queues/{group}/redrive`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RedriveOutcome {
     /// Records that this group receives again at their original offsets.
     pub requeued: u64,
@@ -214,7 +226,8 @@ pub struct RedriveOutcome {
 }
 
 /// Body of `POST /v1/queues/{group}/seek`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueueSeekBody {
     /// The new position. All records from there on are delivered, including those that were acknowledged.
@@ -231,7 +244,8 @@ pub struct QueueSeekBody {
 }
 
 /// Body of `POST /v1/queues/{group}/purge`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueuePurgeBody {
     /// The topic, which may be the dead-letter topic. The default is every topic that the queue reads.
@@ -240,7 +254,8 @@ pub struct QueuePurgeBody {
 }
 
 /// A position in a partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueuePosition {
     /// The first record of the log.
@@ -256,14 +271,16 @@ pub enum QueuePosition {
 }
 
 /// Response to `POST /v1/queues/{group}/seek` and `…/purge`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueMoves {
     /// The partitions in which the queue was moved.
     pub partitions: Vec<QueueMove>,
 }
 
 /// The change of a queue's first unfinished offset in one partition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueMove {
     /// The topic.
     pub topic: TopicName,
@@ -276,9 +293,8 @@ pub struct QueueMove {
 }
 
 /// Something that an operator of a queue should know.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueProblem {
     /// So many records are unfinished that no new one is delivered.
@@ -307,14 +323,16 @@ impl QueueProblem {
 }
 
 /// Response to `GET /v1/queues`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueList {
     /// The queues, sorted by group id.
     pub queues: Vec<QueueSummary>,
 }
 
 /// A queue in the list of queues.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueSummary {
     /// The group id.
     pub group: String,
@@ -332,7 +350,8 @@ pub struct QueueSummary {
 }
 
 /// Response to `GET /v1/queues/{group}`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueDescription {
     /// The group id.
     pub group: String,
@@ -349,7 +368,8 @@ pub struct QueueDescription {
 }
 
 /// A Kafka client in a share group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueMember {
     /// The member id.
     pub member_id: String,
@@ -362,7 +382,8 @@ pub struct QueueMember {
 }
 
 /// The state of a group's dead-letter topic.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeadLetterStatus {
     /// The topic.
     pub topic: TopicName,
@@ -377,7 +398,8 @@ pub struct DeadLetterStatus {
 }
 
 /// A group's progress in one partition.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueuePartition {
     /// The topic.
     pub topic: TopicName,
@@ -395,7 +417,8 @@ pub struct QueuePartition {
 }
 
 /// The numbers of records in a queue, or in one of its partitions.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueCounts {
     /// All unfinished offsets, including those of the next three fields. `null` if a leader did not
     /// respond.

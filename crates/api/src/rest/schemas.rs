@@ -2,7 +2,6 @@
 //!
 //! Unknown fields are ignored, as in Confluent's registry, except in a configuration.
 
-use schemars::JsonSchema;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -48,7 +47,8 @@ pub mod error_codes {
 }
 
 /// A schema's reference to a version of another subject.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReferenceData {
     /// The name by which the schema refers to it: an Avro full name, an import path or a `$ref`.
     pub name: String,
@@ -59,7 +59,8 @@ pub struct ReferenceData {
 }
 
 /// The body of a request to register, look up or check a schema.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct SchemaBody {
     /// The schema's text. A Protobuf schema may also be a base64 `FileDescriptorProto`. A
@@ -97,15 +98,15 @@ pub struct SchemaBody {
     pub rule_set: Option<Value>,
     /// Not supported; it must be empty.
     #[serde(default, skip_serializing)]
-    #[schemars(skip)]
+    #[cfg_attr(feature = "schema", schemars(skip))]
     pub schema_tags_to_add: Option<Vec<IgnoredAny>>,
     /// Not supported; it must be empty.
     #[serde(default, skip_serializing)]
-    #[schemars(skip)]
+    #[cfg_attr(feature = "schema", schemars(skip))]
     pub schema_tags_to_remove: Option<Vec<IgnoredAny>>,
     /// Not supported; it must be false.
     #[serde(default, skip_serializing)]
-    #[schemars(skip)]
+    #[cfg_attr(feature = "schema", schemars(skip))]
     pub propagate_schema_tags: Option<bool>,
 }
 
@@ -114,7 +115,8 @@ fn text_or_null<'de, D: serde::Deserializer<'de>>(input: D) -> Result<String, D:
 }
 
 /// A registered schema.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct SchemaData {
     /// The subject. It is absent in the response to a lookup by id or GUID.
@@ -157,7 +159,8 @@ pub struct SchemaData {
 }
 
 /// A version of a subject.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SubjectVersionData {
     /// The subject.
     pub subject: String,
@@ -166,7 +169,8 @@ pub struct SubjectVersionData {
 }
 
 /// The result of a compatibility check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CompatibilityData {
     /// Whether the schema satisfies the subject's compatibility level.
     pub is_compatible: bool,
@@ -176,7 +180,8 @@ pub struct CompatibilityData {
 }
 
 /// An id of a schema.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ContextIdData {
     /// The context of the id.
     pub context: String,
@@ -185,7 +190,8 @@ pub struct ContextIdData {
 }
 
 /// The configuration other than the compatibility level.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct OptionsData {
     /// The subject that this name stands for. It is not inherited.
@@ -221,7 +227,8 @@ pub struct OptionsData {
 }
 
 /// A change of the configuration, and its result. An absent field is unchanged, and null removes it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SetLevelBody {
     /// `NONE`, or `BACKWARD`, `FORWARD` or `FULL`, each optionally followed by `_TRANSITIVE`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -232,7 +239,8 @@ pub struct SetLevelBody {
 }
 
 /// The configuration of a subject or a context.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct LevelData {
     /// The level, such as `BACKWARD`.
@@ -243,7 +251,8 @@ pub struct LevelData {
 }
 
 /// The mode of a subject or of the registry, in requests and responses.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ModeData {
     /// The mode, such as `READWRITE`, `READONLY` or `IMPORT`.
     #[serde(

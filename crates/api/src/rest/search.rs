@@ -3,14 +3,14 @@
 //! The broker keeps no state between requests. A client continues a search by repeating its request
 //! with the response's `remaining` as `ranges`.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::replica::Isolation;
 use trimaran_types::schemas::{SchemaId, SchemaType};
 use trimaran_types::{Offset, PartitionIndex, Timestamp};
 
 /// One step of a search.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct SearchRequest {
     /// The offsets to scan, with at most one range per partition. Defaults to all partitions.
@@ -52,7 +52,8 @@ pub struct SearchRequest {
 }
 
 /// The offsets to scan in one partition. Both bounds are clamped to the visible part of the log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SearchRange {
     /// The partition.
@@ -66,7 +67,8 @@ pub struct SearchRange {
 }
 
 /// A range of offsets in one partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ResolvedRange {
     /// The partition.
     pub partition: PartitionIndex,
@@ -87,7 +89,8 @@ impl From<ResolvedRange> for SearchRange {
 }
 
 /// The order of a search. Partitions are merged by timestamp.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum SearchDirection {
     /// The lowest offset first.
@@ -98,7 +101,8 @@ pub enum SearchDirection {
 }
 
 /// A condition on a record. Texts are compared as UTF-8 bytes, so case matters.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub enum SearchFilter {
     /// The key, the value, or the name or value of a header contains a text.
@@ -132,7 +136,8 @@ pub enum SearchFilter {
 }
 
 /// The result of one step of a search.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SearchResponse {
     /// All matching records in `scanned`.
     pub records: Vec<SearchRecord>,
@@ -155,7 +160,8 @@ pub struct SearchResponse {
 }
 
 /// The reason why a request stopped scanning.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum SearchStop {
     /// Nothing remains.
@@ -169,7 +175,8 @@ pub enum SearchStop {
 }
 
 /// A partition that could not be read.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SearchPartitionError {
     /// The partition.
     pub partition: PartitionIndex,
@@ -178,7 +185,8 @@ pub struct SearchPartitionError {
 }
 
 /// A record that matches all filters.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SearchRecord {
     /// The partition.
     pub partition: PartitionIndex,
@@ -198,7 +206,8 @@ pub struct SearchRecord {
 }
 
 /// A header of a record.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SearchHeader {
     /// The name, in which invalid UTF-8 is replaced.
     pub name: String,
@@ -207,7 +216,8 @@ pub struct SearchHeader {
 }
 
 /// A key, a value or a header's value.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SearchField {
     /// The full length in bytes.
     pub size: usize,
@@ -219,7 +229,8 @@ pub struct SearchField {
 }
 
 /// A key or value that was decoded with its schema.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DecodedField {
     /// The id of the schema.
     pub schema_id: SchemaId,

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use trimaran_security::acl::{
     Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType,
@@ -25,7 +24,8 @@ macro_rules! kafka_enums {
     )+) => {$(
         $(#[doc = $enum_doc])+
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        #[derive(Serialize, Deserialize, JsonSchema)]
+        #[derive(Serialize, Deserialize)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         pub enum $name {$(
             $(#[doc = $doc])+
             #[serde(rename = $text)]
@@ -192,7 +192,8 @@ from_elements! {
 }
 
 /// An ACL. It is the body of `POST /v3/clusters/{cluster}/acls`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AclBinding {
     /// The kind of resource.
@@ -241,7 +242,8 @@ impl From<Acl> for AclBinding {
 }
 
 /// Body of `POST /v3/clusters/{cluster}/acls:batch`. Either all ACLs are created or none is.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateAclsBody {
     /// The ACLs to create.
@@ -321,7 +323,8 @@ impl From<AclQuery> for AclFilter {
 }
 
 /// An ACL as a v3 resource. `GET /v3/clusters/{cluster}/acls` returns a list of these.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AclData {
     /// `KafkaAcl`.
     pub kind: String,
@@ -360,7 +363,8 @@ impl From<AclData> for AclBinding {
 }
 
 /// Response to `DELETE /v3/clusters/{cluster}/acls`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeletedAcls {
     /// The ACLs that matched the filter and were deleted.
     pub data: Vec<AclData>,
@@ -385,7 +389,8 @@ pub struct AclCheckQuery {
 }
 
 /// Response to `GET /v1/acls/check`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AclCheck {
     /// The principal that was checked.
     pub principal: String,
@@ -412,7 +417,8 @@ pub struct AclCheck {
 }
 
 /// The rule that decides whether an operation is allowed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AclCheckReason {
     /// Allowed, because `authorizer.mode` is `off`.
@@ -430,7 +436,8 @@ pub enum AclCheckReason {
 }
 
 /// A broker's `authorizer.mode`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AuthorizerModeData {
     /// The broker allows every operation and does not manage ACLs.
@@ -442,7 +449,8 @@ pub enum AuthorizerModeData {
 }
 
 /// Response to `GET /v1/whoami`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WhoAmI {
     /// The caller's principal; `User:ANONYMOUS` without a login.
     pub principal: String,
@@ -457,14 +465,16 @@ pub struct WhoAmI {
 }
 
 /// Response to `GET /v1/users`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UserList {
     /// The users that have a password, sorted by name.
     pub users: Vec<UserData>,
 }
 
 /// A user. It is the response to `GET` and `PUT /v1/users/{user}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UserData {
     /// The user's name, without the prefix `User:`.
     pub name: String,
@@ -473,7 +483,8 @@ pub struct UserData {
 }
 
 /// The parameters of one SCRAM credential.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CredentialData {
     /// The mechanism.
     pub mechanism: UserMechanism,
@@ -482,11 +493,12 @@ pub struct CredentialData {
 }
 
 /// Body of `PUT /v1/users/{user}`, which creates the user or replaces all its credentials.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetUserBody {
     /// The password, of 1 to 1,024 bytes.
-    #[schemars(with = "String")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub password: Password,
     /// The mechanisms to create credentials for. Defaults to both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -518,7 +530,8 @@ impl<'de> Deserialize<'de> for Password {
 }
 
 /// The kind of client property that a quota applies to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum QuotaEntityType {
     /// The name of the authenticated user.
@@ -549,7 +562,8 @@ impl QuotaEntityType {
 }
 
 /// One part of the entity that a quota applies to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QuotaEntityPart {
     /// The entity type.
@@ -559,7 +573,8 @@ pub struct QuotaEntityPart {
 }
 
 /// The quotas of one entity. It is the response to `POST /v1/quotas`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuotaData {
     /// The entity: a user, a client id, both, or an IP address.
     pub entity: Vec<QuotaEntityPart>,
@@ -568,14 +583,16 @@ pub struct QuotaData {
 }
 
 /// Response to `GET /v1/quotas`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuotaList {
     /// All entities that have a quota.
     pub quotas: Vec<QuotaData>,
 }
 
 /// Body of `POST /v1/quotas`. Quotas that it does not name keep their values.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AlterQuotasBody {
     /// The entity: a user, a client id, both, or an IP address.

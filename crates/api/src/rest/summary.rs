@@ -1,14 +1,14 @@
 //! The responses of the `GET /v1/summary` routes, each of which describes all topics, partitions,
 //! groups or brokers at once. Times are milliseconds since the epoch.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 
 use super::{GroupStateV3, GroupTypeV3};
 
 /// The topics that the caller may describe.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicSummaryList {
     /// When the brokers were queried.
     pub measured_at: Timestamp,
@@ -23,7 +23,8 @@ pub struct TopicSummaryList {
 
 /// A topic with totals over its partitions. `records`, `end_offsets` and `bytes` are null if a
 /// partition has no leader, or its leader did not report it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicSummary {
     /// The topic's name.
     pub name: TopicName,
@@ -54,7 +55,8 @@ pub struct TopicSummary {
 }
 
 /// The partitions of a topic.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartitionSummaryList {
     /// When the brokers were queried.
     pub measured_at: Timestamp,
@@ -74,7 +76,8 @@ pub struct PartitionSummaryList {
 }
 
 /// A partition. Its offsets and size are null if it has no leader, or its leader did not report it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartitionSummary {
     /// The partition index.
     pub partition: PartitionIndex,
@@ -97,7 +100,8 @@ pub struct PartitionSummary {
 }
 
 /// The consumer groups that the caller may list.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupSummaryList {
     /// When the brokers were queried.
     pub measured_at: Timestamp,
@@ -109,7 +113,8 @@ pub struct GroupSummaryList {
 }
 
 /// A consumer group. Its topics and its lag cover only the topics that the caller may describe.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupSummary {
     /// The group id.
     pub id: String,
@@ -128,7 +133,8 @@ pub struct GroupSummary {
 }
 
 /// The disks and the recent throughput of the brokers in service.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BrokerSummaryList {
     /// When the brokers were queried.
     pub measured_at: Timestamp,
@@ -142,7 +148,8 @@ pub struct BrokerSummaryList {
 }
 
 /// The disks of a broker.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BrokerSummary {
     /// The broker's id.
     pub broker_id: BrokerId,
@@ -151,7 +158,8 @@ pub struct BrokerSummary {
 }
 
 /// A log directory. Only the path of an offline directory is known.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LogDirSummary {
     /// The absolute path.
     pub path: String,
@@ -168,7 +176,8 @@ pub struct LogDirSummary {
 }
 
 /// The traffic of clients during 2 seconds, as rates per second. Replication is not included.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ThroughputSample {
     /// The end of the interval, which is a multiple of 2,000.
     pub at: Timestamp,

@@ -1,11 +1,11 @@
 //! The messages of `/v1/tokens`.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{Timestamp, TopicName};
 
 /// What the holder of a token may do with records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum TokenPermission {
     /// Read them.
@@ -15,7 +15,8 @@ pub enum TokenPermission {
 }
 
 /// A request for a scoped token. It names either a topic or a prefix.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct IssueTokenBody {
     /// The only topic.
@@ -36,7 +37,8 @@ pub struct IssueTokenBody {
 
 /// A scoped token.
 // It has no `Debug`, because it can hold the secret.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TokenData {
     /// The secret. Only the response that issues the token has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -63,7 +65,8 @@ pub struct TokenData {
 }
 
 /// The tokens that the caller may see.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TokenList {
     /// The tokens, oldest first.
     pub tokens: Vec<TokenData>,

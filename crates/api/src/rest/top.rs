@@ -1,11 +1,11 @@
 //! The response of `GET /v1/top`: where the traffic is, and which requests are slow or rejected.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, Timestamp};
 
 /// The activity of a cluster. The lists of rates begin with the most bytes.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Top {
     /// The busiest topics.
     pub topics: Vec<TopEntry>,
@@ -20,7 +20,8 @@ pub struct Top {
 }
 
 /// The traffic of a topic, a partition or a client, averaged over about ten seconds.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopEntry {
     /// The name, such as `orders` or `orders-3`.
     pub name: String,
@@ -38,7 +39,8 @@ pub struct TopEntry {
 }
 
 /// Requests of one kind and one client that were slow, or were rejected with the same error.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NotableRequest {
     /// The broker that served them.
     pub broker_id: BrokerId,

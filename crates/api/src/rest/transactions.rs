@@ -1,11 +1,11 @@
 //! The messages with which an operator ends a hanging transaction.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{Offset, PartitionIndex, TopicName};
 
 /// How a transaction ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum TransactionOutcome {
     /// `read_committed` consumers receive its records.
@@ -15,7 +15,8 @@ pub enum TransactionOutcome {
 }
 
 /// Body of `POST /v1/hanging-transactions/end`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EndHangingTransaction {
     /// The topic.
@@ -29,7 +30,8 @@ pub struct EndHangingTransaction {
 }
 
 /// Response to `POST /v1/hanging-transactions/end`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EndedTransaction {
     /// The id of the transaction's producer.
     pub producer_id: i64,

@@ -2,21 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, KafkaError, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::WriteOutcome;
 
 /// Response to `GET /brokers`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BrokersV2 {
     /// The ids of the live brokers.
     pub brokers: Vec<BrokerId>,
 }
 
 /// Response to `GET /topics/{topic}`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicV2 {
     /// The topic name.
     pub name: TopicName,
@@ -27,7 +28,8 @@ pub struct TopicV2 {
 }
 
 /// A partition in the v2 API.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartitionV2 {
     /// The partition index.
     pub partition: PartitionIndex,
@@ -38,7 +40,8 @@ pub struct PartitionV2 {
 }
 
 /// A replica in the v2 API.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReplicaV2 {
     /// The broker that hosts the replica.
     pub broker: BrokerId,
@@ -49,7 +52,8 @@ pub struct ReplicaV2 {
 }
 
 /// Response to `GET /topics/{topic}/partitions/{partition}/offsets`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OffsetsV2 {
     /// The log start offset.
     pub beginning_offset: Offset,
@@ -59,7 +63,8 @@ pub struct OffsetsV2 {
 
 /// Response to an offsets request with `?timestamp=`: the offset bounds and the matching record.
 /// `offset` and `timestamp` are null if no record matches.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OffsetsAtTimeV2 {
     /// The offset bounds of the partition.
     #[serde(flatten)]
@@ -71,7 +76,8 @@ pub struct OffsetsAtTimeV2 {
 }
 
 /// Response to a v2 produce request.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProduceResponseV2 {
     /// One result per record, in request order.
     pub offsets: Vec<ProduceOffset>,
@@ -82,7 +88,8 @@ pub struct ProduceResponseV2 {
 }
 
 /// The result of producing one record.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProduceOffset {
     /// The target partition.
     pub partition: Option<PartitionIndex>,
@@ -101,7 +108,8 @@ pub struct ProduceOffset {
 }
 
 /// A record returned by a v2 read. The key and value use the embedded format of the request.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FetchedRecord {
     /// The topic name.
     pub topic: TopicName,
@@ -121,7 +129,8 @@ pub struct FetchedRecord {
 }
 
 /// A record in the format of the v1 API.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MessageV1 {
     /// The key; null if the record has none.
     pub key: Option<serde_json::Value>,
@@ -134,7 +143,8 @@ pub struct MessageV1 {
 }
 
 /// A record's header; the value is base64.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecordHeaderV2 {
     /// The header name.
     pub key: String,

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, ClusterId, Offset, PartitionIndex, TopicName};
 
@@ -31,14 +30,16 @@ pub use settings::{
 };
 
 /// A link to a related resource.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Link {
     /// The absolute URL.
     pub related: String,
 }
 
 /// The metadata of a v3 resource.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Metadata {
     /// The absolute URL of the resource.
     #[serde(rename = "self")]
@@ -49,7 +50,8 @@ pub struct Metadata {
 }
 
 /// The metadata of a v3 list.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ListMetadata {
     /// The absolute URL of the list.
     #[serde(rename = "self")]
@@ -60,7 +62,8 @@ pub struct ListMetadata {
 }
 
 /// A cluster.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterData {
     /// `KafkaCluster`.
     pub kind: String,
@@ -86,7 +89,8 @@ pub struct ClusterData {
 }
 
 /// Body of `POST /v3/clusters/{cluster}/topics`. Unknown fields are rejected with 422.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateTopicBody {
     /// The topic name.
@@ -111,7 +115,8 @@ pub struct CreateTopicBody {
 
 /// Body of `POST /v3/clusters/{cluster}/topics/{topic}/partitions/{partition}:truncate`. Unknown
 /// fields are rejected with 422.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TruncateBody {
     /// The offset of the first record to keep. -1 means the high watermark, which deletes all
@@ -125,7 +130,8 @@ pub struct TruncateBody {
 }
 
 /// Response to the deletion of a partition's oldest records.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TruncationData {
     /// `KafkaPartitionTruncation`.
     pub kind: String,
@@ -142,7 +148,8 @@ pub struct TruncationData {
 }
 
 /// A topic.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicData {
     /// `KafkaTopic`.
     pub kind: String,
@@ -171,8 +178,9 @@ pub struct TopicData {
 }
 
 /// A list of resources of one kind.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "{T}List")]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "{T}List"))]
 pub struct ResourceList<T> {
     /// The resource kind with the suffix `List`.
     pub kind: String,
@@ -183,7 +191,8 @@ pub struct ResourceList<T> {
 }
 
 /// A partition.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartitionData {
     /// `KafkaPartition`.
     pub kind: String,
@@ -205,7 +214,8 @@ pub struct PartitionData {
 }
 
 /// A replica of a partition.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReplicaData {
     /// `KafkaReplica`.
     pub kind: String,
@@ -228,7 +238,8 @@ pub struct ReplicaData {
 }
 
 /// A live broker.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BrokerData {
     /// `KafkaBroker`.
     pub kind: String,
@@ -251,7 +262,8 @@ pub struct BrokerData {
 }
 
 /// The receipt for one record in a streamed v3 produce response.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProducedRecord {
     /// Always 200.
     pub error_code: u32,
@@ -275,7 +287,8 @@ pub struct ProducedRecord {
 }
 
 /// The kind and size of a key or value.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProducedData {
     /// `BINARY`, `JSON`, `STRING`, `AVRO`, `JSONSCHEMA` or `PROTOBUF`.
     #[serde(rename = "type")]

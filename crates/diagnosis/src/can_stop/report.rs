@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::str::FromStr;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_api::{ApiError, paths};
 use trimaran_types::{BrokerId, ControllerId, KafkaError, PartitionIndex, TopicName};
@@ -12,7 +11,8 @@ use trimaran_types::{BrokerId, ControllerId, KafkaError, PartitionIndex, TopicNa
 use crate::text::list;
 
 /// The nodes that would stop together. Brokers and controllers have separate ids.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StoppingNodes {
     /// The ids of the brokers.
     pub brokers: BTreeSet<BrokerId>,
@@ -97,7 +97,8 @@ pub(super) fn invalid_request(message: String) -> ApiError {
 }
 
 /// Whether the nodes can stop.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum StopState {
     /// The stop would harm neither a partition nor the quorum.
@@ -118,9 +119,8 @@ impl StopState {
 }
 
 /// What a stop would do to a partition.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum StopEffect {
     /// No in-sync replica would be left to lead it.
@@ -130,7 +130,8 @@ pub enum StopEffect {
 }
 
 /// A partition that the stop would harm.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartitionAtRisk {
     /// The topic, which may be an internal one.
     pub topic: TopicName,
@@ -147,7 +148,8 @@ pub struct PartitionAtRisk {
 }
 
 /// The voters of a quorum that the stop would leave without a majority.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuorumAtRisk {
     /// The working voters that would remain.
     pub remaining: Vec<ControllerId>,
@@ -158,7 +160,8 @@ pub struct QuorumAtRisk {
 }
 
 /// What would happen if some nodes stopped now.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StopReport {
     /// Whether the nodes can stop.
     pub state: StopState,

@@ -55,6 +55,9 @@ macro_rules! metadata_records {
                 match self { $(Self::$name => $version),* }
             }
 
+            /// This function contains the decoders of all records. Because it is never inlined, crates
+            /// share its instance for a format instead of each compiling their own.
+            #[inline(never)]
             fn decode_data<'de, A: MapAccess<'de>>(
                 self,
                 map: &mut A,

@@ -8,7 +8,7 @@ use rustls::{AlertDescription, CertificateError, Error};
 use trimaran_certificates::format_utc;
 
 /// Converts `error` into an I/O error whose message names the cause and the remedy.
-pub(super) fn to_io_error(error: Error) -> io::Error {
+pub(crate) fn to_io_error(error: Error) -> io::Error {
     let message = match error {
         Error::InvalidCertificate(error) => {
             let cause = describe_certificate_error(&error);

@@ -20,6 +20,7 @@ mod settings;
 mod stores;
 
 pub use context::{Tls, TlsStatus};
+pub(crate) use failure::to_io_error;
 pub use inbound::RejectionObserver;
 pub(crate) use server_verifier::ServerVerifier;
 pub(crate) use session::TlsSession;

@@ -20,13 +20,13 @@ use axum::extract::{DefaultBodyLimit, RawPathParams, Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::{get, post};
 use serde::Serialize;
 use tokio::sync::{Semaphore, watch};
 use trimaran_api::{ApiError, body, headers, paths};
 use trimaran_data_plane::byte_budget::ByteBudget;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataImage;
+use trimaran_transport::routing::{get, post};
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 use trimaran_types::{BrokerId, ClusterId, KafkaError, PartitionIndex, TopicIdPartition};
 

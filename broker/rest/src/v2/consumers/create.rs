@@ -13,11 +13,12 @@ use trimaran_api::rest::{CreateConsumerBody, CreatedConsumer, EmbeddedFormat};
 use trimaran_broker_ops::consumers::{
     ConsumerSettings, CreateConsumer, OffsetReset, generate_instance_name,
 };
+use trimaran_broker_rest_common::Caller;
+use trimaran_broker_rest_common::HttpResult;
+use trimaran_broker_rest_common::params::{PathParams, encode_path_segment};
 
 use super::request::{self, ConsumerPath, RawBody, json, no_content, parse};
-use crate::error::HttpResult;
-use crate::params::PathParams;
-use crate::{Caller, RestCompat};
+use crate::RestCompat;
 
 /// Upper limit of `fetch.min.bytes`, as in Confluent's REST Proxy.
 const FETCH_BYTES_MAX: i64 = 10_000_000;
@@ -124,19 +125,6 @@ pub(crate) async fn delete(caller: Caller, ConsumerPath(name): ConsumerPath) -> 
         .delete_consumer(&caller.context, name)
         .await?;
     Ok(no_content())
-}
-
-/// Percent-encodes a name, which may contain any characters, as a path segment.
-pub(crate) fn encode_path_segment(name: &str) -> String {
-    let mut text = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
-            text.push(char::from(byte));
-        } else {
-            text.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    text
 }
 
 /// Creates error 42204 for an invalid setting, worded like Confluent's REST Proxy.

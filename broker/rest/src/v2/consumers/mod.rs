@@ -8,8 +8,7 @@ mod records;
 mod request;
 mod subscription;
 
-pub(crate) use create::{create, delete, encode_path_segment};
+pub(crate) use create::{create, delete};
 pub(crate) use offsets::{commit, committed, seek, seek_to_beginning, seek_to_end};
 pub(crate) use records::{records, records_of_topic};
-pub(crate) use request::group_id;
 pub(crate) use subscription::{assign, assignments, subscribe, subscription, unsubscribe};

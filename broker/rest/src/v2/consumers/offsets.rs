@@ -9,14 +9,15 @@ use trimaran_api::rest::{
 };
 use trimaran_api::{ApiError, time_text};
 use trimaran_broker_ops::consumers::{ConsumerName, OffsetsToCommit, PositionToCommit, SeekTarget};
+use trimaran_broker_rest_common::Caller;
+use trimaran_broker_rest_common::HttpResult;
+use trimaran_broker_rest_common::params::{QueryArgs, partition_index, topic_name};
 use trimaran_types::{Offset, TopicPartition};
 
 use super::request::{
     ConsumerPath, OptionalBody, RawBody, json, listed_partitions, no_content, parse, token,
 };
-use crate::error::HttpResult;
-use crate::params::{QueryArgs, partition_index, topic_name};
-use crate::{Caller, RestCompat};
+use crate::RestCompat;
 
 /// The offset that is reported for a partition without a committed offset.
 const NOTHING_COMMITTED: Offset = Offset(-1);

@@ -11,15 +11,16 @@ use trimaran_broker_ops::consumers::{
     Consume, ConsumeMode, ConsumeOutcome, ConsumeRejection, ConsumerName, PollOptions,
 };
 use trimaran_broker_ops::{OpError, Reason};
+use trimaran_broker_rest_common::Caller;
+use trimaran_broker_rest_common::HttpResult;
+use trimaran_broker_rest_common::params::{PathParams, QueryArgs, topic_name};
 use trimaran_types::TopicName;
 
 use super::request::{ConsumerPath, token};
+use crate::RestCompat;
 use crate::content_type::is_accepted;
-use crate::error::HttpResult;
-use crate::params::{PathParams, QueryArgs, topic_name};
 use crate::record_stream::{StreamFormat, UNBUFFERED, last_event};
 use crate::v2::records::requested_isolation;
-use crate::{Caller, RestCompat};
 
 /// Returns the consumer's next records, waiting for the first one if necessary.
 pub(crate) async fn records(

@@ -15,23 +15,19 @@ use trimaran_api::ApiError;
 use trimaran_api::headers::CONSUMER_TOKEN;
 use trimaran_api::rest::ConsumerPartitions;
 use trimaran_broker_ops::App;
-use trimaran_broker_ops::consumers::{ConsumerName, DeliveryId, GroupId, MemberId};
+use trimaran_broker_ops::consumers::{ConsumerName, DeliveryId, MemberId};
+use trimaran_broker_rest_common::json::json_bytes;
+use trimaran_broker_rest_common::params::{
+    PREFIXED_CONSUMER_TOKEN, PathParams, QueryArgs, group_id,
+};
+use trimaran_broker_rest_common::{HttpError, request_body};
 use trimaran_rest_body::json_error;
-use trimaran_types::{KafkaError, TopicPartition};
+use trimaran_types::TopicPartition;
 
 use crate::content_type::V2;
-use crate::error::json_bytes;
-use crate::params::{PREFIXED_CONSUMER_TOKEN, PathParams, QueryArgs};
-use crate::{HttpError, request_body};
 
 /// The names of the query parameter with the token.
 const TOKEN_PARAMETERS: [&str; 2] = ["token", "consumer_token"];
-
-/// Parses a group id from a path.
-pub(crate) fn group_id(text: &str) -> Result<GroupId, ApiError> {
-    GroupId::new(text)
-        .map_err(|invalid| ApiError::kafka(KafkaError::InvalidGroupId, invalid.to_string()))
-}
 
 /// Validates a group id and an instance name from a path or a body.
 pub(super) fn consumer_name(group: &str, instance: &str) -> Result<ConsumerName, ApiError> {

@@ -7,11 +7,12 @@ use axum::http::HeaderMap;
 use trimaran_api::ApiError;
 use trimaran_api::rest::{ConsumerPartitions, SubscriptionBody, SubscriptionV2, TopicPartitionV2};
 use trimaran_broker_ops::consumers::{ConsumerName, SubscriptionChange};
+use trimaran_broker_rest_common::Caller;
+use trimaran_broker_rest_common::HttpResult;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName, TopicPartition};
 
 use super::request::{ConsumerPath, OptionalBody, json, listed_partitions, no_content};
-use crate::error::HttpResult;
-use crate::{Caller, RestCompat};
+use crate::RestCompat;
 
 /// Subscribes a consumer, and responds once it has its partitions and start offsets.
 pub(crate) async fn subscribe(

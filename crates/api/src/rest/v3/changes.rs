@@ -1,7 +1,6 @@
 //! v3 messages for adding partitions, altering the settings of several topics, and reading
 //! partition offsets.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{ClusterId, Offset, PartitionIndex, TopicName};
 
@@ -9,7 +8,8 @@ use super::{AlterConfigEntry, Metadata};
 use crate::rest::lenient;
 
 /// Body of `PATCH /v3/clusters/{cluster}/topics/{topic}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PartitionsCountBody {
     /// The new partition count, which must exceed the current count.
@@ -22,7 +22,8 @@ pub struct PartitionsCountBody {
 
 /// Body of `POST /v3/clusters/{cluster}/topics/-/configs:alter`. The changes to each topic are
 /// applied atomically.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AlterTopicsConfigsBody {
     /// The changes, by topic.
@@ -33,7 +34,8 @@ pub struct AlterTopicsConfigsBody {
 }
 
 /// The changes of one topic's settings.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TopicConfigChanges {
     /// The topic.
@@ -43,14 +45,16 @@ pub struct TopicConfigChanges {
 }
 
 /// The 207 response returned if the settings of some topics could not be changed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicConfigFailures {
     /// The topics that failed. All other topics were changed.
     pub failures: Vec<TopicConfigFailure>,
 }
 
 /// The error that left one topic unchanged.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicConfigFailure {
     /// The topic name from the request.
     pub topic_name: String,
@@ -61,7 +65,8 @@ pub struct TopicConfigFailure {
 }
 
 /// Response to `GET …/partitions/{partition}/offset`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartitionOffsetsData {
     /// `KafkaPartitionWithOffsets`.
     pub kind: String,

@@ -1,6 +1,5 @@
 //! v3 messages for leader elections.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, ClusterId, PartitionIndex, TopicName};
 
@@ -9,7 +8,8 @@ use crate::controller::{ElectionType, PossibleLoss};
 use crate::rest::lenient;
 
 /// Body of `POST …/partitions/{partition}/election`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ElectionBody {
     /// `preferred` elects the first replica if it is in sync. `unclean` elects the replica with the
@@ -23,7 +23,8 @@ pub struct ElectionBody {
 }
 
 /// The leader of a partition after an election.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ElectionData {
     /// `KafkaLeaderElection`.
     pub kind: String,

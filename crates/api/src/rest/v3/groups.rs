@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{ClusterId, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::{Link, Metadata, lenient};
 
 /// The state of a consumer group, serialised in upper case.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum GroupStateV3 {
     /// The group has no members, but may have committed offsets.
@@ -31,7 +31,8 @@ pub enum GroupStateV3 {
 }
 
 /// The rebalance protocol of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum GroupTypeV3 {
     /// The coordinator computes the assignment (KIP-848).
@@ -63,7 +64,8 @@ pub struct GroupOverview {
 }
 
 /// A consumer group.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupData {
     /// `KafkaConsumerGroup`.
     pub kind: String,
@@ -95,7 +97,8 @@ pub struct GroupData {
 }
 
 /// The protocol between a member and its coordinator, serialised in lower case.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MemberProtocolV3 {
     /// HTTP requests to `/consumers`.
@@ -109,7 +112,8 @@ pub enum MemberProtocolV3 {
 }
 
 /// A member of a group.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupMemberData {
     /// `KafkaConsumer`.
     pub kind: String,
@@ -140,7 +144,8 @@ pub struct GroupMemberData {
 }
 
 /// A partition assigned to a member.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberAssignmentData {
     /// `KafkaConsumerAssignment`.
     pub kind: String,
@@ -163,7 +168,8 @@ pub struct MemberAssignmentData {
 }
 
 /// The lag of a group in one partition.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LagData {
     /// `KafkaConsumerLag`.
     pub kind: String,
@@ -194,7 +200,8 @@ pub struct LagData {
 }
 
 /// The lag of a group across all partitions.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LagSummaryData {
     /// `KafkaConsumerGroupLagSummary`.
     pub kind: String,
@@ -223,7 +230,8 @@ pub struct LagSummaryData {
 }
 
 /// An offset that a group has committed.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupOffsetData {
     /// The topic.
     pub topic_name: TopicName,
@@ -238,7 +246,8 @@ pub struct GroupOffsetData {
 }
 
 /// Body of `PUT …/offsets`. Unknown fields are rejected with 422.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetGroupOffsetsBody {
     /// The offsets to set. Other offsets are unchanged.
@@ -246,7 +255,8 @@ pub struct SetGroupOffsetsBody {
 }
 
 /// An offset to set.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetGroupOffset {
     /// The topic.

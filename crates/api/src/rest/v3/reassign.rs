@@ -1,6 +1,5 @@
 //! v3 messages for partition reassignments.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, ClusterId, PartitionIndex, TopicName};
 
@@ -8,7 +7,8 @@ use super::{Link, Metadata};
 use crate::rest::lenient;
 
 /// Body of `POST …/partitions/{partition}/reassignment`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReassignBody {
     /// The target replicas, with the preferred leader first.
@@ -20,7 +20,8 @@ pub struct ReassignBody {
 
 /// Body of `POST …/topics/-/partitions/-/reassignment`. Either all reassignments start or none
 /// does.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReassignmentPlan {
     /// The live brokers when the plan was made. If set, the plan is rejected if they have changed
@@ -35,7 +36,8 @@ pub struct ReassignmentPlan {
 }
 
 /// The planned reassignment of one partition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PlannedReassignment {
     /// The topic.
@@ -52,7 +54,8 @@ pub struct PlannedReassignment {
 }
 
 /// A partition reassignment in progress.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReassignmentData {
     /// `KafkaReassignment`.
     pub kind: String,

@@ -1,6 +1,5 @@
 //! v3 messages for describing and altering topic and broker settings.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, ClusterId, TopicName};
 
@@ -8,7 +7,8 @@ use super::Metadata;
 use crate::rest::lenient;
 
 /// The source of a setting's value (Kafka's `ConfigSource`), in order of precedence.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ConfigSource {
     /// Set on the topic.
@@ -28,7 +28,8 @@ pub enum ConfigSource {
 }
 
 /// The value of a setting from one source. A source with higher precedence may override it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigSynonym {
     /// The setting's name in that source.
     pub name: String,
@@ -39,7 +40,8 @@ pub struct ConfigSynonym {
 }
 
 /// The fields common to topic, broker and cluster settings.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SettingData {
     /// Kafka's name of the setting.
     pub name: String,
@@ -87,7 +89,8 @@ impl SettingData {
 }
 
 /// A setting of a topic.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TopicConfigData {
     /// `KafkaTopicConfig`.
     pub kind: String,
@@ -103,7 +106,8 @@ pub struct TopicConfigData {
 }
 
 /// A dynamic broker setting.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BrokerConfigData {
     /// `KafkaBrokerConfig`, or `KafkaClusterConfig` for a cluster-wide setting.
     pub kind: String,
@@ -123,7 +127,8 @@ pub struct BrokerConfigData {
 }
 
 /// Body of `PUT …/configs/{name}` for a topic, a broker or the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetConfigBody {
     /// The new value. Numbers and booleans are converted to strings.
@@ -133,7 +138,8 @@ pub struct SetConfigBody {
 
 /// Body of `POST …/configs:alter` for a topic, a broker or the cluster. The changes are applied
 /// atomically.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AlterConfigsBody {
     /// The changes.
@@ -144,7 +150,8 @@ pub struct AlterConfigsBody {
 }
 
 /// One change of a setting.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AlterConfigEntry {
     /// Kafka's name of the setting.
@@ -158,7 +165,8 @@ pub struct AlterConfigEntry {
 }
 
 /// The operation to apply to a setting.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ConfigOperation {
     /// Sets the value.

@@ -1,0 +1,399 @@
+//! Makes mirrored topics writable without the source: with all that they have, or at their failover points.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::BoxFuture;
+use serde_json::json;
+use trimaran_api::controller::MirrorChange;
+use trimaran_api::rest::mirrors::{
+    FailOverMirrorRequest, MirrorState, MirrorStatus, MirroredTopicStatus, OffsetConflict,
+    Promotion,
+};
+use trimaran_broker_cluster::wall_clock;
+use trimaran_broker_ops::{OpResult, RequestContext};
+use trimaran_metadata::MetadataImage;
+use trimaran_metadata::record::{GroupPosition, Mirror, MirrorPhase};
+use trimaran_mirror::source::SourceGroup;
+use trimaran_types::TopicId;
+
+use super::background::syncing_broker;
+use super::group_offsets::{CopiedGroups, CopyMode, GroupMemory, SourceGroups};
+use super::group_operations::Stage;
+use super::promote::{describe_conflicts, ended_earlier};
+use super::{MirrorOps, conflict};
+
+impl MirrorOps {
+    /// Makes topics writable, and aborts their open transactions.
+    ///
+    /// # Errors
+    /// Fails if the mirror does not exist, or a topic is still being reversed. A consistent failover also needs a
+    /// standby with a complete cut, whose groups have no members here.
+    pub fn fail_over_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        name: &'a str,
+        request: FailOverMirrorRequest,
+    ) -> BoxFuture<'a, OpResult<Promotion>> {
+        Box::pin(async move {
+            let details = json!({ "mirror": name, "request": request });
+            self.administer(
+                context,
+                "fail_over_mirror",
+                details,
+                self.fail_over(context, name, &request),
+            )
+            .await
+        })
+    }
+
+    async fn fail_over(
+        &self,
+        context: &RequestContext,
+        name: &str,
+        request: &FailOverMirrorRequest,
+    ) -> OpResult<Promotion> {
+        let mirror = self.mirror(name)?;
+        let facts = self.facts().await;
+        let before = facts.mirror_status(&mirror);
+        let (selected, pending) = self.topics_to_end(name, &request.topics)?;
+        let ids: Vec<TopicId> = pending.iter().map(|link| link.topic_id).collect();
+        let is_final = request.topics.is_empty();
+        let mut warnings = ended_earlier(selected.len() - pending.len());
+        let mut consistent_at = None;
+        let change = if request.consistent {
+            Box::pin(self.check_rewind(&mirror, &ids, request)).await?;
+            consistent_at = facts.consistent_at(&mirror, &ids);
+            MirrorChange::Rewind {
+                topics: ids,
+                is_final,
+            }
+        } else {
+            warnings
+                .extend(Box::pin(self.resolve_conflicts(&mirror, &before, &ids, request)).await);
+            MirrorChange::End {
+                topics: ids,
+                phase: MirrorPhase::FailingOver,
+                is_final,
+            }
+        };
+        self.change(context, name, change).await?;
+
+        let mut topics = self.sealed_topics(&mirror, &selected).await;
+        warnings.extend(restore_lags(&mut topics, &before));
+        match consistent_at.map(wall_clock::to_rfc3339) {
+            Some(time) => warnings.push(format!(
+                "whatever the source received after {time} is missing, or is saved as diverged"
+            )),
+            None => warnings.extend(losses(&topics)),
+        }
+        warnings.extend(omitted(&before));
+        if !request.consistent {
+            warnings.push(after_last_sync(&mirror).to_owned());
+        }
+        Ok(Promotion {
+            topics,
+            groups: Vec::new(),
+            offsets_copied_at: consistent_at.or(before.synced_at),
+            consistent_at,
+            warnings,
+        })
+    }
+
+    /// Gives the groups that are further here the source's last known positions, and returns the warnings.
+    async fn resolve_conflicts(
+        &self,
+        mirror: &Mirror,
+        status: &MirrorStatus,
+        ids: &[TopicId],
+        request: &FailOverMirrorRequest,
+    ) -> Vec<String> {
+        let image = self.metadata.image();
+        let mode = match mirror.scope.standby {
+            _ if request.keep_local_offsets => CopyMode::Advance,
+            true => CopyMode::Undo,
+            false => CopyMode::Replace,
+        };
+        let mut source = groups_at_points(&image, if mode == CopyMode::Undo { ids } else { &[] });
+        let cut_at = status
+            .failover
+            .as_ref()
+            .and_then(|readiness| readiness.consistent_at);
+        if cut_at.is_none() || cut_at < status.synced_at {
+            // A position that the points lack may have been copied since.
+            source.complete_topics.clear();
+        }
+        let names: BTreeSet<_> = ids
+            .iter()
+            .filter_map(|id| Some(&image.topics.get(*id)?.name))
+            .collect();
+        for conflict in status
+            .conflicts
+            .iter()
+            .filter(|conflict| names.contains(&conflict.topic))
+        {
+            add_conflict(&mut source.groups, conflict);
+        }
+        let mut warnings = group_warnings(
+            self.copy_groups(mirror, &source, mode, &GroupMemory::default())
+                .await,
+        );
+        if self.has_standbys() {
+            warnings.extend(Box::pin(self.limit_positions(mirror, ids)).await);
+        }
+        warnings
+    }
+
+    /// Moves the positions beyond the end of a log back to it, as during a second copy. They would skip new records.
+    async fn limit_positions(&self, mirror: &Mirror, ids: &[TopicId]) -> Vec<String> {
+        let image = self.metadata.image();
+        let mut cut = self.backup.cut_for_standby(&image, false).await;
+        for topic in cut.topics.values_mut() {
+            for group in &mut topic.groups {
+                group.positions.retain(|(index, position)| {
+                    let log = topic
+                        .partitions
+                        .get(index.0 as usize)
+                        .and_then(Option::as_ref);
+                    log.is_some_and(|log| position.next_offset > log.end)
+                });
+            }
+        }
+        let topics = ids.iter().filter_map(|id| {
+            Some((
+                image.topics.get(*id)?.name.as_str(),
+                &cut.topics.get(id)?.groups[..],
+            ))
+        });
+        let mut beyond = SourceGroups::of_topics(topics, &BTreeMap::new());
+        beyond.complete_topics.clear();
+        group_warnings(
+            self.copy_groups(mirror, &beyond, CopyMode::Replace, &GroupMemory::default())
+                .await,
+        )
+    }
+
+    async fn check_rewind(
+        &self,
+        mirror: &Mirror,
+        ids: &[TopicId],
+        request: &FailOverMirrorRequest,
+    ) -> OpResult<()> {
+        if !mirror.scope.standby {
+            return Err(conflict(
+                "only a mirror that was created with --standby has consistent cuts; omit --consistent",
+            ));
+        }
+        if request.keep_local_offsets {
+            return Err(super::invalid(
+                "a consistent failover cannot keep local offsets",
+            ));
+        }
+
+        let groups = groups_at_points(&self.metadata.image(), ids);
+        let moved = self
+            .copy_groups(mirror, &groups, CopyMode::Inspect, &GroupMemory::default())
+            .await
+            .moved;
+        moved.first().map_or(Ok(()), |group| {
+            Err(conflict(format!(
+                "group {group} has members here, and cannot return to the cut; stop them first"
+            )))
+        })
+    }
+
+    /// On the mirror's syncing broker, returns the groups to the failover points of the topics that await that. Returns
+    /// whether there were any.
+    pub(super) async fn rewind_to_points(&self, image: &MetadataImage, mirror: &Mirror) -> bool {
+        let waiting = image
+            .mirrored_topics(&mirror.name)
+            .filter(|(topic, _)| topic.link.awaits_groups());
+        let ids: Vec<TopicId> = waiting.map(|(_, topic)| topic.topic_id).collect();
+        if ids.is_empty() || syncing_broker(image, &mirror.name) != Some(self.metadata.broker_id())
+        {
+            return false;
+        }
+        let copied = self
+            .copy_groups(
+                mirror,
+                &groups_at_points(image, &ids),
+                CopyMode::Rewind,
+                &GroupMemory::default(),
+            )
+            .await;
+        // After a failure, the status shows that the topics wait for their groups, and the next round repeats this.
+        if copied.errors.is_empty()
+            && copied.moved.is_empty()
+            && self.rewind_local_groups(Stage::Rewind).await.is_ok()
+        {
+            let _ = self
+                .change_internally(mirror, MirrorChange::GroupsRewound(ids))
+                .await;
+        }
+        true
+    }
+}
+
+/// Gives the partitions their lags from `before` the failover, and describes those that had stopped.
+fn restore_lags(topics: &mut [MirroredTopicStatus], before: &MirrorStatus) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let earlier: BTreeMap<_, _> = before
+        .topics
+        .iter()
+        .map(|topic| (topic.topic_id, topic))
+        .collect();
+    for topic in topics {
+        let Some(earlier) = earlier.get(&topic.topic_id) else {
+            continue;
+        };
+        topic.lag_ms = earlier.lag_ms;
+        for (partition, earlier) in topic.partitions.iter_mut().zip(&earlier.partitions) {
+            partition.lag_ms = earlier.lag_ms;
+            if let Some(problem) = earlier
+                .problem
+                .as_ref()
+                .filter(|_| earlier.state == MirrorState::Stopped)
+            {
+                partition.source_end = None;
+                warnings.push(format!(
+                    "{}-{} had stopped: {}",
+                    topic.name,
+                    partition.partition,
+                    problem.split(';').next().unwrap_or_default()
+                ));
+            }
+        }
+    }
+    warnings
+}
+
+/// Sets the source's position of a conflict, which is at least as new as any failover point.
+fn add_conflict(groups: &mut Vec<SourceGroup>, conflict: &OffsetConflict) {
+    let index = groups
+        .iter()
+        .position(|group| group.id == conflict.group)
+        .unwrap_or_else(|| {
+            groups.push(SourceGroup {
+                id: conflict.group.clone(),
+                is_active: false,
+                is_queue: conflict.is_queue,
+                offsets: Ok(Vec::new()),
+            });
+            groups.len() - 1
+        });
+    let Ok(positions) = &mut groups[index].offsets else {
+        return;
+    };
+    let latest = GroupPosition::at(conflict.source_offset);
+    match positions.iter_mut().find(|(topic, partition, _)| {
+        topic == conflict.topic.as_str() && *partition == conflict.partition
+    }) {
+        Some((.., position)) if position.start() == conflict.source_offset => {}
+        Some((.., position)) => *position = latest,
+        None => positions.push((conflict.topic.to_string(), conflict.partition, latest)),
+    }
+}
+
+fn group_warnings(copied: CopiedGroups) -> Vec<String> {
+    let moved = copied
+        .moved
+        .iter()
+        .map(|id| format!("group {id} has members here, so it keeps its offsets"));
+    moved
+        .chain(describe_conflicts(&copied.replaced, &copied.conflicts))
+        .chain(copied.errors)
+        .collect()
+}
+
+fn groups_at_points(image: &MetadataImage, ids: &[TopicId]) -> SourceGroups {
+    let topics = ids.iter().filter_map(|id| {
+        let topic = image.mirrors.topic(*id)?;
+        Some((topic.link.name.as_str(), &topic.point.as_ref()?.groups[..]))
+    });
+    SourceGroups::of_topics(topics, &BTreeMap::new())
+}
+
+const fn after_last_sync(mirror: &Mirror) -> &'static str {
+    match mirror.scope.standby {
+        true => {
+            "a record of the last seconds may have a schema that was not copied; the source keeps that schema"
+        }
+        false => "a group that has consumed here since the last sync keeps its offsets",
+    }
+}
+
+/// Describes what the mirror has never copied.
+fn omitted(status: &MirrorStatus) -> impl Iterator<Item = String> {
+    let topics = status
+        .skipped_topics
+        .iter()
+        .map(|topic| format!("topic {} was not copied: {}", topic.name, topic.reason));
+    topics.chain(
+        status
+            .omissions
+            .iter()
+            .map(|item| format!("not copied: {item}")),
+    )
+}
+
+/// Describes what the topics may lack after a failover.
+fn losses(topics: &[MirroredTopicStatus]) -> Vec<String> {
+    let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
+    let missing = partitions().filter_map(|partition| {
+        Some(
+            partition
+                .source_end?
+                .distance_from(partition.mirrored_end?)
+                .max(0),
+        )
+    });
+    let missing = missing.sum::<i64>();
+    let unseen = partitions()
+        .filter(|partition| partition.source_end.is_none())
+        .count();
+    let aborted: usize = partitions()
+        .map(|partition| partition.aborted_transactions.len())
+        .sum();
+    let since = partitions()
+        .filter_map(|partition| partition.source_seen_at)
+        .min()
+        .map(wall_clock::to_rfc3339);
+    let warnings = [
+        (missing > 0).then(|| format!("{missing} offsets that the source is known to have are missing")),
+        since.map(|time| format!("whatever the source received after {time} may be missing")),
+        (unseen > 0).then(|| format!("what is missing in {unseen} partitions is unknown, because they had stopped or have not seen the source")),
+        (aborted > 0).then(|| format!("{aborted} open transactions were aborted; one may be committed in other partitions")),
+    ];
+    warnings.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_types::{Offset, PartitionIndex, TopicName};
+
+    use super::*;
+
+    #[test]
+    fn a_conflict_replaces_an_older_position_and_adds_a_missing_one() {
+        let mut groups = Vec::new();
+        for (group, partition, offset) in [("a", 0, 10), ("a", 1, 30), ("b", 0, 70), ("a", 0, 2)] {
+            let conflict = OffsetConflict {
+                group: group.to_owned(),
+                is_queue: false,
+                topic: TopicName::new("t").unwrap(),
+                partition: PartitionIndex(partition),
+                local_offset: Offset(100),
+                source_offset: Offset(offset),
+                has_members: false,
+            };
+            add_conflict(&mut groups, &conflict);
+        }
+        let positions = groups
+            .iter()
+            .flat_map(|group| group.offsets.iter().flatten());
+        assert!(
+            positions
+                .map(|(.., position)| position.start().0)
+                .eq([2, 30, 70])
+        );
+    }
+}

@@ -1,0 +1,330 @@
+//! [`MirrorOps::verify_mirror`]: compares a mirror with its source. This file compares the records.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::time::Instant;
+use trimaran_api::rest::mirrors::{
+    Difference, Mismatch, Verification, VerifyCursor, VerifyMirrorRequest,
+};
+use trimaran_broker_ops::{OpError, OpResult, RequestContext};
+use trimaran_metadata::record::{Mirror, MirrorTopic};
+use trimaran_metadata::settings::is_compacted;
+use trimaran_metadata::{MetadataImage, MirroredTopic};
+use trimaran_mirror::rules::compare::compare;
+use trimaran_mirror::source::{Boundary, Source, SourceCluster};
+use trimaran_records::{RecordBatch, split};
+use trimaran_security::acl::Operation;
+use trimaran_types::replica::{Isolation, ReadQuery};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicIdPartition, TopicName};
+
+use super::equality::Comparison;
+use super::key_scan::ScanResult;
+use super::{MirrorOps, conflict, select, source_of};
+
+/// How long one request compares records.
+const STEP_TIME: Duration = Duration::from_secs(3);
+/// What is read from each side at once.
+pub(super) const WINDOW_BYTES: i32 = 2 * 1024 * 1024;
+
+/// The state of one request.
+struct Verifier<'a> {
+    ops: &'a MirrorOps,
+    image: &'a MetadataImage,
+    source: Source,
+    cluster: SourceCluster,
+    starts: BTreeMap<String, Vec<Option<Offset>>>,
+    ends: BTreeMap<String, Vec<Option<Offset>>>,
+    deadline: Instant,
+    result: Verification,
+}
+
+impl MirrorOps {
+    /// Compares records for a few seconds, and returns where to continue. It compares the offsets that
+    /// both sides have when a partition's turn comes, up to the end of the copy. The first request also compares everything else.
+    ///
+    /// # Errors
+    /// Fails without Alter on the cluster, or if either side cannot be read.
+    pub fn verify_mirror<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        name: &'a str,
+        request: VerifyMirrorRequest,
+    ) -> BoxFuture<'a, OpResult<Verification>> {
+        Box::pin(async move {
+            self.authorizer
+                .require_on_cluster(context, Operation::Alter)?;
+            let mirror = self.mirror(name)?;
+            let mut source = source_of(&mirror).await?;
+            let mut result = Box::pin(self.verify_state(&mirror, &mut source, &request)).await?;
+            let image = self.metadata.image();
+            let topics = select(&image, name, &request.topics)?;
+            let names: Vec<&str> = topics
+                .iter()
+                .map(|(_, topic)| topic.name.as_str())
+                .collect();
+
+            let cluster = Box::pin(source.describe(Some(&names))).await?;
+            let starts = Box::pin(source.offsets(&cluster, Boundary::Start)).await;
+            let ends = Box::pin(source.offsets(&cluster, Boundary::End)).await;
+            result.partitions_total = topics
+                .iter()
+                .map(|(_, topic)| topic.partition_count())
+                .sum();
+            let deadline = Instant::now() + STEP_TIME;
+            let mut verifier = Verifier {
+                ops: self,
+                image: &image,
+                source,
+                cluster,
+                starts,
+                ends,
+                deadline,
+                result,
+            };
+            for (mirrored, topic) in topics {
+                for partition in (0..topic.partition_count() as u32).map(PartitionIndex) {
+                    let Some(cursor) = cursor_in(&topic.name, partition, request.from.as_ref())
+                    else {
+                        continue;
+                    };
+                    verifier.result.next = Box::pin(verifier.verify(mirrored, cursor)).await?;
+                    if verifier.result.next.is_some() {
+                        return Ok(verifier.result);
+                    }
+                    verifier.result.partitions += 1;
+                }
+            }
+            Ok(verifier.result)
+        })
+    }
+    /// Compares everything but the records, if the verification begins with this request.
+    async fn verify_state(
+        &self,
+        mirror: &Mirror,
+        source: &mut Source,
+        request: &VerifyMirrorRequest,
+    ) -> OpResult<Verification> {
+        let mut result = Verification::default();
+        if request.from.is_some() {
+            return Ok(result);
+        }
+        let (selected, copied) = self.topics_to_end(&mirror.name, &request.topics)?;
+        if let writable @ 1.. = selected.len() - copied.len() {
+            result.not_compared.push(format!("everything but the copied records of {writable} topics that no longer follow the source"));
+        }
+        if !copied.is_empty() || mirror.adds_topics {
+            let findings = Comparison::new(self, mirror, &copied, request.topics.is_empty())
+                .compare_all(source)
+                .await?;
+            result.mismatches.extend(
+                findings
+                    .mismatches
+                    .into_iter()
+                    .map(|(subject, cause)| Mismatch { subject, cause }),
+            );
+            result.not_compared.extend(findings.not_compared);
+        }
+        Ok(result)
+    }
+}
+
+/// Returns where the comparison of a partition begins, or `None` if earlier requests have finished it.
+fn cursor_in(
+    topic: &TopicName,
+    partition: PartitionIndex,
+    from: Option<&VerifyCursor>,
+) -> Option<VerifyCursor> {
+    match from {
+        Some(from) if (&from.topic, from.partition) > (topic, partition) => None,
+        Some(from) if (&from.topic, from.partition) == (topic, partition) => Some(from.clone()),
+        _ => Some(VerifyCursor {
+            topic: topic.clone(),
+            partition,
+            offset: Offset::ZERO,
+            end: None,
+        }),
+    }
+}
+
+impl Verifier<'_> {
+    /// Compares one partition, and returns where to continue if the time has run out.
+    async fn verify(
+        &mut self,
+        topic: &MirroredTopic,
+        mut cursor: VerifyCursor,
+    ) -> OpResult<Option<VerifyCursor>> {
+        if Instant::now() >= self.deadline {
+            return Ok(Some(cursor));
+        }
+        let name = topic.link.name.as_str();
+        let index = cursor.partition.0 as usize;
+        let id = TopicIdPartition {
+            topic_id: topic.link.topic_id,
+            partition: cursor.partition,
+        };
+        if self
+            .cluster
+            .topics
+            .get(name)
+            .is_none_or(|source| source.replaces(topic.link.source_topic_id))
+        {
+            return Ok(self.differ(
+                &cursor,
+                Offset::ZERO,
+                "the source does not have the topic that was copied",
+            ));
+        }
+        let of_source =
+            |offsets: &[Option<Offset>]| offsets.get(index).copied().unwrap_or(Some(Offset::ZERO));
+        let (source_start, source_end) =
+            (of_source(&self.starts[name]).zip(of_source(&self.ends[name]))).ok_or_else(|| {
+                conflict(format!(
+                    "the source does not report the offsets of {name}-{index}"
+                ))
+                .with_retriable(true)
+            })?;
+        let local = self.ops.router.offsets(id, None).await?;
+        let stored = topic.partition(cursor.partition);
+        let copied_end = stored
+            .end
+            .as_ref()
+            .map_or(local.high_watermark, |end| end.offset);
+        if cursor.end.is_none() {
+            self.result.uncopied_offsets +=
+                source_end.distance_from(copied_end).max(0).unsigned_abs();
+        }
+        let end = *cursor.end.get_or_insert(copied_end.min(source_end));
+        let start = source_start.max(local.log_start);
+        cursor.offset = cursor.offset.max(start);
+        while cursor.offset < end {
+            let (next, difference) = self.compare_window(topic, id, cursor.offset, end).await?;
+            if let Some((offset, cause)) = difference {
+                return Ok(self.differ(&cursor, offset, cause));
+            }
+            cursor.offset = next;
+            if next < end && Instant::now() >= self.deadline {
+                return Ok(Some(cursor));
+            }
+        }
+        // A running copy can be ahead of the source's end as it was read earlier.
+        if source_end < copied_end && (stored.stop.is_some() || stored.end.is_some()) {
+            return Ok(self.differ(&cursor, source_end, "the source's log ends before the copy"));
+        }
+        self.verify_keys(topic, id, start..end, cursor).await
+    }
+
+    /// Compares the live keys, if the partition is compacted and still copied.
+    async fn verify_keys(
+        &mut self,
+        topic: &MirroredTopic,
+        id: TopicIdPartition,
+        offsets: std::ops::Range<Offset>,
+        cursor: VerifyCursor,
+    ) -> OpResult<Option<VerifyCursor>> {
+        let name = &topic.link.name;
+        if offsets.is_empty() || topic.link.phase.is_writable() || !is_compacted(self.image, name) {
+            return Ok(None);
+        }
+        // A source that was upgraded has given its topics ids.
+        let link = MirrorTopic {
+            source_topic_id: self.cluster.topics[name.as_str()].id,
+            ..topic.link.clone()
+        };
+        Ok(
+            match Box::pin(self.ops.scan_keys(
+                &mut self.source,
+                (&link, id),
+                offsets,
+                self.deadline,
+            ))
+            .await?
+            {
+                ScanResult::Unfinished => Some(cursor),
+                ScanResult::Compared(difference) => {
+                    difference.and_then(|(offset, cause)| self.differ(&cursor, offset, cause))
+                }
+                ScanResult::Impossible(cause) => {
+                    self.result
+                        .not_compared
+                        .push(format!("the live keys of {name}-{}: {cause}", id.partition));
+                    None
+                }
+            },
+        )
+    }
+
+    /// Compares what one read of each side covers, and returns the offset after that.
+    async fn compare_window(
+        &mut self,
+        topic: &MirroredTopic,
+        id: TopicIdPartition,
+        from: Offset,
+        end: Offset,
+    ) -> OpResult<(Offset, Option<(Offset, &'static str)>)> {
+        let name = topic.link.name.as_str();
+        let source_id = self.cluster.topics[name].id;
+        let theirs = self
+            .source
+            .read((name, source_id), id.partition.0, from, WINDOW_BYTES)
+            .await?;
+        if let Some(old_end) = theirs.old_format_end.filter(|end| *end > from) {
+            self.result.uncopied_offsets += old_end.min(end).distance_from(from).unsigned_abs();
+            return Ok((old_end, None));
+        }
+        if theirs.damage.is_some() {
+            return Ok((end, Some((from, "the source's batch is invalid"))));
+        }
+        let query = ReadQuery {
+            offset: from,
+            bytes_max: WINDOW_BYTES as usize,
+            bytes_min: 0,
+            wait_ms: 0,
+            isolation: Isolation::ReadUncommitted,
+        };
+        let ours: Result<Vec<RecordBatch>, _> =
+            split(self.ops.router.read(id, query).await?.bytes).collect();
+        let ours =
+            ours.map_err(|error| OpError::new(KafkaError::CorruptMessage, error.to_string()))?;
+        let covered = |batches: &[RecordBatch]| {
+            batches
+                .last()
+                .map_or(end, |batch| batch.header().next_offset())
+        };
+        let next = covered(&ours).min(covered(&theirs.batches)).min(end);
+        if next <= from {
+            return Ok((
+                end,
+                Some((from, "the source returned records of earlier offsets")),
+            ));
+        }
+        let is_compacted = is_compacted(self.image, &topic.link.name);
+        let comparing = move || compare(&ours, &theirs.batches, from..next, is_compacted);
+        let comparison = self
+            .ops
+            .codecs
+            .run(WINDOW_BYTES as usize, comparing)
+            .await?;
+        self.result.equal_records += comparison.equal;
+        self.result.compacted_records += comparison.compacted;
+        Ok((next, comparison.difference))
+    }
+
+    fn differ(
+        &mut self,
+        cursor: &VerifyCursor,
+        offset: Offset,
+        cause: &str,
+    ) -> Option<VerifyCursor> {
+        let topic = cursor.topic.clone();
+        let partition = cursor.partition;
+        self.result.differences.push(Difference {
+            topic,
+            partition,
+            offset,
+            cause: cause.to_owned(),
+        });
+        None
+    }
+}

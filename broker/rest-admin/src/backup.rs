@@ -1,0 +1,84 @@
+//! The routes for the backup in the cluster's bucket.
+
+use trimaran_api::rest::backup::{
+    BackupQuery, PurgeBackupRequest, RepairBackupRequest, RestoreRequest, VerifyBackupRequest,
+};
+use trimaran_api::{paths, time_text};
+use trimaran_broker_backup::BackupOps;
+use trimaran_broker_rest_common::DocumentedRoutes;
+use trimaran_broker_rest_common::json::json_response;
+use trimaran_broker_rest_common::params::{QueryArgs, bad_request};
+use trimaran_broker_rest_common::strict_body::StrictBody;
+use trimaran_broker_rest_common::{Caller, HttpResult};
+use trimaran_transport::routing::{FurtherMethods as _, get, post};
+
+pub(super) fn routes() -> DocumentedRoutes {
+    DocumentedRoutes::new()
+        .route(paths::BACKUP, get(status))
+        .route(paths::BACKUP_VERIFY, post(verify))
+        .route(paths::BACKUP_PURGE, post(purge))
+        .route(paths::BACKUP_REPAIR, post(repair))
+        .route(
+            paths::BACKUP_CHECKPOINTS,
+            get(list_checkpoints).or_post(request_checkpoint),
+        )
+        .route(paths::RESTORE, post(restore))
+}
+
+async fn status(Caller { ops, context, .. }: Caller, query: QueryArgs) -> HttpResult {
+    let backup = ops.subject::<BackupOps>();
+    let at = query.text("at").map(time_text::parse).transpose();
+    let query = BackupQuery {
+        at: at.map_err(|error| bad_request(format!("invalid parameter 'at': {error}")))?,
+        latest: query.flag("latest")?,
+        topic: query.text("topic").map(str::to_owned),
+        cluster: query.text("cluster").map(str::to_owned),
+    };
+    json_response(&backup.backup_status(&context, query).await?)
+}
+
+async fn list_checkpoints(Caller { ops, context, .. }: Caller, query: QueryArgs) -> HttpResult {
+    let backup = ops.subject::<BackupOps>();
+    json_response(
+        &backup
+            .list_checkpoints(&context, query.text("from"), query.text("cluster"))
+            .await?,
+    )
+}
+
+async fn request_checkpoint(Caller { ops, context, .. }: Caller) -> HttpResult {
+    let backup = ops.subject::<BackupOps>();
+    json_response(&backup.request_checkpoint(&context).await?)
+}
+
+async fn repair(
+    Caller { ops, context, .. }: Caller,
+    StrictBody(request): StrictBody<RepairBackupRequest>,
+) -> HttpResult {
+    let backup = ops.subject::<BackupOps>();
+    json_response(&backup.repair_backup(&context, request).await?)
+}
+
+async fn purge(
+    Caller { ops, context, .. }: Caller,
+    StrictBody(request): StrictBody<PurgeBackupRequest>,
+) -> HttpResult {
+    let backup = ops.subject::<BackupOps>();
+    json_response(&backup.purge_backup(&context, &request.topic).await?)
+}
+
+async fn verify(
+    Caller { ops, context, .. }: Caller,
+    StrictBody(request): StrictBody<VerifyBackupRequest>,
+) -> HttpResult {
+    let backup = ops.subject::<BackupOps>();
+    json_response(&backup.verify_backup(&context, request).await?)
+}
+
+async fn restore(
+    Caller { ops, context, .. }: Caller,
+    StrictBody(request): StrictBody<RestoreRequest>,
+) -> HttpResult {
+    let backup = ops.subject::<BackupOps>();
+    json_response(&backup.restore(&context, request).await?)
+}
