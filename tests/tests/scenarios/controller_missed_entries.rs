@@ -18,17 +18,24 @@ const MISSED_TOPICS: usize = 50;
 const WRITERS: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+fn entries_between_snapshots() -> u64 {
+    if is_long_run() { 1_000 } else { 300 }
+}
+
 /// Returns how many entries the controller misses. Even the short form spans two snapshots, and
 /// four times the entries that the others keep.
 fn missed_entries() -> u64 {
-    if is_long_run() { 10_000 } else { 2_000 }
+    entries_between_snapshots() * if is_long_run() { 10 } else { 2 }
 }
 
 #[test]
 fn a_controller_that_missed_thousands_of_entries_catches_up_by_snapshot() {
     let spec = ClusterSpec::three_and_three()
-        .controller_setting("metadata.log.entries.between.snapshots", 1_000)
-        .controller_setting("metadata.log.entries.kept", 500);
+        .controller_setting(
+            "metadata.log.entries.between.snapshots",
+            entries_between_snapshots(),
+        )
+        .controller_setting("metadata.log.entries.kept", entries_between_snapshots() / 2);
     scenario(&spec, run);
 }
 

@@ -1,6 +1,7 @@
 //! Runs the commands of the README and of each page of the manual, each page beside a `trimaran dev`
-//! cluster of its own.
+//! cluster of its own. Commands that only print their help share one cluster.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
@@ -41,7 +42,7 @@ async fn commands_of_the_readme_succeed() -> Result<()> {
     let (_, after) = rest
         .split_once("\n## ")
         .context("no other section follows")?;
-    let failures = run_page(&format!("{before}{after}")).await?;
+    let failures = run_commands(&commands(&format!("{before}{after}"))).await?;
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }
@@ -65,26 +66,32 @@ async fn commands_of_the_operation_guides_succeed() -> Result<()> {
 async fn run_folder(folder: &str) -> Result<()> {
     let mut failures = Vec::new();
     let mut command_count = 0;
+    let mut help_commands = BTreeSet::new();
     for entry in std::fs::read_dir(Path::new("../docs").join(folder))? {
         let path = entry?.path();
         let is_page = path.extension().is_some_and(|extension| extension == "md");
         if !is_page || RUN_ELSEWHERE.iter().any(|page| path.ends_with(page)) {
             continue;
         }
-        let page = std::fs::read_to_string(&path)?;
-        command_count += commands(&page).len();
-        for failure in run_page(&page).await? {
+        let mut commands = commands(&std::fs::read_to_string(&path)?);
+        command_count += commands.len();
+        help_commands.extend(commands.extract_if(.., |command| prints_only_help(command)));
+        for failure in run_commands(&commands).await? {
             failures.push(format!("{}: {failure}", path.display()));
         }
     }
+    failures.extend(run_commands(&Vec::from_iter(help_commands)).await?);
     ensure!(command_count > 10, "{folder} has {command_count} commands");
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }
 
-/// Runs the commands of a page, and describes those that fail.
-async fn run_page(page: &str) -> Result<Vec<String>> {
-    let commands = commands(page);
+fn prints_only_help(command: &str) -> bool {
+    command.ends_with(" --help") && !command.contains(['\n', '|', ';', '&'])
+}
+
+/// Runs commands beside a new cluster, and describes those that fail.
+async fn run_commands(commands: &[String]) -> Result<Vec<String>> {
     let mut failures = Vec::new();
     if commands.is_empty() {
         return Ok(failures);
@@ -92,7 +99,7 @@ async fn run_page(page: &str) -> Result<Vec<String>> {
     let dev = Dev::start(3, 3, &[]).await?;
     for command in commands {
         println!("$ {command}");
-        if let Err(error) = run(&dev, &command) {
+        if let Err(error) = run(&dev, command) {
             failures.push(format!("{error:#}"));
         }
     }
