@@ -30,7 +30,7 @@ use axum::response::{IntoResponse, Response};
 
 const DOCUMENT: &str = include_str!("openapi.json");
 
-/// The document without its indentation, which is a third of the file.
+/// The document without its indentation, which is over a quarter of the file.
 static COMPACT_DOCUMENT: LazyLock<String> =
     LazyLock::new(|| DOCUMENT.lines().map(str::trim_start).collect());
 
