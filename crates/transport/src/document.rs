@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
-use http::header::{ACCEPT, LOCATION};
+use http::header::{ACCEPT, LOCATION, TRANSFER_ENCODING};
 use http::{StatusCode, Uri};
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
-use reqwest::{Client, Proxy};
+use reqwest::{Client, ClientBuilder, Proxy};
 use rustls::ClientConfig;
 use trimaran_certificates::{crypto_provider, read_truststore};
 use url::Url;
 
-use crate::dial::root_cause;
+use crate::dial::{io_error_kind, root_cause};
 use crate::http_client::{http_client_builder, tls_cause};
 use crate::tls::{ServerVerifier, to_io_error};
 
@@ -103,7 +103,8 @@ async fn get_through(
             let url = &url;
             Box::pin(async move {
                 let fetching = async {
-                    let client = client(url, proxy, access).await;
+                    let client = client_builder(url, proxy, access, timeout).await;
+                    let client = client.and_then(|builder| builder.build().map_err(invalid_client));
                     let client =
                         client.map_err(|error| DocumentError::Unreachable(error.to_string()))?;
                     exchange(&client, url, token, bytes_max).await
@@ -136,32 +137,38 @@ async fn get_through(
     Err(DocumentError::Redirect)
 }
 
-async fn client(
+fn invalid_client(error: reqwest::Error) -> io::Error {
+    io::Error::other(root_cause(&error.without_url()))
+}
+
+async fn client_builder(
     url: &Url,
     proxy: Option<Intercept>,
     access: &DocumentAccess,
-) -> io::Result<Client> {
-    let invalid = |error: reqwest::Error| io::Error::other(root_cause(&error.without_url()));
-    let mut builder = http_client_builder().user_agent("trimaran");
+    timeout: Duration,
+) -> io::Result<ClientBuilder> {
+    // The addresses of a host share this time, so that a silent one cannot use all of it.
+    let mut builder = http_client_builder()
+        .connect_timeout(timeout)
+        .user_agent("trimaran");
     if let Some(selected) = proxy {
         if selected.uri().scheme_str() != Some("http") {
             return Err(io::Error::other("the proxy's URL must start with http://"));
         }
-        let mut proxy = Proxy::all(selected.uri().to_string()).map_err(invalid)?;
+        let mut proxy = Proxy::all(selected.uri().to_string()).map_err(invalid_client)?;
         if let Some(login) = selected.basic_auth() {
             proxy = proxy.custom_http_auth(login.clone());
         }
         builder = builder.proxy(proxy);
     }
-    builder = if url.scheme() == "https" {
+    Ok(if url.scheme() == "https" {
         let authorities = access.authorities.clone();
         let password = access.authorities_password.clone();
         let read_config = move || trust_config(authorities.as_deref(), password.as_deref());
         builder.tls_backend_preconfigured(trimaran_runtime::spawn_blocking(read_config).await??)
     } else {
         builder.tls_certs_only([])
-    };
-    builder.build().map_err(invalid)
+    })
 }
 
 /// Reads the system's trust store, unless `authorities` replace it. This function blocks.
@@ -199,8 +206,22 @@ async fn exchange(
     if response.status() != StatusCode::OK {
         return Err(DocumentError::Status(response.status()));
     }
+    let ends_with_connection =
+        response.content_length().is_none() && !response.headers().contains_key(TRANSFER_ENCODING);
     let mut document = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(request_error)? {
+    loop {
+        let chunk = match response.chunk().await {
+            Ok(Some(chunk)) => chunk,
+            Ok(None) => break,
+            // Simple servers close a TLS connection without notice. A truncated JSON document does not parse.
+            Err(error)
+                if ends_with_connection
+                    && io_error_kind(&error) == Some(io::ErrorKind::UnexpectedEof) =>
+            {
+                break;
+            }
+            Err(error) => return Err(request_error(error)),
+        };
         if document.len() + chunk.len() > bytes_max {
             return Err(DocumentError::TooLarge(bytes_max));
         }
@@ -217,7 +238,14 @@ fn request_error(error: reqwest::Error) -> DocumentError {
     let cause = match tls_cause(&error) {
         Some(rustls::Error::InvalidMessage(_)) => "the server does not speak TLS".to_owned(),
         Some(cause) => to_io_error(cause.clone()).to_string(),
-        None => root_cause(&error),
+        // These errors of reqwest's connector have no public type.
+        None => match root_cause(&error).as_str() {
+            "tls handshake eof" => "the server does not speak TLS".to_owned(),
+            "tunnel error: unsuccessful" => {
+                "the proxy denies access to the server, or cannot reach it".to_owned()
+            }
+            cause => cause.to_owned(),
+        },
     };
     if error.is_connect() {
         DocumentError::Unreachable(cause)
@@ -231,13 +259,15 @@ mod tests {
     use axum::Router;
     use axum::routing::get;
     use http::header::AUTHORIZATION;
+    use rustls::pki_types::pem::PemObject as _;
+    use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpStream;
     use tokio_util::sync::CancellationToken;
 
     use super::*;
     use crate::Limits;
-    use crate::tls::fixture::{LONG, Pki, Server};
+    use crate::tls::fixture::{LONG, Pki, Server, days};
 
     #[tokio::test]
     async fn document_must_be_present_small_and_punctual() {
@@ -284,6 +314,106 @@ mod tests {
         let cause = "the server does not speak TLS".to_owned();
         let result = get_directly(&url, LONG, 100).await;
         assert_eq!(result, Err(DocumentError::Unreachable(cause)));
+    }
+
+    #[tokio::test]
+    async fn silent_address_leaves_time_for_the_next_one() {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let listener = socket.listen(0).unwrap();
+        let silent = listener.local_addr().unwrap();
+        // Once its queue is full, the listener ignores further connections.
+        let _queued = TcpStream::connect(silent).await.unwrap();
+        let server = Server::http(None).await;
+        let url = Url::parse("http://keys.test/").unwrap();
+        let access = DocumentAccess::default();
+        let builder = client_builder(&url, None, &access, Duration::from_secs(8))
+            .await
+            .unwrap();
+        let client = builder
+            .resolve_to_addrs("keys.test", &[silent, server.address])
+            .build()
+            .unwrap();
+        let reply = tokio::time::timeout(LONG, exchange(&client, &url, None, 100)).await;
+        assert!(matches!(reply, Ok(Ok(Reply::Document(_)))));
+    }
+
+    #[tokio::test]
+    async fn only_a_body_without_a_length_may_end_with_an_abrupt_close() {
+        let pki = Pki::new();
+        let keystore = pki.node_keystore("broker-1", days(-1, 1));
+        let chain = CertificateDer::pem_slice_iter(keystore.as_bytes()).map(Result::unwrap);
+        let key = PrivateKeyDer::from_pem_slice(keystore.as_bytes()).unwrap();
+        let config = rustls::ServerConfig::builder_with_provider(crypto_provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(chain.collect(), key)
+            .unwrap();
+        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("https://{}/", listener.local_addr().unwrap());
+        let access = DocumentAccess {
+            authorities: Some(pki.0.certificate_pem().into()),
+            ..DocumentAccess::default()
+        };
+        for (rest, expected) in [
+            ("\r\n{}", Some("{}")),
+            ("Content-Length: 9\r\n\r\n{}", None),
+            ("Transfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n", None),
+        ] {
+            let respond = async {
+                let socket = listener.accept().await.unwrap().0;
+                let mut stream = acceptor.accept(socket).await.unwrap();
+                read_head(&mut stream).await;
+                let response = format!("HTTP/1.1 200 OK\r\n{rest}");
+                stream.write_all(response.as_bytes()).await.unwrap();
+                stream.flush().await.unwrap();
+            };
+            let proxies = Matcher::builder().build();
+            let (document, ()) =
+                tokio::join!(get_through(&proxies, &url, &access, LONG, 100), respond);
+            assert_eq!(document.ok(), expected.map(Bytes::from), "{rest}");
+        }
+    }
+
+    #[tokio::test]
+    async fn error_names_a_proxy_that_denies_and_a_server_that_closes() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let serve = async {
+            let mut tunnel = listener.accept().await.unwrap().0;
+            read_head(&mut tunnel).await;
+            tunnel
+                .write_all(b"HTTP/1.1 403 Forbidden\r\n\r\n")
+                .await
+                .unwrap();
+            let mut direct = listener.accept().await.unwrap().0;
+            direct.shutdown().await.unwrap();
+            let _ = direct.read_to_end(&mut Vec::new()).await;
+        };
+        let proxies = Matcher::builder()
+            .https(format!("http://{address}"))
+            .build();
+        let url = format!("https://{address}/");
+        let access = DocumentAccess {
+            authorities: Some(Pki::new().0.certificate_pem().into()),
+            ..DocumentAccess::default()
+        };
+        let (result, ()) = tokio::join!(get_through(&proxies, &url, &access, LONG, 100), serve);
+        let error = result.unwrap_err().to_string();
+        assert!(
+            error.contains("the proxy denies") && error.ends_with("does not speak TLS"),
+            "{error}"
+        );
+    }
+
+    async fn read_head(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> String {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            head.push(stream.read_u8().await.unwrap().into());
+        }
+        head
     }
 
     async fn get_directly(
@@ -353,10 +483,8 @@ mod tests {
             .https(format!("http://a:b@{}", proxy.local_addr().unwrap()))
             .build();
         let relay = async {
-            let (mut client, mut head) = (proxy.accept().await.unwrap().0, String::new());
-            while !head.ends_with("\r\n\r\n") {
-                head.push(client.read_u8().await.unwrap().into());
-            }
+            let mut client = proxy.accept().await.unwrap().0;
+            let head = read_head(&mut client).await;
             client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
             let mut upstream = TcpStream::connect(server.address).await.unwrap();
             assert!(
