@@ -45,7 +45,7 @@ impl Controllers {
     /// Posts a change as JSON to `path` on the controllers.
     ///
     /// # Errors
-    /// Fails as [`Controllers::send_change`] does.
+    /// Fails as `send_change` does.
     pub async fn post_change<T: DeserializeOwned>(
         &self,
         context: &RequestContext,
