@@ -96,38 +96,44 @@ impl Tls {
 
     /// Reads the stores once, and logs a new error. This function blocks.
     pub(super) fn reload(&self) {
-        let error = self.replace_changed_stores().err();
-        let previous = std::mem::replace(&mut *self.0.reload_error.lock(), error.clone());
+        let changed = self.read_changed_stores();
+        let error = changed.as_ref().err().cloned();
+        // The stores change under this lock, so that no status has new certificates with an old error.
+        let mut reload_error = self.0.reload_error.lock();
+        let previous = std::mem::replace(&mut *reload_error, error.clone());
+        if let Ok(Some(stores)) = changed {
+            self.replace_stores(stores);
+        }
+        drop(reload_error);
         if let Some(error) = error.filter(|error| previous.as_ref() != Some(error)) {
             tracing::warn!(%error, "cannot reload TLS certificates; the previous ones stay in use");
         }
     }
 
-    fn replace_changed_stores(&self) -> Result<(), TlsError> {
+    fn read_changed_stores(&self) -> Result<Option<LoadedStores>, TlsError> {
         let shared = &*self.0;
         let contents = StoreContents::read(&shared.settings)?;
         if contents == shared.stores.load().contents {
-            return Ok(());
+            return Ok(None);
         }
-        let stores = Arc::new(LoadedStores::build(
-            &shared.settings,
-            &shared.holder,
-            contents,
-        )?);
-        shared.stores.store(Arc::clone(&stores));
+        LoadedStores::build(&shared.settings, &shared.holder, contents).map(Some)
+    }
+
+    fn replace_stores(&self, stores: LoadedStores) {
+        let stores = Arc::new(stores);
+        self.0.stores.store(Arc::clone(&stores));
         tracing::info!(
-            keystore = %shared.settings.keystore,
+            keystore = %self.0.settings.keystore,
             subject = stores.certificate.subject,
             expires = format_utc(stores.certificate.not_after),
             "reloaded TLS certificates"
         );
-        Ok(())
     }
 
     /// Returns the certificates in use, and the error of the last reload.
     pub fn status(&self) -> TlsStatus {
-        let stores = self.0.stores.load();
         let reload_error = self.0.reload_error.lock();
+        let stores = self.0.stores.load();
         TlsStatus {
             certificate: stores.certificate.clone(),
             authorities: stores.authorities.clone(),
