@@ -57,6 +57,7 @@ impl SourceCatalog {
             return Ok(());
         }
         let level = FeatureLevel {
+            level_12_at: None,
             name: MetadataVersion::FEATURE.to_owned(),
             level: MetadataVersion::LATEST.0,
             origin: None,

@@ -65,6 +65,10 @@ pub enum Reason {
     ConsumerExists,
     /// The state of the HTTP consumer or of its group does not allow the request.
     ConsumerConflict,
+    /// The records of a group's receipt are no longer leased.
+    LeaseEnded,
+    /// A topic exists with other values than the requested ones.
+    TopicDiffers,
     /// The state of a mirror or of its source does not allow the request.
     MirrorConflict,
     /// The broker has no bucket, or the backup does not allow the request.
@@ -211,7 +215,11 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
         Reason::NoController => (50302, true),
         Reason::ConsumerExists => (40902, true),
         Reason::ConsumerConflict => (40903, true),
-        Reason::MirrorConflict | Reason::BackupConflict | Reason::TopicInUse => (409, false),
+        Reason::MirrorConflict
+        | Reason::BackupConflict
+        | Reason::TopicInUse
+        | Reason::LeaseEnded
+        | Reason::TopicDiffers => (409, false),
         Reason::SourceFailed => (502, false),
         Reason::Registry { error_code } => (error_code, false),
         Reason::Relayed {

@@ -7,6 +7,7 @@
 //! - `console` serves the files of the web console, which calls the other routes.
 //! - `inter_node` serves other nodes.
 
+mod application;
 mod backup;
 mod cluster_changes;
 mod console;
@@ -30,6 +31,7 @@ pub use schemas::resolve_context_path;
 /// Returns the routes for clients, except those of [`v3`].
 pub fn routes() -> DocumentedRoutes {
     view_routes()
+        .merge(application::routes())
         .merge(diagnosis::routes())
         .merge(summary::routes())
         .merge(maintenance::routes())
@@ -65,7 +67,6 @@ fn view_routes() -> DocumentedRoutes {
         )
         .route(paths::REBALANCE, get(cluster_changes::plan_rebalance))
         .route(paths::TOPICS, get(views::view))
-        .route(paths::TOPIC, get(views::topic))
         .route(paths::METADATA_LOG, get(views::log))
         .route(paths::METADATA_SNAPSHOT, get(views::view))
         .route(paths::METADATA_TREE, get(views::view))

@@ -7,13 +7,15 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use trimaran_api::limits::Limit;
+use trimaran_api::rest::native::FieldFormat;
 use trimaran_api::rest::queues::{
-    ExtendBody, LEASE_MS_MAX, LEASE_MS_MIN, QUEUE_RECORDS_MAX, QueuePosition, QueuePurgeBody,
-    QueueSeekBody, ReceiptsBody, ReceiveBody, RedriveBody, ReleaseBody,
+    ExtendBody, LEASE_MS_MAX, LEASE_MS_MIN, QUEUE_RECORDS_MAX, QueueFormat, QueuePosition,
+    QueuePurgeBody, QueueSeekBody, ReceiptsBody, ReceiveBody, RecordShape, RedriveBody,
+    ReleaseBody,
 };
 use trimaran_api::{ApiError, paths};
 use trimaran_broker_ops::groups::GroupId;
-use trimaran_broker_ops::queues::{DELAY_MS_MAX, Disposition, ReceiveJson};
+use trimaran_broker_ops::queues::{DELAY_MS_MAX, Disposition, ReceiveFormat, ReceiveJson};
 use trimaran_broker_ops::response_body::budgeted_body;
 use trimaran_broker_rest_common::DocumentedRoutes;
 use trimaran_broker_rest_common::json::json_response;
@@ -31,7 +33,7 @@ use super::group_settings;
 const RECORDS_DEFAULT: u32 = 1;
 const BYTES_DEFAULT: u32 = 1024 * 1024;
 /// This is below the idle timeouts of common proxies and load balancers.
-const WAIT_MS_DEFAULT: u32 = 20_000;
+pub(super) const WAIT_MS_DEFAULT: u32 = 20_000;
 
 /// Returns the routes for queues.
 pub(super) fn routes() -> DocumentedRoutes {
@@ -78,6 +80,8 @@ async fn receive(
     fill(&mut body.wait_ms, query.wait_ms()?);
     fill(&mut body.lease_ms, query.number("lease_ms")?);
     body.format = body.format.or(query.choice("format")?);
+    body.shape = body.shape.or(query.choice("shape")?);
+    body.key_format = body.key_format.or(query.choice("key_format")?);
     let request = to_receive_request(group_id(&path.group)?, body)?;
     let (json, share) = ops.queues.receive_json(&context, request).await?;
     let body = budgeted_body(json.into(), share);
@@ -89,6 +93,18 @@ fn to_receive_request(group: GroupId, body: ReceiveBody) -> Result<ReceiveJson, 
     check_range("max_bytes", body.max_bytes, 1, u32::MAX)?;
     check_range("wait_ms", body.wait_ms, 0, LONG_POLL_MS_MAX)?;
     check_range("lease_ms", body.lease_ms, LEASE_MS_MIN, LEASE_MS_MAX)?;
+    let format = match (body.shape.unwrap_or_default(), body.key_format) {
+        (RecordShape::Queue, None) => ReceiveFormat::Queue(body.format.unwrap_or_default()),
+        (RecordShape::Queue, Some(_)) => {
+            return Err(bad_request(
+                "`key_format` needs the `shape` topic".to_owned(),
+            ));
+        }
+        (RecordShape::Topic, key_format) => ReceiveFormat::Topic {
+            key_format,
+            format: body.format.map(field_format),
+        },
+    };
     Ok(ReceiveJson {
         group,
         topic: body.topic,
@@ -96,8 +112,17 @@ fn to_receive_request(group: GroupId, body: ReceiveBody) -> Result<ReceiveJson, 
         bytes_max: body.max_bytes.unwrap_or(BYTES_DEFAULT) as usize,
         wait: Duration::from_millis(body.wait_ms.unwrap_or(WAIT_MS_DEFAULT).into()),
         lease_ms: body.lease_ms,
-        format: body.format.unwrap_or_default(),
+        format,
     })
+}
+
+const fn field_format(format: QueueFormat) -> FieldFormat {
+    match format {
+        QueueFormat::Json => FieldFormat::Json,
+        QueueFormat::Text => FieldFormat::Text,
+        QueueFormat::Binary => FieldFormat::Binary,
+        QueueFormat::Schema => FieldFormat::Schema,
+    }
 }
 
 async fn acknowledge(
@@ -216,7 +241,7 @@ fn fill(field: &mut Option<u32>, parameter: Option<impl TryInto<u32>>) {
 }
 
 /// Rejects the value of an optional field if it is outside `min..=max`.
-fn check_range(
+pub(super) fn check_range(
     field: &str,
     value: Option<u32>,
     min: u32,

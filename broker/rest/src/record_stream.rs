@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use trimaran_api::{ApiError, accepted_media_types};
 use trimaran_broker_ops::consumers::{DeliveryId, RecordStream, StreamEvent, StreamItem};
+use trimaran_broker_ops::records::follow::escape_line_separators;
 use trimaran_broker_rest_common::params::QueryArgs;
 use trimaran_types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
@@ -90,6 +91,14 @@ impl StreamFormat {
         match self {
             Self::Lines => "application/x-ndjson",
             Self::Events => "text/event-stream",
+        }
+    }
+
+    /// Returns the media type with its charset, without which Python's requests decodes events as Latin-1.
+    pub(super) const fn content_type_with_charset(self) -> &'static str {
+        match self {
+            Self::Lines => "application/x-ndjson; charset=utf-8",
+            Self::Events => "text/event-stream; charset=utf-8",
         }
     }
 
@@ -180,7 +189,9 @@ impl StreamFormat {
             b'\n' | b'\r' => b' ',
             byte => byte,
         });
+        let start = out.len();
         out.extend(on_one_line);
+        escape_line_separators(out, start);
         if let Some(id) = id {
             out.extend_from_slice(b"\nid: ");
             out.extend_from_slice(id.as_bytes());

@@ -23,6 +23,7 @@ pub(super) fn applies_to(request: &Request<Body>) -> bool {
     let path = request.uri().path();
     let prefixes = ["/topics/", "/consumers/", "/v1/queues/"];
     prefixes.iter().any(|prefix| path.starts_with(prefix))
+        || (request.method().as_str() == "POST" && path.starts_with("/v1/groups/"))
         || byte_quota(request.method(), path).is_some()
 }
 

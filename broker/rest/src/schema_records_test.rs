@@ -48,6 +48,7 @@ fn with_schema(broker: TestBroker) -> TestBroker {
         deleted: false,
     };
     let level = FeatureLevel {
+        level_12_at: None,
         origin: None,
         name: MetadataVersion::FEATURE.to_owned(),
         level: MetadataVersion::V5.0,

@@ -185,7 +185,7 @@ pub(super) fn byte_quota(method: &Method, path: &str) -> Option<QuotaKind> {
         ] => is_post.then_some(QuotaKind::ProducerByteRate),
         ["topics", _, "partitions", _, "records" | "messages"]
         | ["v1", "topics", _, "search" | "records"]
-        | ["v1", "queues", _, "receive"]
+        | ["v1", "queues" | "groups", _, "receive"]
         | ["consumers", _, "instances", _, "records"]
         | ["consumers", _, "instances", _, "topics", _] => Some(QuotaKind::ConsumerByteRate),
         _ => None,

@@ -94,6 +94,7 @@ pub(super) async fn open(
         if client.protocol.is_http() {
             // Only clients may half-close. Between nodes, a closed connection means that the peer is down.
             limits.half_close = true;
+            limits.offers_http2 = true;
             limits.reserve = Some(MONITORING_RESERVE);
             limits.browser_policy = Arc::new(client_browser_policy(config, client, &bound));
             let routes = client_router(app, broker.rest_compat, security);

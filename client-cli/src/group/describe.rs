@@ -1,6 +1,8 @@
 //! `trimaran group describe`: shows a group's state, members and lag.
 
 use serde::Serialize;
+use trimaran_api::paths;
+use trimaran_api::rest::groups::GroupStatus;
 use trimaran_api::rest::{GroupData, GroupMemberData, LagData, ResourceList};
 
 use super::group_path;
@@ -16,6 +18,10 @@ pub(super) struct GroupDescription {
     group: GroupData,
     members: Vec<GroupMemberData>,
     lags: Vec<LagData>,
+    /// How often an HTTP worker did not finish its records in time.
+    expired_leases: u64,
+    /// The offsets that were deleted before an HTTP worker read them.
+    skipped_offsets: u64,
 }
 
 /// Fetches a group with its members and lag.
@@ -25,7 +31,14 @@ pub(super) async fn describe(connection: &Connection, group: &str) -> Result<Gro
     let members: ResourceList<GroupMemberData> =
         connection.get(&subresource("consumers"), &[]).await?;
     let lags: ResourceList<LagData> = connection.get(&subresource("lags"), &[]).await?;
+    // A broker of an earlier release lacks this route, and counts nothing.
+    let status: Option<GroupStatus> = connection
+        .get(&paths::fill(paths::GROUP, &[&group]), &[])
+        .await
+        .ok();
     Ok(GroupDescription {
+        expired_leases: status.as_ref().map_or(0, |status| status.expired_leases),
+        skipped_offsets: status.map_or(0, |status| status.skipped_offsets),
         group: connection.get(&path, &[]).await?,
         members: members.data,
         lags: lags.data,
@@ -38,15 +51,25 @@ pub(super) fn format_description(description: &GroupDescription) -> String {
         group,
         members,
         lags,
+        expired_leases,
+        skipped_offsets,
     } = description;
     let total: i64 = lags.iter().filter_map(|lag| lag.lag).sum();
     let noun = if total == 1 { "record" } else { "records" };
-    let head = format!(
+    let mut head = format!(
         "Group: {}  State: {}  Members: {}  Lag: {total} {noun}",
         group.consumer_group_id,
         format_enum(&group.state),
         members.len(),
     );
+    for (label, count) in [
+        ("Expired leases", expired_leases),
+        ("Skipped offsets", skipped_offsets),
+    ] {
+        if *count > 0 {
+            head += &format!("  {label}: {count}");
+        }
+    }
     if lags.is_empty() {
         return format!("{head}\n\n{NO_OFFSETS_MESSAGE}");
     }

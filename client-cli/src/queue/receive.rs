@@ -145,6 +145,8 @@ impl ReceiveArguments {
             (Some(Format::Text), _) | (None, OutputFormat::Table) => QueueFormat::Text,
         };
         ReceiveBody {
+            shape: None,
+            key_format: None,
             topic: self.topic.clone(),
             max_records: Some(self.max_records),
             max_bytes: None,

@@ -243,6 +243,7 @@ fn initial_records(config: &ControllerConfig) -> Vec<MetadataRecord> {
     }
     if config.founds_open_cluster {
         let feature = FeatureLevel {
+            level_12_at: None,
             name: MetadataVersion::OPTIONAL_AUTHORIZER.to_owned(),
             level: 1,
             origin: None,

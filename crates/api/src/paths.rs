@@ -223,6 +223,22 @@ pub const TRANSACTIONS: &str = "/v1/transactions";
 pub const TOKENS: &str = "/v1/tokens";
 /// `DELETE` revokes a scoped token.
 pub const TOKEN: &str = "/v1/tokens/{token_id}";
+/// `GET` lists the starting points of the API.
+pub const INDEX: &str = "/v1";
+/// `GET` lists the consumer groups.
+pub const GROUPS: &str = "/v1/groups";
+/// `GET` describes a consumer group, and `DELETE` deletes it.
+pub const GROUP: &str = "/v1/groups/{group}";
+/// `POST` acknowledges a member's records, and leases its next ones.
+pub const GROUP_RECEIVE: &str = "/v1/groups/{group}/receive";
+/// `POST` commits the records of a receipt.
+pub const GROUP_ACKNOWLEDGE: &str = "/v1/groups/{group}/acknowledge";
+/// `POST` starts the lease of a receipt again.
+pub const GROUP_EXTEND: &str = "/v1/groups/{group}/extend";
+/// `POST` gives the records of a receipt back.
+pub const GROUP_RELEASE: &str = "/v1/groups/{group}/release";
+/// `POST` sets the offsets of a consumer group.
+pub const GROUP_SEEK: &str = "/v1/groups/{group}/seek";
 /// `GET` lists the queues.
 pub const QUEUES: &str = "/v1/queues";
 /// `GET` describes a queue, and `DELETE` deletes it.

@@ -67,6 +67,8 @@ pub mod kinds {
     pub const ACCEPTED_LOSS: &str = "accepted-loss";
     /// A queue has discarded records, has lost them to retention, or cannot make progress.
     pub const QUEUE: &str = "queue";
+    /// The HTTP workers of a consumer group keep losing their work, have skipped records, or lack requested settings.
+    pub const HTTP_GROUP: &str = "http-group";
     /// The members of a streams group get no tasks, because a topic is missing or has the wrong size.
     pub const STREAMS_GROUP: &str = "streams-group";
     /// The bucket is unusable, lacks an object, or is behind the logs.

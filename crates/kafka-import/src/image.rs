@@ -43,6 +43,7 @@ impl ImageBuilder {
             offset: MetadataOffset::ZERO,
         };
         let version = FeatureLevel {
+            level_12_at: None,
             origin: Some(origin),
             ..MetadataVersion::LATEST.record()
         };

@@ -20,6 +20,7 @@ pub(crate) fn convert(metadata: &KafkaMetadata, report: &mut ImportReport) -> Ve
     // enforces them wherever clients log in.
     if acls.is_empty() {
         let feature = FeatureLevel {
+            level_12_at: None,
             name: MetadataVersion::OPTIONAL_AUTHORIZER.to_owned(),
             level: 1,
             origin: None,

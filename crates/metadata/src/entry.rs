@@ -314,6 +314,7 @@ mod tests {
         let entry_with_level = |level| MetadataEntry {
             records: vec![
                 FeatureLevel {
+                    level_12_at: None,
                     origin: None,
                     name: MetadataVersion::FEATURE.to_owned(),
                     level,

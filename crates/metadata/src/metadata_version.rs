@@ -44,7 +44,7 @@ impl MetadataVersion {
     pub const V10: Self = Self(10);
     /// Adds each partition's replica history, without which no replica discards committed records.
     pub const V11: Self = Self(11);
-    /// Adds what keeps the surviving copies of a record when disks or clocks are wrong.
+    /// Adds what keeps the surviving copies of a record when disks or clocks are wrong, and groups under `/v1`.
     pub const V12: Self = Self(12);
     /// The newest level that this release supports.
     pub const LATEST: Self = Self::V12;
@@ -52,6 +52,7 @@ impl MetadataVersion {
     /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {
         FeatureLevel {
+            level_12_at: None,
             name: Self::FEATURE.to_owned(),
             level: self.0,
             origin: None,

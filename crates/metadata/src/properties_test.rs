@@ -200,6 +200,7 @@ fn record(image: &MetadataImage, choice: Choice) -> MetadataRecord {
         }
         .into(),
         _ => FeatureLevel {
+            level_12_at: None,
             origin: None,
             name: format!("feature-{}", b % 2),
             level: u16::from(c % 3),

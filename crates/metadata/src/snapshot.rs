@@ -110,6 +110,10 @@ pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     for (name, level) in image.features.iter() {
         records.push(
             FeatureLevel {
+                level_12_at: image
+                    .features
+                    .level_12_at()
+                    .filter(|_| name == MetadataVersion::FEATURE),
                 name: name.to_owned(),
                 level,
                 origin: image

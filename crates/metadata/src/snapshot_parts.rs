@@ -156,6 +156,7 @@ mod tests {
         for count in [0, 15, 16, 1_200] {
             let feature = |index| {
                 FeatureLevel {
+                    level_12_at: None,
                     name: format!("{index:10000}"),
                     level: 1,
                     origin: None,

@@ -86,6 +86,29 @@ pub(crate) async fn accept<T, F>(
     open.drain(limits.drain_timeout).await;
 }
 
+/// Counts a further stream of a connection like another connection. Returns `None` if that exceeds a limit.
+pub(crate) fn acquire_for_stream(
+    permits: &Arc<Semaphore>,
+    limits: &Limits,
+    peer: &crate::Peer,
+) -> Option<impl Send + use<>> {
+    let address_permit = match &limits.per_address {
+        Some(per_address) => Some(per_address.acquire(peer.address()?.ip())?),
+        None => None,
+    };
+    let dynamic_limit = limits.dynamic_connection_limit.as_ref();
+    let connections_max = dynamic_limit.map_or(limits.connections_max, |limit| *limit.borrow());
+    let permit = Arc::clone(permits).try_acquire_owned().ok()?;
+    if Semaphore::MAX_PERMITS - permits.available_permits() > connections_max {
+        let port = peer.local_address().map_or(0, |address| address.port());
+        Limit::Connections.report(format_args!(
+            "the HTTP/2 streams of the listener on port {port} have reached max.connections, which is {connections_max}"
+        ));
+        return None;
+    }
+    Some((permit, address_permit))
+}
+
 /// Spreads new connections over time. A burst of one second's worth needs no wait.
 struct AcceptPace {
     interval: Duration,
@@ -115,7 +138,7 @@ impl AcceptPace {
 
 /// The open connections.
 struct OpenConnections<T> {
-    /// Counts the connections outside the reserve. Only the accept loop takes permits.
+    /// Counts the connections outside the reserve, and the further streams of those that use HTTP/2.
     permits: Arc<Semaphore>,
     reserve: Arc<Semaphore>,
     connections_max: usize,
@@ -155,7 +178,8 @@ where
     T: Fn(Connection, CancellationToken) -> F,
     F: Future<Output = ()> + Send + 'static,
 {
-    fn admit(&mut self, stream: Connection) {
+    fn admit(&mut self, mut stream: Connection) {
+        stream.set_listener_permits(&self.permits);
         let ip = stream.peer_address().ip();
         let address_permit = match self.per_address.as_ref().map(|limits| limits.acquire(ip)) {
             Some(None) => return (self.handlers.reject)(stream),

@@ -22,7 +22,8 @@ use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
+use tokio_util::sync::CancellationToken;
 use trimaran_certificates::CertificateInfo;
 
 use crate::attachments::Attachments;
@@ -35,6 +36,27 @@ use crate::tls::{HANDSHAKE_RECORD, TlsSession};
 #[derive(Debug, Clone, Default)]
 pub struct Peer {
     connection: Option<Arc<Shared>>,
+    /// The request's stream, if the connection uses HTTP/2.
+    stream: Option<Arc<StreamState>>,
+}
+
+/// What the handler of an HTTP/2 request observes in place of the socket.
+#[derive(Debug, Default)]
+pub(crate) struct StreamState {
+    closed: CancellationToken,
+    /// The callers of [`Peer::flushed`].
+    flush_waiters: Mutex<Vec<oneshot::Sender<()>>>,
+}
+
+impl StreamState {
+    pub(crate) fn close(&self) {
+        self.closed.cancel();
+        self.flush_waiters.lock().clear();
+    }
+
+    pub(crate) fn take_flush_waiters(&self) -> Vec<oneshot::Sender<()>> {
+        std::mem::take(&mut self.flush_waiters.lock())
+    }
 }
 
 /// The part of a connection that its [`Peer`] handles share.
@@ -93,11 +115,22 @@ impl WeakPeer {
     /// Returns the peer, unless its connection is gone.
     pub fn upgrade(&self) -> Option<Peer> {
         let connection = Some(self.0.upgrade()?);
-        Some(Peer { connection })
+        Some(Peer {
+            connection,
+            stream: None,
+        })
     }
 }
 
 impl Peer {
+    /// Returns the peer of one stream of this connection.
+    pub(crate) fn for_stream(&self, stream: &Arc<StreamState>) -> Self {
+        Self {
+            connection: self.connection.clone(),
+            stream: Some(Arc::clone(stream)),
+        }
+    }
+
     /// Returns when the listener accepted the connection. One task accepts all connections, so
     /// these times reflect the order in which they were accepted.
     pub fn accepted_at(&self) -> Option<Instant> {
@@ -193,12 +226,19 @@ impl Peer {
         let (sender, receiver) = oneshot::channel();
         let has_connection = self.connection.is_some();
         if let Some(shared) = self.connection.as_ref().filter(|_| !self.has_closed()) {
-            shared.flush_waiters.lock().push(sender);
+            let of_stream = self.stream.as_ref().map(|stream| &stream.flush_waiters);
+            of_stream
+                .unwrap_or(&shared.flush_waiters)
+                .lock()
+                .push(sender);
         }
         async move { !has_connection || receiver.await.is_ok() }
     }
 
     async fn wait_for_close(&self) {
+        if let Some(stream) = &self.stream {
+            return stream.closed.cancelled().await;
+        }
         let Some(shared) = &self.connection else {
             return pending().await;
         };
@@ -235,6 +275,8 @@ pub(crate) struct Connection {
     reading: Option<OwnedReadHalf>,
     /// The byte that [`Self::peek_byte`] has read, and that the next read returns.
     peeked: Option<u8>,
+    /// Counts the connections of the listener.
+    listener_permits: Option<Arc<Semaphore>>,
     shared: Arc<Shared>,
 }
 
@@ -265,6 +307,7 @@ impl Connection {
         Self {
             reading,
             peeked: None,
+            listener_permits: None,
             shared,
         }
     }
@@ -272,6 +315,19 @@ impl Connection {
     /// Returns whether the connection has taken one of the last descriptors of the process.
     pub(crate) fn has_reserved_descriptor(&self) -> bool {
         self.shared.stream().is_some_and(has_reserved_descriptor)
+    }
+
+    pub(crate) fn set_listener_permits(&mut self, permits: &Arc<Semaphore>) {
+        self.listener_permits = Some(Arc::clone(permits));
+    }
+
+    pub(crate) fn listener_permits(&self) -> Option<Arc<Semaphore>> {
+        self.listener_permits.clone()
+    }
+
+    pub(crate) fn uses_http2(&self) -> bool {
+        self.session()
+            .is_some_and(|session| session.lock().uses_http2())
     }
 
     pub(crate) fn mark_reserved(&self) {
@@ -292,6 +348,7 @@ impl Connection {
     pub(crate) fn peer(&self) -> Peer {
         Peer {
             connection: Some(Arc::clone(&self.shared)),
+            stream: None,
         }
     }
 
@@ -351,6 +408,7 @@ impl AsyncRead for Connection {
             reading,
             peeked,
             shared,
+            ..
         } = self.get_mut();
         if shared.is_closed.load(Ordering::Relaxed) {
             return Poll::Ready(Ok(()));

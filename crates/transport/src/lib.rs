@@ -22,6 +22,9 @@ mod connector;
 mod dial;
 mod document;
 mod host;
+mod http2;
+#[cfg(test)]
+mod http2_test;
 mod http_client;
 mod keepalive;
 mod kerberos;

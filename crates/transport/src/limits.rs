@@ -46,6 +46,8 @@ pub struct Limits {
     pub per_address: Option<Arc<AddressLimits>>,
     /// The certificates of a TLS listener.
     pub tls: Option<Tls>,
+    /// Whether a TLS listener offers HTTP/2. Each open stream then counts as a connection.
+    pub offers_http2: bool,
     /// Whether a TLS listener also serves plaintext, whatever `ssl.allow.plaintext` says. Its routes
     /// must then restrict such callers.
     pub accepts_plaintext: bool,
@@ -80,6 +82,7 @@ impl Default for Limits {
             browser_policy: Arc::default(),
             per_address: None,
             tls: None,
+            offers_http2: false,
             accepts_plaintext: false,
             login: None,
             handshake_timeout: Duration::from_secs(10),

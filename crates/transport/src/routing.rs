@@ -63,6 +63,7 @@ methods! {
     put, or_put = PUT;
     patch, or_patch = PATCH;
     delete, or_delete = DELETE;
+    options, or_options = OPTIONS;
 }
 
 fn erase<H: Handler<T, S, Future = ResponseFuture>, T, S>(handler: H) -> ErasedHandler<S> {

@@ -1,4 +1,4 @@
-//! [`serve`]: the HTTP/1.1 server.
+//! [`serve`]: the HTTP server. It passes the connections that select HTTP/2 to `http2`.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -27,15 +28,15 @@ use crate::write_timeout::WriteTimeout;
 use crate::{
     BrowserPolicy, ClientStream, Limits, Listener, Login, Peer, RejectionObserver, Reserve,
 };
-use crate::{host, reserve};
+use crate::{host, http2, reserve};
 
 /// The complete response sent to connections that exceed the limit.
 const OVERLOADED: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\n\
 retry-after: 1\r\nconnection: close\r\ncontent-length: 91\r\n\r\n\
 {\"error_code\":503,\"message\":\"too many connections, try again in a moment\",\"retriable\":true}";
 
-/// The body of the response to a client's request on a reserved connection.
-const RESERVED: &str = "{\"error_code\":503,\"message\":\"too many connections, try again in \
+/// The body of the response to a request that exceeds a limit on connections.
+const NOT_ADMITTED: &str = "{\"error_code\":503,\"message\":\"too many connections, try again in \
 a moment\",\"retriable\":true,\"details\":{\"outcome\":\"nothing-written\"}}";
 
 /// The complete response to a plaintext request at a TLS listener.
@@ -56,6 +57,15 @@ fn final_response(status: StatusCode, body: &'static str) -> Response {
         (header::CONNECTION, "close"),
     ];
     (status, headers, body).into_response()
+}
+
+/// Returns the response to a client's request on a reserved connection, or on a stream that exceeds a limit.
+pub(crate) fn too_many_connections() -> Response {
+    let headers = [
+        (header::CONTENT_TYPE, "application/json"),
+        (header::RETRY_AFTER, "1"),
+    ];
+    (StatusCode::SERVICE_UNAVAILABLE, headers, NOT_ADMITTED).into_response()
 }
 
 /// The service behind a listener: a router or middleware around one. Clones should share their
@@ -147,18 +157,14 @@ struct RequestHandler<R> {
 impl<R: Routes> RequestHandler<R> {
     async fn handle_catching_panics(
         self: Arc<Self>,
-        request: Request<Incoming>,
+        request: Request<Body>,
         reserve: Option<Reserve>,
     ) -> Result<Response, Infallible> {
         let (method, uri) = (request.method(), request.uri());
         if reserve
             .is_some_and(|reserve| uri.path() != LOGIN_PATH && !(reserve.is_essential)(method, uri))
         {
-            let mut response = final_response(StatusCode::SERVICE_UNAVAILABLE, RESERVED);
-            response
-                .headers_mut()
-                .insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-            return Ok(response);
+            return Ok(close_connection_if(true, too_many_connections()));
         }
         let mut response = std::pin::pin!(self.handle(request));
         std::future::poll_fn(|context| {
@@ -173,7 +179,7 @@ impl<R: Routes> RequestHandler<R> {
         .await
     }
 
-    async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Result<Response, Infallible> {
+    async fn handle(self: Arc<Self>, request: Request<Body>) -> Result<Response, Infallible> {
         if let Some(login) = &self.login
             && request.uri().path() == LOGIN_PATH
             && let Some(peer) = request.extensions().get::<Peer>()
@@ -187,7 +193,7 @@ impl<R: Routes> RequestHandler<R> {
         };
         let response = match admission {
             Admission::Serve(cors) => {
-                let mut response = self.routes.clone().call(request.map(Body::new)).await?;
+                let mut response = self.routes.clone().call(request).await?;
                 cors.add_to(response.headers_mut());
                 response
             }
@@ -219,10 +225,22 @@ async fn serve_connection(
             Some(_) => return,
         }
     }
+    if stream.uses_http2() {
+        let handle = |request| {
+            Arc::clone(&handler)
+                .handle_catching_panics(request, None)
+                .map(|Ok(response)| response)
+        };
+        // Boxed, because the task of every connection would otherwise reserve room for this state.
+        if let Err(error) = Box::pin(http2::serve(stream, &limits, stop, handle)).await {
+            tracing::trace!(%error, "connection ended");
+        }
+        return;
+    }
     let peer = stream.peer();
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
-        Arc::clone(&handler).handle_catching_panics(request, reserve)
+        Arc::clone(&handler).handle_catching_panics(request.map(Body::new), reserve)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

@@ -11,6 +11,15 @@ use crate::{
     BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, Offset, ProducerId, Timestamp, TopicIdPartition,
 };
 
+/// The state of a log in which an append may take place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AppendCondition {
+    /// The offset that the first record must get.
+    pub offset: Offset,
+    /// The only leader that may append, because the writer has compared what it read with this leader's log.
+    pub leader_epoch: Option<LeaderEpoch>,
+}
+
 /// When an append is acknowledged (Kafka's `acks`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

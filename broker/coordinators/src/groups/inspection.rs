@@ -113,7 +113,10 @@ impl Request<Shard> for DeleteGroup {
         if shard.queues.groups.contains(&self.group) {
             return Ok(shard.queues.delete(&self.group)?);
         }
-        Ok(shard.try_decide(|groups, _| groups.delete_group(&self.group))?)
+        shard.remove_vacant_members(&self.group);
+        shard.try_decide(|groups, _| groups.delete_group(&self.group))?;
+        shard.incidents.forget(&self.group);
+        Ok(())
     }
 }
 

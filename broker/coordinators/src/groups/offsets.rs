@@ -28,6 +28,12 @@ impl Request<Shard> for CommitOffsets {
     fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
         let (commit, options) = (&self.commit, self.options);
         shard.reject_share_group(&commit.group)?;
+        if matches!(
+            commit.committer,
+            trimaran_coordinator::Committer::Standalone
+        ) {
+            shard.remove_vacant_members(&commit.group);
+        }
         let rejected =
             shard.try_decide(|groups, context| groups.commit_with(context, commit, options))?;
         if self.always_creates_group {

@@ -12,6 +12,7 @@ use trimaran_types::{MonotonicTime, ProducerId, Timestamp};
 use super::access::{EnforcedPolicy, ResolvedPattern};
 use super::classic::Waiters;
 use super::config::GroupsConfig;
+use super::http_consumers::incidents::Incidents;
 use super::http_consumers::{HttpConsumers, stored};
 use super::metrics::GroupCounts;
 use super::queues::{Queues, TaskQueue};
@@ -47,6 +48,7 @@ impl From<GroupsConfig> for GroupsContext {
 pub struct Shard {
     pub(super) groups: Coordinator,
     pub(super) consumers: HttpConsumers,
+    pub(super) incidents: Incidents,
     pub(super) queues: Queues,
     pub(super) image: Arc<MetadataImage>,
     pub(super) now: MonotonicTime,
@@ -212,6 +214,7 @@ impl Shard {
         Self {
             groups: Coordinator::new(config.groups.clone()),
             consumers: HttpConsumers::default(),
+            incidents: Incidents::default(),
             queues: Queues::new(ShareGroups::new(&config.groups), Arc::clone(queue_tasks)),
             image,
             now: MonotonicTime(0),

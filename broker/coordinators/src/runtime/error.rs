@@ -68,6 +68,31 @@ pub enum CoordinationError {
         /// The instance.
         instance: String,
     },
+    /// The group already has an HTTP consumer of this name, whose settings are not the requested ones.
+    #[error(
+        "Consumer with specified consumer ID already exists in the specified consumer group: \
+         '{instance}' of group '{group}'; it keeps its earlier {}, so delete it and create it again",
+        settings.join(", ")
+    )]
+    InstanceDiffers {
+        /// The group.
+        group: String,
+        /// The instance.
+        instance: String,
+        /// The names of the settings that differ.
+        settings: Vec<&'static str>,
+    },
+    /// A request under `/v1` names a consumer of the REST Proxy API, or the reverse.
+    #[error(
+        "/v1/groups and the REST Proxy API cannot use the same member of a group; choose another name"
+    )]
+    OtherConsumerApi,
+    /// The records of a receipt are no longer leased to its member.
+    #[error(
+        "the lease has ended, so these records are delivered again: receive without the receipt. If the work took \
+         too long, request fewer max_records or a longer lease_ms, or extend the lease"
+    )]
+    LeaseEnded,
     /// The HTTP consumer belongs to another principal.
     #[error("this consumer belongs to another user; create a consumer of your own")]
     NotOwner,
@@ -178,7 +203,9 @@ impl CoordinationError {
     /// Returns the corresponding Kafka error.
     pub fn kafka_error(&self) -> KafkaError {
         match self {
-            Self::UnknownDeliveries(_) | Self::PollConflict(_) => KafkaError::IllegalGeneration,
+            Self::UnknownDeliveries(_) | Self::PollConflict(_) | Self::LeaseEnded => {
+                KafkaError::IllegalGeneration
+            }
             Self::CommitsAutomatically => KafkaError::InvalidRequest,
             Self::PendingOffsets => KafkaError::CoordinatorLoadInProgress,
             Self::TooManyTransactions => KafkaError::ThrottlingQuotaExceeded,
@@ -198,6 +225,8 @@ impl CoordinationError {
                 KafkaError::ThrottlingQuotaExceeded
             }
             Self::InstanceExists { .. }
+            | Self::InstanceDiffers { .. }
+            | Self::OtherConsumerApi
             | Self::ConflictingSubscription
             | Self::NotSubscribed
             | Self::ReaderReplaced

@@ -4,13 +4,15 @@
 //! group, and only the principal that created the consumer may request it; see `access`.
 //!
 //! Reading order: `instances` (creation and subscription), `positions` (seeks and commits),
-//! `consume` (the start of a read), `poll`, `stream`, `verdicts`.
+//! `consume` (the start of a read), `poll`, `stream`, `verdicts`. `leases` and `receipt_text` serve `/v1/groups`.
 
 mod access;
 mod consume;
 mod instances;
+mod leases;
 mod poll;
 mod positions;
+mod receipt_text;
 mod stream;
 mod verdicts;
 
@@ -43,10 +45,13 @@ pub use instances::{
     ChangeSubscription, CreateConsumer, DeleteConsumer, DescribeConsumer, RemoveMember,
     SubscriptionChange, generate_instance_name,
 };
+pub use leases::{ChangeLeased, LeasedLines, ReceiveInGroup, ReceiveLeased, ReceiveOptions};
 pub use positions::{
     CommitConsumer, FetchConsumerOffsets, OffsetsToCommit, SeekConsumer, SeekTarget,
 };
+pub(crate) use receipt_text::decode_receipt;
 pub use stream::{RecordStream, StreamItem};
+pub use trimaran_broker_coordinators::groups::http_consumers::leases::LeaseChange;
 pub use trimaran_broker_coordinators::groups::{
     CommittedPosition, ConsumerName, ConsumerSettings, OffsetReset, PositionToCommit, StreamEvent,
 };

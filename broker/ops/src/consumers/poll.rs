@@ -23,7 +23,7 @@ use crate::{ByteShare, OpError, OpResult, Reason};
 
 /// How often a waiting poll tries to resolve a missing start offset. With `latest`, the consumer skips the
 /// records that a new leader receives until then.
-const START_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const START_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One poll for a consumer's records.
 pub(super) struct ConsumerPoll<'a> {

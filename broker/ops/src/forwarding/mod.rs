@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use trimaran_api::forwarding::group_operation_path;
 use trimaran_api::rpc::{CallError, Request, Response};
 use trimaran_broker_cluster::peer::PeerClient;
@@ -230,9 +231,11 @@ impl From<CoordinationError> for OpError {
         }
         let reason = match &error {
             E::UnknownInstance { .. } => Some(Reason::UnknownConsumer),
-            E::InstanceExists { .. } => Some(Reason::ConsumerExists),
+            E::InstanceExists { .. } | E::InstanceDiffers { .. } => Some(Reason::ConsumerExists),
+            E::LeaseEnded => Some(Reason::LeaseEnded),
             E::ConflictingSubscription
             | E::NotSubscribed
+            | E::OtherConsumerApi
             | E::ReaderReplaced
             | E::UnknownDeliveries(_)
             | E::OutdatedPoll { .. }
@@ -246,8 +249,14 @@ impl From<CoordinationError> for OpError {
             | E::Group(GroupError::CommitByNonMember { .. }) => Some(Reason::ConsumerConflict),
             _ => None,
         };
+        let details = match &error {
+            E::InstanceDiffers { settings, .. } => Some(json!({ "differing_settings": settings })),
+            E::LeaseEnded => Some(json!({ "cause": "lease_ended" })),
+            _ => None,
+        };
         Self {
             reason,
+            details: details.map(Box::new),
             ..Self::new(error.kafka_error(), error.to_string())
         }
     }

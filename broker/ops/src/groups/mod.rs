@@ -10,11 +10,13 @@ mod classic;
 mod consumer_heartbeat;
 mod coordinator;
 mod describe;
+mod incidents;
 mod lag;
 mod list;
 mod metrics;
 mod offsets;
 mod partitions;
+mod seek;
 mod streams;
 mod unread;
 
@@ -51,6 +53,7 @@ pub(crate) use metrics::query_leaders;
 pub use offsets::{ClearOffsets, ListOffsets, OffsetCommitRequest, OffsetFetchRequest, SetOffsets};
 pub use partitions::{PartitionResults, TopicEntries};
 pub(crate) use partitions::{RequestedPartitions, reject_partitions};
+pub use trimaran_broker_coordinators::groups::http_consumers::incidents::CountIncidents;
 // These types are part of the operations' signatures.
 pub use trimaran_coordinator::{
     ClassicLeave, Client, CommitOptions, CommittedOffset, Committer, GroupId, GroupKind,

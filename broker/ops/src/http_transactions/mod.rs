@@ -154,10 +154,13 @@ impl HttpTransactionOps {
         let outline = move || -> OpResult<_> {
             let parsed = parse_transaction(&body).map_err(OpError::relayed)?;
             let topics: BTreeSet<_> = parsed.records.into_iter().map(|(topic, _)| topic).collect();
-            Ok((topics, parsed.consumer, Sha256::digest(&body)))
+            let of_receipt = parsed.acknowledge.as_deref().map(Poll::from_receipt);
+            let poll = of_receipt
+                .or(parsed.consumer.map(Poll::parse))
+                .transpose()?;
+            Ok((topics, poll, Sha256::digest(&body)))
         };
-        let (topics, consumer, digest) = self.records.codecs.run(effort, outline).await??;
-        let poll = consumer.map(Poll::parse).transpose()?;
+        let (topics, poll, digest) = self.records.codecs.run(effort, outline).await??;
         if let Some(poll) = &poll {
             self.authorizer
                 .access(context)
@@ -165,10 +168,14 @@ impl HttpTransactionOps {
         }
         self.metadata
             .require_version(MetadataVersion::V11, "a transaction over HTTP")?;
+        if poll.as_ref().is_some_and(Poll::has_receipt) {
+            self.metadata
+                .require_version(MetadataVersion::V12, "a transaction with a receipt")?;
+        }
         let caller = Sha256::new_with_prefix(format!("{:?}", context.principal));
         let key = match idempotency_key {
             Some(key) => caller.chain_update("key").chain_update(key),
-            // The token makes the body unique.
+            // The token or the receipt makes the body unique.
             None if poll.is_some() => caller.chain_update("body").chain_update(digest),
             // The client cannot retry safely, but this broker can.
             None => caller.chain_update(rand::random::<[u8; 16]>()),

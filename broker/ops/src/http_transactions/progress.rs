@@ -2,29 +2,53 @@
 
 use serde::{Deserialize, Serialize};
 use trimaran_api::rest::native::TransactionConsumer;
-use trimaran_broker_coordinators::groups::CoordinatorHandle;
 use trimaran_broker_coordinators::groups::http_consumers::StagePoll;
+use trimaran_broker_coordinators::groups::http_consumers::leases::Receipt;
 use trimaran_broker_coordinators::groups::transactional::TransactionalCommit;
+use trimaran_broker_coordinators::groups::{CoordinationError, CoordinatorHandle};
 use trimaran_broker_coordinators::transactions::HttpTransaction;
 use trimaran_coordinator::{Committer, ProducerIdentity};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId};
 
 use super::HttpTransactionOps;
-use crate::consumers::{ConsumerName, DeliveryId, GroupId, LocalConsumer, MemberId};
+use crate::consumers::{
+    ConsumerName, DeliveryId, GroupId, LocalConsumer, MemberId, decode_receipt,
+};
 use crate::forwarding::GroupOperation;
 use crate::security::{Access, require_on_topics};
 use crate::transactions::{ProducerTransaction, TransactionalOffsetCommit};
-use crate::{OpError, OpResult, RequestContext};
+use crate::{OpError, OpResult, Reason, RequestContext};
 
 /// One poll of a consumer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Poll {
     pub(super) name: ConsumerName,
     token: DeliveryId,
+    /// The receipt that has the name and the token, for a member of `/v1/groups`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    receipt: Option<Receipt>,
 }
 
 impl Poll {
+    pub(super) fn from_receipt(text: &str) -> OpResult<Self> {
+        let receipt = decode_receipt(text, None)?;
+        if receipt.is_gap {
+            let message =
+                "this receipt stands for a gap, which only the group's routes acknowledge";
+            return Err(OpError::new(KafkaError::InvalidRequest, message));
+        }
+        Ok(Self {
+            name: receipt.name.clone(),
+            token: receipt.delivery,
+            receipt: Some(receipt),
+        })
+    }
+
+    pub(super) const fn has_receipt(&self) -> bool {
+        self.receipt.is_some()
+    }
+
     pub(super) fn parse(consumer: TransactionConsumer) -> OpResult<Self> {
         fn invalid(field: &str, cause: impl std::fmt::Display) -> OpError {
             OpError::new(
@@ -45,6 +69,7 @@ impl Poll {
                 instance: consumer.instance,
             },
             token,
+            receipt: None,
         })
     }
 }
@@ -99,6 +124,30 @@ impl GroupOperation for StageProgress {
         context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<()> {
+        let Some(receipt) = &self.poll.receipt else {
+            return self.stage(ops, context, coordinator).await;
+        };
+        if receipt.ranges.is_empty() {
+            return Ok(());
+        }
+        self.stage(ops, context, coordinator)
+            .await
+            .map_err(|error| match error.reason {
+                Some(Reason::UnknownConsumer | Reason::ConsumerConflict) => {
+                    CoordinationError::LeaseEnded.into()
+                }
+                _ => error,
+            })
+    }
+}
+
+impl StageProgress {
+    async fn stage(
+        &self,
+        ops: &HttpTransactionOps,
+        context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<()> {
         let consumer = LocalConsumer::new(&ops.consumers, context, coordinator, &self.poll.name);
         let topics = consumer.require_owner().await?;
         require_on_topics(&ops.authorizer.access(context), Operation::Read, &topics)?;
@@ -120,6 +169,7 @@ impl GroupOperation for StageProgress {
             let stage = StagePoll {
                 producer,
                 token: self.poll.token,
+                receipt: self.poll.receipt.clone(),
                 has_outputs: self.has_outputs,
                 verified_at,
             };

@@ -281,7 +281,7 @@ fn aborted(error: OpError) -> OpError {
 
 pub(super) fn unknown_outcome(error: OpError) -> OpError {
     let message = format!(
-        "the transaction may have been committed; with a consumer or an Idempotency-Key, send the same request again ({error})"
+        "the transaction may have been committed; with a receipt, a consumer or an Idempotency-Key, send the same request again ({error})"
     );
     OpError::new(error.code, message)
         .with_reason(Reason::OutcomeUnknown)

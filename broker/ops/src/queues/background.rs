@@ -82,7 +82,11 @@ impl QueueOps {
         loop {
             let bounds = LogBounds {
                 log_start: known.log_start,
-                readable_end: known.end_for(isolation(&self.share_settings(&task.group))),
+                // If a Kafka client has started this task, an HTTP worker returns the records that it may not read yet.
+                readable_end: known.end_for(isolation(
+                    &self.share_settings(&task.group),
+                    starts_at_earliest,
+                )),
                 log_end: log_end.take(),
             };
             let report = ObserveLog {
@@ -134,7 +138,11 @@ impl QueueOps {
                 let time = Timestamp(self.metadata.now().0.saturating_sub_unsigned(ms).max(0));
                 let start = ReadStart::Time(TimestampQuery::AtLeast(time));
                 self.records
-                    .resolve_start(task.partition, start, isolation(&settings))
+                    .resolve_start(
+                        task.partition,
+                        start,
+                        isolation(&settings, starts_at_earliest),
+                    )
                     .await
             }
         }

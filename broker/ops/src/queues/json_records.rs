@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use trimaran_api::rest::native::FieldFormat;
 use trimaran_api::rest::queues::QueueFormat;
 use trimaran_broker_cluster::response_body::reserve_response;
 use trimaran_coordinator::{Disposition, GroupId, Holder, OffsetRange};
@@ -20,6 +21,7 @@ use super::letters::OWN_DEAD_LETTERS;
 use super::reading::{Corrections, LeasedBatches};
 use super::receipts::Receipt;
 use super::receive::Receive;
+use crate::records::follow::{LineWriter, View};
 use crate::records::json::{JsonEncoder, JsonRepresentation, number_text};
 use crate::schemas::{RecordSchemas, SchemaScope};
 use crate::{ByteShare, OpError, OpResult, Reason, RequestContext};
@@ -43,7 +45,30 @@ pub struct ReceiveJson {
     /// The duration of the leases in milliseconds, or `None` for the group's.
     pub lease_ms: Option<u32>,
     /// The representation of keys and values.
-    pub format: QueueFormat,
+    pub format: ReceiveFormat,
+}
+
+/// How a queue's records are encoded.
+#[derive(Debug, Clone, Copy)]
+pub enum ReceiveFormat {
+    /// With this format for both keys and values.
+    Queue(QueueFormat),
+    /// As a read of the topic returns them, with these preferred formats.
+    Topic {
+        key_format: Option<FieldFormat>,
+        format: Option<FieldFormat>,
+    },
+}
+
+impl ReceiveFormat {
+    fn uses_schemas(self) -> bool {
+        match self {
+            Self::Queue(format) => format == QueueFormat::Schema,
+            Self::Topic { key_format, format } => {
+                View::unfiltered(key_format, format).uses_schemas()
+            }
+        }
+    }
 }
 
 impl QueueOps {
@@ -79,7 +104,7 @@ impl QueueOps {
                 bytes_max: request.bytes_max,
                 wait: deadline.saturating_duration_since(Instant::now()),
                 lease_ms: request.lease_ms,
-                starts_at_earliest: true,
+                is_http: true,
                 acknowledgements: Vec::new(),
             };
             let received = Box::pin(self.receive_batches(context, receive)).await?;
@@ -130,7 +155,7 @@ impl QueueOps {
             .iter()
             .map(|it| (it.partition, it.leased_count(), it.bytes()))
             .collect();
-        let encoded = if encoder.request.format == QueueFormat::Schema {
+        let encoded = if encoder.request.format.uses_schemas() {
             let scope = SchemaScope::new(&self.schemas, context);
             let encode = move |schemas: &mut RecordSchemas| encoder.encode(Some(schemas));
             scope.run(encode).await
@@ -253,17 +278,56 @@ impl ResponseEncoder {
         Ok((sent, Disposition::Missing))
     }
 
-    /// Writes a record in the requested format, or in base64 if its value does not have it. An error
-    /// would keep the worker from ever receiving, and so from rejecting, the record.
+    /// Writes a record with its receipt.
     fn write_record(
         &self,
         out: &mut Vec<u8>,
         record: &RecordView<'_>,
         partition: TopicIdPartition,
         delivery_count: u16,
+        schemas: Option<&mut RecordSchemas>,
+    ) -> OpResult<()> {
+        match self.request.format {
+            ReceiveFormat::Queue(format) => {
+                self.write_queue_fields(out, record, partition, format, schemas)?
+            }
+            ReceiveFormat::Topic { key_format, format } => {
+                let view = &View::unfiltered(key_format, format);
+                LineWriter {
+                    view,
+                    topic: &self.request.topic,
+                    partition: partition.partition,
+                    out,
+                    schemas,
+                }
+                .write_record(record)?;
+                out.truncate(out.len() - "}\n".len());
+            }
+        }
+        let receipt = Receipt {
+            partition,
+            offset: record.offset,
+            holder: self.holder,
+        };
+        out.extend_from_slice(br#","delivery_count":"#);
+        number_text::push(out, delivery_count.into());
+        out.extend_from_slice(br#","receipt":""#);
+        out.extend_from_slice(receipt.encode(&self.request.group).as_bytes());
+        out.extend_from_slice(br#""}"#);
+        Ok(())
+    }
+
+    /// Writes a record without its closing brace, in the requested format, or in base64 if its value does not have
+    /// it. An error would keep the worker from ever receiving, and so from rejecting, the record.
+    fn write_queue_fields(
+        &self,
+        out: &mut Vec<u8>,
+        record: &RecordView<'_>,
+        partition: TopicIdPartition,
+        requested: QueueFormat,
         mut schemas: Option<&mut RecordSchemas>,
     ) -> OpResult<()> {
-        let (requested, binary) = (self.request.format, QueueFormat::Binary);
+        let binary = QueueFormat::Binary;
         let is_text = record
             .key
             .is_some_and(|key| std::str::from_utf8(key).is_ok());
@@ -296,12 +360,6 @@ impl ResponseEncoder {
             }
             out.truncate(start);
         };
-        let receipt = Receipt {
-            partition,
-            offset: record.offset,
-            holder: self.holder,
-        };
-        // The further fields replace the record's closing brace.
         out.pop();
         out.extend_from_slice(br#","format":""#);
         out.extend_from_slice(name.as_bytes());
@@ -309,11 +367,7 @@ impl ResponseEncoder {
             out.extend_from_slice(br#"","key_format":""#);
             out.extend_from_slice(key_name.as_bytes());
         }
-        out.extend_from_slice(br#"","delivery_count":"#);
-        number_text::push(out, delivery_count.into());
-        out.extend_from_slice(br#","receipt":""#);
-        out.extend_from_slice(receipt.encode(&self.request.group).as_bytes());
-        out.extend_from_slice(br#""}"#);
+        out.push(b'"');
         Ok(())
     }
 }

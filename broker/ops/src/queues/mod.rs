@@ -49,7 +49,7 @@ use crate::traffic::Traffic;
 use crate::{OpError, OpResult};
 
 pub use describe::DescribeQueue;
-pub use json_records::ReceiveJson;
+pub use json_records::{ReceiveFormat, ReceiveJson};
 pub use leases::CorrectLeases;
 pub use letters::UnrelatedCounts;
 pub use receive::LongPollSlots;
@@ -109,8 +109,9 @@ impl QueueOps {
     }
 }
 
-const fn isolation(settings: &ShareGroupSettings) -> Isolation {
-    match settings.is_read_committed {
+/// Returns the isolation level of a queue's workers. Unless the group sets it, it depends on their protocol.
+fn isolation(settings: &ShareGroupSettings, is_http: bool) -> Isolation {
+    match settings.is_read_committed.unwrap_or(is_http) {
         true => Isolation::ReadCommitted,
         false => Isolation::ReadUncommitted,
     }

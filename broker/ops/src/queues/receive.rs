@@ -43,9 +43,9 @@ pub(super) struct Receive {
     pub wait: Duration,
     /// The duration of the leases in milliseconds, or `None` for the group's.
     pub lease_ms: Option<u32>,
-    /// Whether a partition that the group has never read starts at its first record, unless the group
-    /// sets `share.auto.offset.reset`.
-    pub starts_at_earliest: bool,
+    /// Whether the worker uses HTTP. Unless the group's settings differ, it then reads only committed records,
+    /// and a partition that the group has never read starts at its first record.
+    pub is_http: bool,
     /// Acknowledgements to apply first, in the same write as the new leases.
     pub acknowledgements: Vec<Acknowledgement>,
 }
@@ -207,7 +207,7 @@ impl QueueOps {
                     lease_ms: received.lease_ms,
                 },
                 wait_ms: u32::try_from(wait.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX),
-                starts_at_earliest: request.starts_at_earliest,
+                starts_at_earliest: request.is_http,
             }),
         };
         let call = self.forwarder.run_at_coordinator(self, context, &exchange);
@@ -232,7 +232,7 @@ impl QueueOps {
         let by_partition: Vec<_> = leases.chunk_by(|a, b| a.partition == b.partition).collect();
         let bytes_max = request.bytes_max.min(READ_BYTES_MAX) / by_partition.len().max(1);
         let limits = ReadLimits {
-            isolation: isolation(&self.share_settings(&request.group)),
+            isolation: isolation(&self.share_settings(&request.group), request.is_http),
             bytes_max: bytes_max.max(1),
             // Unread records must be returned before their leases expire, or the delivery would count.
             timeout: Duration::from_millis((received.lease_ms / 2).into()),

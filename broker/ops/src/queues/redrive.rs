@@ -174,7 +174,7 @@ impl Redrive<'_> {
                 bytes_max: READ_BYTES_MAX,
                 wait: WAIT,
                 lease_ms: Some(LEASE_MS),
-                starts_at_earliest: true,
+                is_http: true,
                 acknowledgements: Vec::new(),
             };
             let received = Box::pin(self.ops.receive_batches(self.context, receive)).await?;

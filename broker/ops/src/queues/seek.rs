@@ -156,7 +156,7 @@ impl SeekQueue {
         id: TopicIdPartition,
         state: Option<&SharePartitionDescription>,
     ) -> OpResult<(LogBounds, Option<Offset>)> {
-        let isolation = isolation(&ops.share_settings(&self.group));
+        let isolation = isolation(&ops.share_settings(&self.group), true);
         let offsets = ops.router.offsets(id, None).await?;
         let (log_start, readable_end) = (offsets.log_start, offsets.end_for(isolation));
         let target = match self.to {

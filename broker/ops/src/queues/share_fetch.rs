@@ -163,7 +163,7 @@ impl QueueOps {
             records_max: fetch.records_max,
             bytes_max: fetch.bytes_max.min(self.records.fetch_bytes_max),
             lease_ms: None,
-            starts_at_earliest: false,
+            is_http: false,
             acknowledgements,
         };
         Box::pin(self.receive_in_session(&mut outcome, context, &key, receive)).await;

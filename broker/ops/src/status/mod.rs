@@ -168,6 +168,7 @@ impl StatusOps {
         if let Some(ops) = self.sources.get() {
             problems.extend(Box::pin(ops.queues.queue_problems()).await);
             problems.extend(Box::pin(ops.groups.streams_problems()).await);
+            problems.extend(Box::pin(ops.groups.incident_problems()).await);
             problems.extend(ops.groups.offset_problems());
             problems.extend(ops.attached.iter().flat_map(|subject| subject.problems()));
             problems.extend(ops.transactions.hanging_problems());

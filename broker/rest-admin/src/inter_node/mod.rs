@@ -15,7 +15,7 @@ use trimaran_broker_backup::RestoreQueueOffsets;
 use trimaran_broker_mirrors::{CopyOffsets, CopyQueue};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::groups::{
-    ClearOffsets, DeleteGroup, DescribeGroup, ListOffsets, MeasureLag, SetOffsets,
+    ClearOffsets, CountIncidents, DeleteGroup, DescribeGroup, ListOffsets, MeasureLag, SetOffsets,
 };
 use trimaran_broker_rest_common::forwarded::route;
 
@@ -29,6 +29,7 @@ pub fn routes() -> Router<Arc<App>> {
         .merge(route::<DescribeGroup>(|ops| &ops.groups))
         .merge(route::<DeleteGroup>(|ops| &ops.groups))
         .merge(route::<MeasureLag>(|ops| &ops.groups))
+        .merge(route::<CountIncidents>(|ops| &ops.groups))
         .merge(route::<ListOffsets>(|ops| &ops.groups))
         .merge(route::<SetOffsets>(|ops| &ops.groups))
         .merge(route::<ClearOffsets>(|ops| &ops.groups))

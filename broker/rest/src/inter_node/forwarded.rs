@@ -10,9 +10,9 @@ use trimaran_api::forwarding::group_operation_path;
 use trimaran_api::headers;
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::consumers::{
-    ChangeSubscription, CommitConsumer, Consume, ConsumeOutcome, CreateConsumer, DeleteConsumer,
-    DeliveryId, DescribeConsumer, FetchConsumerOffsets, JudgeDelivery, RecordStream, RemoveMember,
-    SeekConsumer,
+    ChangeLeased, ChangeSubscription, CommitConsumer, Consume, ConsumeOutcome, CreateConsumer,
+    DeleteConsumer, DeliveryId, DescribeConsumer, FetchConsumerOffsets, JudgeDelivery,
+    ReceiveLeased, RecordStream, RemoveMember, SeekConsumer,
 };
 use trimaran_broker_ops::http_transactions::{CommitTransaction, StageProgress};
 use trimaran_broker_ops::queues::{
@@ -33,6 +33,8 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(route::<CommitConsumer>(|ops| &ops.consumers))
         .merge(route::<FetchConsumerOffsets>(|ops| &ops.consumers))
         .merge(route::<JudgeDelivery>(|ops| &ops.consumers))
+        .merge(route::<ReceiveLeased>(|ops| &ops.consumers))
+        .merge(route::<ChangeLeased>(|ops| &ops.consumers))
         .merge(route::<Exchange>(|ops| &ops.queues))
         .merge(route::<CorrectLeases>(|ops| &ops.queues))
         .merge(route::<ReleaseAll>(|ops| &ops.queues))

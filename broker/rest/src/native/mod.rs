@@ -1,6 +1,7 @@
-//! The native API. `write` posts records and commits transactions, `read` follows a topic, and `stream` frames
+//! The native API. `write` posts records and commits transactions, `read` follows a topic, `groups` serves the workers of a group, and `stream` frames
 //! the responses that stay open.
 
+mod groups;
 mod read;
 mod stream;
 mod write;
@@ -15,6 +16,15 @@ use trimaran_broker_rest_common::DocumentedRoutes;
 
 pub(super) fn routes() -> DocumentedRoutes {
     DocumentedRoutes::new()
-        .route(paths::RECORDS, get(read::follow).or_post(write::post))
+        .route(
+            paths::RECORDS,
+            get(read::follow)
+                .or_post(write::post)
+                .or_options(write::validate_webhook),
+        )
+        .route(paths::GROUP_RECEIVE, post(groups::receive))
+        .route(paths::GROUP_ACKNOWLEDGE, post(groups::acknowledge))
+        .route(paths::GROUP_EXTEND, post(groups::extend))
+        .route(paths::GROUP_RELEASE, post(groups::release))
         .route(paths::TRANSACTIONS, post(write::commit_transaction))
 }

@@ -26,10 +26,12 @@ use crate::record_stream::StreamFormat;
 
 const PARAMETERS: &[&str] = &[
     "from",
+    "last",
     "cursor",
     "partition",
     "offset",
     "max_records",
+    "max_bytes",
     "wait_ms",
     "key",
     "text",
@@ -38,10 +40,10 @@ const PARAMETERS: &[&str] = &[
     "format",
     "key_format",
 ];
-const JSON: &str = "application/json";
+pub(super) const JSON: &str = "application/json";
 const RECORDS_DEFAULT: usize = 1_000;
 /// A soft limit on the size of a response.
-const RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(super) const RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// A smaller number is more likely an offset or a time in seconds than one in milliseconds.
 const TIME_MS_MIN: i64 = 100_000_000_000;
 
@@ -66,19 +68,31 @@ pub(super) async fn follow(
     let wait = query
         .number("wait_ms", 0..=LONG_POLL_MS_MAX)?
         .map(Duration::from_millis);
-    let mut follower = ops
-        .records
-        .follow(&context, parse_request(topic, &query, &headers)?)
-        .await?;
+    let bytes_max = query.number("max_bytes", 1..=u32::MAX.into())?;
+    let bytes_max = bytes_max.map_or(RESPONSE_BYTES_MAX, |bytes| {
+        RESPONSE_BYTES_MAX.min(bytes as usize)
+    });
+    let request = parse_request(topic, &query, &headers)?;
+    let records_default = request
+        .last
+        .map_or(RECORDS_DEFAULT, |count| RECORDS_DEFAULT.max(count as usize));
+    let mut follower = ops.records.follow(&context, request).await?;
     if let Some(format) = format {
         follower.confirm_positions().await?;
-        return Ok(
-            FollowerStream::new(app, &context, follower, format, records_max, wait).into_response(),
-        );
+        return Ok(FollowerStream::new(
+            app,
+            &context,
+            follower,
+            format,
+            records_max,
+            bytes_max,
+            wait,
+        )
+        .into_response());
     }
     let limits = BatchLimits {
-        records_max: records_max.unwrap_or(RECORDS_DEFAULT),
-        bytes_max: RESPONSE_BYTES_MAX,
+        records_max: records_max.unwrap_or(records_default),
+        bytes_max,
         deadline: Instant::now() + wait.unwrap_or_default(),
     };
     let batch = follower.next_batch(limits).await?;
@@ -138,7 +152,14 @@ fn parse_request(
             "invalid cursor: it is damaged, or no response for topic {topic} has contained it"
         ))
     };
+    let last = query.number("last", 1..=REQUEST_RECORDS_MAX as u64)?;
+    if last.is_some() && query.text("from")?.or(query.text("offset")?).is_some() {
+        return Err(bad_request(
+            "'last' is a start, so omit 'from' and 'offset'".to_owned(),
+        ));
+    }
     Ok(Follow {
+        last: last.map(|count| count as u32),
         cursor: cursor
             .map(|text| Cursor::decode(text.trim(), &topic).ok_or_else(invalid))
             .transpose()?,

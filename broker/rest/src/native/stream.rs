@@ -1,6 +1,6 @@
 //! [`FollowerStream`]: sends a follower's records as lines or as server-sent events.
 //!
-//! One event holds a whole batch and its cursor. A browser discards an incomplete event, so it has either both
+//! One event holds records and the cursor after them. A browser discards an incomplete event, so it has either both
 //! or neither when it reconnects.
 
 use std::convert::Infallible;
@@ -16,7 +16,9 @@ use futures_util::stream;
 use serde_json::json;
 use tokio::time::Instant;
 use trimaran_api::{ApiError, ErrorBody};
-use trimaran_broker_ops::records::follow::{BatchLimits, Follower};
+use trimaran_broker_ops::records::follow::{
+    BatchLimits, FollowedBatch, Follower, escape_line_separators,
+};
 use trimaran_broker_ops::response_body::{budgeted_bytes, reserve_response};
 use trimaran_broker_ops::{App, ByteBudget, RequestContext};
 use trimaran_broker_rest_common::params::records_topic;
@@ -30,6 +32,11 @@ use crate::record_stream::{StreamFormat, UNBUFFERED};
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// A soft limit on the size of a batch.
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
+/// A limit on the records of an event, unless one is larger. With its cursor and its field names, an event then stays
+/// below the 64 KiB that Go's scanner accepts.
+const EVENT_BYTES_MAX: usize = 63 * 1024;
+/// What remains of that limit beside even the longest cursor.
+const EVENT_BYTES_MIN: usize = 16 * 1024;
 /// A smaller chunk is not charged to the memory for responses. The buffer of its connection bounds those.
 const UNCHARGED_BYTES_MAX: usize = 1024;
 /// How long a browser waits before it reconnects, and how long if its cursor has reached a gap.
@@ -45,6 +52,8 @@ pub(super) struct FollowerStream {
     format: StreamFormat,
     /// The number of records after which the stream ends.
     remaining: usize,
+    /// The client's limit on the size of an event.
+    event_bytes_max: usize,
     /// For how long without a record a stream that has caught up stays open, unless for ever.
     idle_time_max: Option<Duration>,
     last_record_at: Instant,
@@ -59,6 +68,7 @@ impl FollowerStream {
         follower: Follower,
         format: StreamFormat,
         records_max: Option<usize>,
+        event_bytes_max: usize,
         idle_time_max: Option<Duration>,
     ) -> Self {
         Self {
@@ -68,6 +78,7 @@ impl FollowerStream {
             follower,
             format,
             remaining: records_max.unwrap_or(usize::MAX),
+            event_bytes_max,
             idle_time_max,
             last_record_at: Instant::now(),
             sent: (String::new(), Vec::new()),
@@ -88,14 +99,17 @@ impl FollowerStream {
         });
         (
             [UNBUFFERED],
-            records_response(format.content_type(), Body::from_stream(chunks)),
+            records_response(
+                format.content_type_with_charset(),
+                Body::from_stream(chunks),
+            ),
         )
             .into_response()
     }
 
     async fn next_chunk(&mut self) -> Result<Bytes, ApiError> {
         if self.sent.0.is_empty() {
-            return Ok(self.encode(&[]).into());
+            return Ok(self.encode(&FollowedBatch::default()).into());
         }
         // A broker that has left the cluster sends its clients to another.
         self.app.ready_ops()?;
@@ -116,7 +130,7 @@ impl FollowerStream {
         {
             self.remaining = 0;
         }
-        let chunk = Bytes::from(self.encode(&batch.lines));
+        let chunk = Bytes::from(self.encode(&batch));
         if chunk.len() <= UNCHARGED_BYTES_MAX {
             return Ok(chunk);
         }
@@ -125,7 +139,8 @@ impl FollowerStream {
     }
 
     /// Encodes the records and the position after them, or a keep-alive if nothing has changed.
-    fn encode(&mut self, lines: &[u8]) -> Vec<u8> {
+    fn encode(&mut self, batch: &FollowedBatch) -> Vec<u8> {
+        let lines = batch.lines.as_slice();
         let position = (
             self.follower.cursor(),
             self.follower.unavailable_partitions(),
@@ -142,7 +157,14 @@ impl FollowerStream {
             StreamFormat::Events if previous == self.sent => b":\n\n".to_vec(),
             StreamFormat::Events => {
                 let mut out = Vec::with_capacity(lines.len() + cursor.len() + 16);
-                if !lines.is_empty() {
+                let bytes_max = EVENT_BYTES_MAX
+                    .saturating_sub(cursor.len())
+                    .max(EVENT_BYTES_MIN);
+                let events = (!lines.is_empty()).then(|| {
+                    self.follower
+                        .divide(batch, bytes_max.min(self.event_bytes_max))
+                });
+                for (lines, cursor) in events.into_iter().flatten() {
                     out.extend_from_slice(b"data: ");
                     push_array(&mut out, lines);
                     out.extend_from_slice(b"\nid: ");
@@ -184,19 +206,22 @@ pub(super) fn records_response(content_type: &'static str, body: Body) -> Respon
     (headers, body).into_response()
 }
 
-fn encode_error(format: StreamFormat, error: &ErrorBody) -> String {
+fn encode_error(format: StreamFormat, error: &ErrorBody) -> Vec<u8> {
     let retry_ms = if error.error_code == u32::from(StatusCode::GONE.as_u16()) {
         GAP_RETRY_MS
     } else {
         RETRY_MS
     };
-    match format {
+    let text = match format {
         StreamFormat::Lines => format!("{}\n", json!({ "error": error })),
         StreamFormat::Events => format!(
             "event: error\ndata: {}\nretry: {retry_ms}\n\n",
             json!(error)
         ),
-    }
+    };
+    let mut bytes = text.into_bytes();
+    escape_line_separators(&mut bytes, 0);
+    bytes
 }
 
 /// Returns whether a request opens a stream of events.
@@ -215,7 +240,7 @@ pub(crate) fn error_as_event(response: Response) -> Response {
             if error.retriable || status.is_server_error() || status == StatusCode::GONE =>
         {
             let mut event = records_response(
-                StreamFormat::Events.content_type(),
+                StreamFormat::Events.content_type_with_charset(),
                 encode_error(StreamFormat::Events, error).into(),
             );
             if let Some(close) = response.headers().get(header::CONNECTION) {

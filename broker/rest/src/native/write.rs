@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::IntoResponse as _;
 use serde::Serialize;
 use serde_json::json;
@@ -14,13 +14,13 @@ use trimaran_api::rest::WriteOutcome;
 use trimaran_api::rest::native::{StoredPlace, StoredRecords};
 use trimaran_api::{ApiError, with_outcome};
 use trimaran_broker_ops::App;
-use trimaran_broker_ops::records::produce::{RecordResult, are_all_duplicates};
+use trimaran_broker_ops::records::produce::{PostOutcome, RecordResult, are_all_duplicates};
 use trimaran_broker_rest_common::json::json_bytes;
 use trimaran_broker_rest_common::params::{
     PathParams, bad_request, idempotency_key, replayed_header, topic_name,
 };
 use trimaran_broker_rest_common::request_body::{self, BufferedBody};
-use trimaran_broker_rest_common::{Caller, HttpResult};
+use trimaran_broker_rest_common::{Caller, HttpError, HttpResult};
 use trimaran_rest_body::TextDecoder;
 use trimaran_rest_body::native::{PostOptions, StrictQuery, is_gzip};
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
@@ -97,10 +97,13 @@ pub(crate) async fn post_records(app: &App, topic: &str, head: &Parts, body: Bod
     let headers = &head.headers;
     let mut caller = Caller::without_links(head, app)?;
     let topic = topic_name(topic)?;
-    let plain_bytes = if is_gzip(headers)? {
-        None
-    } else {
-        request_body::declared_bytes(headers)
+    let plain_bytes = match is_gzip(headers) {
+        Ok(true) => None,
+        Ok(false) => request_body::declared_bytes(headers),
+        // RFC 9110, 15.5.16.
+        Err(error) => {
+            return Ok(([(header::ACCEPT_ENCODING, "gzip")], HttpError(error)).into_response());
+        }
     };
     let bytes_max = caller.produce_body_limit(&topic, plain_bytes).await?;
     let options = PostOptions::parse(head.uri.query(), headers, idempotency_key(headers)?)?;
@@ -111,7 +114,8 @@ pub(crate) async fn post_records(app: &App, topic: &str, head: &Parts, body: Bod
         .into());
     }
     let is_batch = options.is_batch();
-    let is_conditional = options.expected_offset.is_some();
+    let is_conditional = options.is_conditional();
+    let is_response_minimal = options.is_response_minimal;
     let (body, _share) = body
         .read(app, &mut caller, headers, bytes_max, options.needs_text())
         .await?
@@ -121,12 +125,24 @@ pub(crate) async fn post_records(app: &App, topic: &str, head: &Parts, body: Bod
         .records
         .post_records(&caller.context, &topic, options, body)
         .await;
-    let results = results.map_err(|error| error.with_outcome(WriteOutcome::NothingWritten))?;
+    let PostOutcome { results, cursor } = results.map_err(|error| {
+        let outcome = error.outcome.unwrap_or(WriteOutcome::NothingWritten);
+        error.with_outcome(outcome)
+    })?;
     let places: Option<Vec<_>> = results
         .iter()
         .map(|result| stored_place(result.as_ref()?))
         .collect();
     let places = places.ok_or_else(|| append_error(&results))?;
+    let replayed = replayed_header(are_all_duplicates(&results));
+    if is_response_minimal {
+        return Ok((
+            StatusCode::NO_CONTENT,
+            replayed,
+            [("preference-applied", "return=minimal")],
+        )
+            .into_response());
+    }
     let single = places.first().filter(|_| !is_batch);
     let stored = StoredRecords {
         partition: single.map(|place| place.partition),
@@ -136,12 +152,32 @@ pub(crate) async fn post_records(app: &App, topic: &str, head: &Parts, body: Bod
             .filter(|_| is_conditional)
             .map(|place| place.offset.next()),
         records: is_batch.then_some(places),
+        cursor,
     };
-    Ok((
-        replayed_header(are_all_duplicates(&results)),
-        json_line(&stored)?,
-    )
-        .into_response())
+    Ok((replayed, json_line(&stored)?).into_response())
+}
+
+/// Lists the route's methods. With `WebHook-Request-Origin`, it is the handshake of the CloudEvents webhook
+/// specification, and consents if the caller may write to the topic.
+pub(super) async fn validate_webhook(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    uri: Uri,
+    headers: HeaderMap,
+) -> HttpResult {
+    let methods = [(header::ALLOW, "GET, HEAD, POST, OPTIONS")];
+    let Some(origin) = headers.get("webhook-request-origin") else {
+        return Ok((StatusCode::NO_CONTENT, methods).into_response());
+    };
+    ops.records
+        .open_produce_topic(&context, topic_name(&path.topic)?)
+        .await?;
+    PostOptions::check_parameter_names(uri.query())?;
+    let consent = [
+        ("webhook-allowed-origin", origin.clone()),
+        ("webhook-allowed-rate", HeaderValue::from_static("*")),
+    ];
+    Ok((methods, consent, ()).into_response())
 }
 
 /// Returns JSON that ends with a line feed, as terminals expect.

@@ -155,6 +155,7 @@ impl TestBroker {
     /// Adds a topic with one partition, and upgrades to the `metadata.version` that queues need.
     pub async fn with_queue_topic(self, topic: &str) -> Self {
         let level = FeatureLevel {
+            level_12_at: None,
             origin: None,
             name: MetadataVersion::FEATURE.to_owned(),
             level: MetadataVersion::V6.0,

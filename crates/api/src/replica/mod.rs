@@ -17,8 +17,8 @@ pub use queries::{
 };
 pub use transaction::{MissingMarker, RunningTransactionsQuery, TransactionPartition};
 pub use trimaran_types::replica::{
-    AbortedRange, AppendResponse, DivergingEpoch, FetchPartition, FetchPartitionResult,
-    IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadBounds,
-    ReadQuery, ReplicaEnd, ReplicaFetchRequest, ReplicaFetchResponse, ReplicaSize, RequiredAcks,
-    TimestampQuery, UnknownIsolation,
+    AbortedRange, AppendCondition, AppendResponse, DivergingEpoch, FetchPartition,
+    FetchPartitionResult, IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets,
+    ReadBounds, ReadQuery, ReplicaEnd, ReplicaFetchRequest, ReplicaFetchResponse, ReplicaSize,
+    RequiredAcks, TimestampQuery, UnknownIsolation,
 };

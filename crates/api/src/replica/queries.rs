@@ -1,7 +1,7 @@
 //! HTTP-specific query strings, headers and protocol names of the inter-node listener.
 
 use serde::{Deserialize, Serialize};
-use trimaran_types::Offset;
+use trimaran_types::{LeaderEpoch, Offset};
 
 use super::{RequiredAcks, TimestampQuery};
 
@@ -15,6 +15,9 @@ pub struct AppendQuery {
     /// The offset that the first record must get. Leaders check it from `metadata.version` 11 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_offset: Option<Offset>,
+    /// The leader epoch in which that must happen. Leaders check it from `metadata.version` 12 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_leader_epoch: Option<LeaderEpoch>,
 }
 
 /// Query of `GET /v1/partitions/{topic_id}/{partition}/offsets`.

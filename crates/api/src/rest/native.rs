@@ -61,6 +61,9 @@ pub struct StoredRecords {
     /// After a conditional write, the `expected_offset` of the next one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_offset: Option<Offset>,
+    /// After a write with `expected_cursor`, that cursor advanced over the new records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
 }
 
 /// The next records of a topic.
@@ -133,7 +136,10 @@ pub struct TransactionBody {
     /// The records to write.
     #[serde(default)]
     pub records: Vec<TransactionRecord>,
-    /// The poll from whose records they were derived.
+    /// The receipt of the group's records from which they were derived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acknowledge: Option<String>,
+    /// In place of a receipt, the poll of a consumer of the REST Proxy API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consumer: Option<TransactionConsumer>,
 }
@@ -157,14 +163,28 @@ pub struct TransactionRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_format: Option<FieldFormat>,
     /// The headers.
-    #[serde(default)]
-    pub headers: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub headers: Option<PostedHeaders>,
     /// The partition, unless the key selects it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition: Option<PartitionIndex>,
     /// The timestamp; the current time by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Timestamp>,
+    /// Marks a record that is passed on as it was read. Its offset and its partition are then ignored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offset: Option<Offset>,
+}
+
+/// The headers of a record to write.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(untagged)]
+pub enum PostedHeaders {
+    /// Text values by name.
+    ByName(BTreeMap<String, String>),
+    /// The headers as a read returns them.
+    List(Vec<FollowedHeader>),
 }
 
 /// One poll of an HTTP consumer.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::RecordHeaderV2;
+use super::native::{FieldFormat, FollowedRecord};
 
 /// The most records that one request receives or acknowledges.
 pub const QUEUE_RECORDS_MAX: u32 = 10_000;
@@ -58,6 +59,48 @@ pub struct ReceiveBody {
     /// The representation of keys and values. The default is `json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<QueueFormat>,
+    /// The fields of a record. The default is `queue`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shape: Option<RecordShape>,
+    /// With the shape `topic`, the preferred format of keys. `format` then applies only to values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_format: Option<FieldFormat>,
+}
+
+/// The fields of the records that a queue delivers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum RecordShape {
+    /// Keys have the format of values, and headers are in base64.
+    #[default]
+    Queue,
+    /// As a read of the topic returns them, and as a write accepts them.
+    Topic,
+}
+
+/// A record that one worker holds, in either shape.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(untagged)]
+pub enum ShapedRecord {
+    /// The shape `queue`.
+    Queue(LeasedRecord),
+    /// The shape `topic`.
+    Topic(LeasedTopicRecord),
+}
+
+/// A record that one worker holds, in the shape `topic`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LeasedTopicRecord {
+    /// The record.
+    #[serde(flatten)]
+    pub record: FollowedRecord,
+    /// The number of deliveries, including this one.
+    pub delivery_count: u16,
+    /// Identifies this delivery in later requests.
+    pub receipt: String,
 }
 
 /// Response to `POST /v1/queues/{group}/receive`.
@@ -67,6 +110,7 @@ pub struct ReceivedRecords {
     /// The duration of the leases, in milliseconds.
     pub lease_ms: u32,
     /// The leased records. The list is empty if none became available in time.
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<ShapedRecord>"))]
     pub records: Vec<LeasedRecord>,
 }
 

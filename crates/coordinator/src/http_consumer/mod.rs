@@ -20,6 +20,7 @@ mod checkpoint;
 mod events;
 #[cfg(test)]
 mod interleavings_test;
+mod leases;
 mod numbers;
 mod progress;
 #[cfg(test)]

@@ -8,7 +8,8 @@ use tokio::sync::oneshot;
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_metadata::record::MirrorPhase;
 use trimaran_records::{DecompressLimits, RecordBatch, decompression_effort, scan_records};
-use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, Timestamp};
+use trimaran_types::replica::AppendCondition;
+use trimaran_types::{LeaderEpoch, ProducerEpoch, Timestamp};
 
 use super::error::PartitionError;
 use crate::codec_work::CodecWork;
@@ -24,8 +25,8 @@ pub enum AppendOrigin {
     /// A client whose transaction its coordinator runs. The coordinator has added the partition before, and
     /// ends the transaction with a higher epoch, which fences a delayed append.
     CoordinatedClient,
-    /// A client whose first record must get this offset.
-    ConditionalClient(Offset),
+    /// A client that appends only if the log is in this state.
+    ConditionalClient(AppendCondition),
     /// A group or transaction coordinator. Its records have no sequence numbers, and it may write
     /// markers. A coordinator that stores its state in this partition passes its leader epoch,
     /// because that state is valid only in that epoch.

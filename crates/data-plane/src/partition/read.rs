@@ -24,6 +24,8 @@ use crate::blocking::BlockingTaskError;
 
 /// The number of leader epochs that a replica reports for a comparison of the logs.
 const EPOCHS_REPORTED_MAX: usize = 32;
+/// The size of the reads that pass a run of empty batches.
+const SKIPPED_BYTES_PER_READ: usize = 256 * 1024;
 
 /// Describes the end of a log, without the state of its replica. May block on the disk.
 pub(crate) fn describe_end(partition: TopicIdPartition, log: &LogReader) -> ReplicaEnd {
@@ -280,8 +282,10 @@ impl PartitionHandle {
             return Ok(Bytes::new());
         }
         let (from, bytes_max) = (query.offset, query.bytes_max.min(READ_BYTES_MAX));
-        self.read_in_epoch(status, move |log| log.read(from, end, bytes_max))
-            .await
+        self.read_in_epoch(status, move |log| {
+            read_past_empty_batches(log, from, end, bytes_max)
+        })
+        .await
     }
 
     /// Returns the aborted transactions in the range that was read, for `read_committed` reads.
@@ -343,6 +347,62 @@ impl PartitionHandle {
                 tracing::error!(partition = %self.name(), %error, "cannot read a log");
                 not_serving(self.name(), KafkaError::KafkaStorageError)
             }
+        }
+    }
+}
+
+/// Reads like [`LogReader::read`], but returns only empty batches just if no other follows.
+///
+/// Compaction leaves an empty batch for each idempotency key, from which replicas learn it. KafkaJS never gets
+/// past a response that has nothing else.
+fn read_past_empty_batches(
+    log: &LogReader,
+    from: Offset,
+    end: Offset,
+    bytes_max: usize,
+) -> Result<Bytes, ReadError> {
+    let first = log.read(from, end, bytes_max)?;
+    let mut skipped = EmptyPrefix::measure(&first);
+    if !skipped.is_whole {
+        return Ok(first);
+    }
+    let mut last_base = from;
+    while let Some(last) = skipped.last {
+        last_base = last.base_offset.max(from);
+        if !skipped.is_whole {
+            return log.read(last.next_offset(), end, bytes_max);
+        }
+        let next = log.read(last.next_offset(), end, SKIPPED_BYTES_PER_READ)?;
+        skipped = EmptyPrefix::measure(&next);
+        if skipped.last.is_none() && !next.is_empty() {
+            return log.read(last.next_offset(), end, bytes_max);
+        }
+    }
+    log.read(last_base, end, bytes_max)
+}
+
+/// The batches without records at the start of a read.
+struct EmptyPrefix {
+    last: Option<BatchHeader>,
+    /// Whether the read has such batches, and no others.
+    is_whole: bool,
+}
+
+impl EmptyPrefix {
+    fn measure(mut bytes: &[u8]) -> Self {
+        let mut last = None;
+        while let Ok(header) = BatchHeader::parse(bytes)
+            && header.record_count == 0
+            && header
+                .producer
+                .is_some_and(|producer| producer.id.is_key_derived())
+        {
+            last = Some(header);
+            bytes = bytes.get(header.total_bytes()..).unwrap_or_default();
+        }
+        Self {
+            last,
+            is_whole: last.is_some() && bytes.is_empty(),
         }
     }
 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use trimaran_commit_log::{EpochCache, ReadError, SnapshotProducer};
 use trimaran_records::{BatchProducer, EndMarker, RecordBatch};
+use trimaran_types::replica::AppendCondition;
 use trimaran_types::replica::{
     AppendResponse, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadBounds, ReadQuery,
     RequiredAcks, TimestampQuery,
@@ -69,14 +70,14 @@ impl Replicas {
         })
     }
 
-    /// Appends a client's batches if the first record gets the offset `expected`.
+    /// Appends a client's batches if the log is in the state `expected`.
     ///
     /// # Errors
     /// Fails like [`Replicas::append`]. It reports another end only once that is committed and the leadership is
     /// confirmed. Otherwise a writer could lose against records that the next leader does not have.
     pub fn append_at(
         &self,
-        expected: Offset,
+        expected: AppendCondition,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         timeout: Duration,

@@ -119,10 +119,8 @@ async fn result_of(
         records,
     };
     match reply.decision {
-        // A follower that skips the records in the bucket must still know their producers.
-        FetchDecision::Rejected(error @ KafkaError::OffsetOutOfRange)
-            if handle.status().is_tiered =>
-        {
+        // A follower that skips deleted records, or those in the bucket, must still recognise their retries.
+        FetchDecision::Rejected(error @ KafkaError::OffsetOutOfRange) => {
             let producers = match may_wait && bytes_max.is_some() {
                 true => handle.start_producers(reply.log_start).await?,
                 false => return None,

@@ -2,6 +2,7 @@
 
 use imbl::OrdMap;
 use serde::Serialize;
+use trimaran_types::{MetadataOffset, Timestamp};
 
 use crate::MetadataVersion;
 use crate::record::{ChangeOrigin, FeatureLevel};
@@ -13,6 +14,8 @@ pub struct FeaturesImage {
     levels: OrdMap<String, u16>,
     #[serde(skip)]
     history_origin: Option<ChangeOrigin>,
+    #[serde(skip)]
+    level_12_at: Option<Timestamp>,
 }
 
 impl FeaturesImage {
@@ -34,7 +37,20 @@ impl FeaturesImage {
         self.history_origin
     }
 
+    /// Returns when an upgrade brought `metadata.version` to 12 or above, which changed how brokers identify
+    /// retries. It is `None` below that level, and in a cluster that began at it.
+    pub const fn level_12_at(&self) -> Option<Timestamp> {
+        self.level_12_at
+    }
+
     pub(crate) fn replay(&mut self, record: &FeatureLevel, origin: ChangeOrigin) {
+        if record.name == MetadataVersion::FEATURE {
+            let is_change = record.origin.is_none() && origin.offset > MetadataOffset::ZERO;
+            let was_below = self.level(&record.name) < MetadataVersion::V12.0;
+            let upgraded_at = (is_change && was_below).then_some(origin.at);
+            let time = upgraded_at.or(record.level_12_at).or(self.level_12_at);
+            self.level_12_at = time.filter(|_| record.level >= MetadataVersion::V12.0);
+        }
         if record.level == 0 {
             self.levels.remove(&record.name);
         } else {

@@ -116,7 +116,7 @@ metadata_records! {
     /// A block of producer ids was allocated.
     ProducerIds = 0;
     /// A feature's level was set.
-    FeatureLevel = 1;
+    FeatureLevel = 2;
     /// Advances the log without changing any metadata.
     NoOp = 0;
     /// An ACL was created.
@@ -227,6 +227,7 @@ impl MetadataRecord {
             Self::RegisterBroker(record) if record.kafka_address.is_some() => 1,
             Self::Config(record) if matches!(record.resource_type, ConfigResourceType::Group) => 1,
             Self::Config(record) if record.resource_type == ConfigResourceType::ClientMetrics => 2,
+            Self::FeatureLevel(record) if record.level_12_at.is_some() => 2,
             Self::FeatureLevel(record) if record.origin.is_some() => 1,
             Self::Topic(record) => record.has_kafka_min_isr.into(),
             Self::Partition(record)
@@ -295,7 +296,7 @@ impl MetadataRecord {
             (RecordType::Config, 1) => MetadataVersion::V6,
             (RecordType::Config, 2) => MetadataVersion::V11,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
-            (RecordType::Partition, 2)
+            (RecordType::Partition | RecordType::FeatureLevel, 2)
             | (RecordType::FileDefaults, _)
             | (RecordType::PartitionChange | RecordType::Topic, 1) => MetadataVersion::V12,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)

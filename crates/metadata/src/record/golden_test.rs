@@ -750,6 +750,7 @@ fn earlier_samples() -> Vec<(&'static str, MetadataRecord)> {
         (
             "feature-level",
             FeatureLevel {
+                level_12_at: None,
                 origin: None,
                 name: "metadata.version".to_owned(),
                 level: 1,

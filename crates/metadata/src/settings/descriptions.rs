@@ -192,7 +192,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("share.auto.offset.reset", "Where the group starts in a partition: earliest, latest or by_duration:PT1H. If it is unset, a partition that an HTTP worker reads first starts at earliest."),
     ("share.delivery.count.limit", "Maximum number of deliveries of a record."),
     ("share.heartbeat.interval.ms", "Interval between the heartbeats of a share consumer."),
-    ("share.isolation.level", "Whether the group receives all records (read_uncommitted) or skips aborted and waits for open transactions (read_committed)."),
+    ("share.isolation.level", "Whether the group receives all records (read_uncommitted) or skips aborted and waits for open transactions (read_committed). Unless it is set, HTTP workers read only committed records."),
     ("share.partition.max.record.locks", "Maximum number of records in flight per partition."),
     ("share.record.lock.duration.ms", "How long a worker holds a record before it can be delivered again."),
     ("share.renew.acknowledge.enable", "Whether a worker may extend its lease on a record."),

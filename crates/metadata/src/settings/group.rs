@@ -220,8 +220,9 @@ pub struct ShareGroupSettings {
     /// `share.auto.offset.reset`, or `None` if the group does not set it. The unset value is
     /// described as `latest`, but a partition that an HTTP worker reads first starts at `earliest`.
     pub offset_reset: Option<ShareOffsetReset>,
-    /// Whether `share.isolation.level` is `read_committed`.
-    pub is_read_committed: bool,
+    /// Whether `share.isolation.level` is `read_committed`, or `None` if the group does not set it. HTTP workers
+    /// then read only committed records, and Kafka's clients all.
+    pub is_read_committed: Option<bool>,
     /// `share.session.timeout.ms`, which is above the heartbeat interval.
     pub session_timeout_ms: u32,
     /// `share.heartbeat.interval.ms`: the interval between a member's heartbeats.
@@ -245,7 +246,7 @@ impl Default for ShareGroupSettings {
             leased_records_max: 2_000,
             is_renew_enabled: true,
             offset_reset: None,
-            is_read_committed: false,
+            is_read_committed: None,
             session_timeout_ms: 45_000,
             heartbeat_interval_ms: 5_000,
             retry_backoff_ms: 0,
@@ -306,7 +307,7 @@ impl ShareGroupSettings {
             OFFSET_RESET => self.offset_reset = ShareOffsetReset::parse(value),
             DELIVERY_COUNT_LIMIT => parse_into(&mut self.delivery_count_limit, value),
             HEARTBEAT_INTERVAL => parse_into(&mut self.heartbeat_interval_ms, value),
-            ISOLATION_LEVEL => self.is_read_committed = value == "read_committed",
+            ISOLATION_LEVEL => self.is_read_committed = Some(value == "read_committed"),
             LEASED_RECORDS_MAX => parse_into(&mut self.leased_records_max, value),
             LEASE_DURATION => parse_into(&mut self.lease_ms, value),
             RENEW => parse_into(&mut self.is_renew_enabled, value),
@@ -385,7 +386,7 @@ mod tests {
             leased_records_max: 7,
             is_renew_enabled: false,
             offset_reset: Some(ShareOffsetReset::Earliest),
-            is_read_committed: true,
+            is_read_committed: Some(true),
             session_timeout_ms: 2_000,
             heartbeat_interval_ms: 100,
             retry_backoff_ms: 8,

@@ -19,6 +19,7 @@ use super::fence::fence_acl;
 
 fn image(parts: &[Vec<MetadataRecord>]) -> MetadataImage {
     let level = FeatureLevel {
+        level_12_at: None,
         name: MetadataVersion::FEATURE.to_owned(),
         level: MetadataVersion::V11.0,
         origin: None,

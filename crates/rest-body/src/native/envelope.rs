@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
+use serde::de::{Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use trimaran_api::limits::Limit;
@@ -17,6 +17,9 @@ use crate::bounded_list::BoundedList;
 use crate::json_error::invalid_json;
 use crate::json_scalar::{self, decode_base64, malformed, string, string_bytes};
 use crate::{Draft, DraftHeader, RecordError};
+
+/// The timestamp with which a read returns a record that has none.
+const NO_TIMESTAMP: &str = "-1";
 
 /// A record of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,6 +37,8 @@ pub struct PostedRecord<'a> {
 pub struct PostedTransaction<'a> {
     /// The records with their topics.
     pub records: Vec<(TopicName, PostedRecord<'a>)>,
+    /// The receipt to acknowledge.
+    pub acknowledge: Option<String>,
     /// The poll to commit.
     pub consumer: Option<TransactionConsumer>,
 }
@@ -52,6 +57,7 @@ struct BatchBody<'a> {
 struct TransactionBody<'a> {
     #[serde(borrow)]
     records: Option<RawList<'a>>,
+    acknowledge: Option<String>,
     consumer: Option<TransactionConsumer>,
 }
 
@@ -72,6 +78,11 @@ struct Envelope<'a> {
     partition: Option<&'a RawValue>,
     #[serde(borrow)]
     timestamp: Option<&'a RawValue>,
+    /// With an offset, the record is passed on as it was read, and `partition` is where it came from.
+    offset: Option<u64>,
+    /// What a queue has added to such a record.
+    delivery_count: Option<IgnoredAny>,
+    receipt: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -150,13 +161,16 @@ pub fn parse_transaction(body: &[u8]) -> Result<PostedTransaction<'_>, ApiError>
         });
         records.push(parsed.map_err(|error| error.to_api_error(Some(index)))?);
     }
-    if records.is_empty() && body.consumer.is_none() {
-        return Err(invalid(
-            "the transaction has neither records nor a consumer",
-        ));
+    match (&body.acknowledge, &body.consumer) {
+        (None, None) if records.is_empty() => {
+            return Err(invalid("the transaction has neither records nor a receipt"));
+        }
+        (Some(_), Some(_)) => return Err(invalid("give either `acknowledge` or `consumer`")),
+        _ => {}
     }
     Ok(PostedTransaction {
         records,
+        acknowledge: body.acknowledge,
         consumer: body.consumer,
     })
 }
@@ -206,6 +220,13 @@ pub(super) fn parse_envelope(
         RecordError::from_unknown_field(&error)
             .unwrap_or_else(|| malformed("its JSON", describe_json_error(&error)))
     })?;
+    let was_read = envelope.offset.is_some();
+    if !was_read && (envelope.receipt.is_some() || envelope.delivery_count.is_some()) {
+        return Err(malformed(
+            "the record",
+            "only one that is passed on with its `offset` can have `receipt` or `delivery_count`",
+        ));
+    }
     let mut headers = Vec::new();
     for header in envelope.headers.into_iter().flat_map(|headers| headers.0) {
         if header.format == Some(FieldFormat::Schema) {
@@ -223,6 +244,9 @@ pub(super) fn parse_envelope(
     let key = envelope
         .key
         .map(|key| decode_field("key", key, envelope.key_format.unwrap_or(FieldFormat::Text)));
+    // A read gives a format only to a key that exists.
+    let is_json_null = was_read && envelope.key_format == Some(FieldFormat::Json);
+    let key = key.or(is_json_null.then_some(Ok(Cow::Borrowed(b"null".as_slice()))));
     let value = (!is_tombstone).then(|| {
         decode_field(
             "value",
@@ -233,12 +257,17 @@ pub(super) fn parse_envelope(
     let draft = Draft {
         partition: envelope
             .partition
+            .filter(|_| !was_read)
             .map(|raw| json_scalar::partition("partition", raw))
             .transpose()?,
         key: key.transpose()?,
         value: value.transpose()?,
         headers,
-        timestamp: envelope.timestamp.map(json_scalar::timestamp).transpose()?,
+        timestamp: envelope
+            .timestamp
+            .filter(|raw| !was_read || raw.get() != NO_TIMESTAMP)
+            .map(json_scalar::timestamp)
+            .transpose()?,
     };
     check_timestamp_unit(draft.timestamp)?;
     let record = PostedRecord {

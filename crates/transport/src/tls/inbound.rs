@@ -23,6 +23,8 @@ use crate::{Limits, Peer};
 /// data resets the connection, and the client would lose the explanation.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: u64 = 1024 * 1024;
+/// The protocols of a listener that offers HTTP/2, by preference. A client that names only others is rejected.
+const HTTP_PROTOCOLS: [&[u8]; 3] = [b"h2", b"http/1.1", b"http/1.0"];
 
 /// A callback that receives the client's address and the cause of each failed handshake or login.
 #[derive(Clone)]
@@ -87,7 +89,7 @@ async fn negotiate(
         return None;
     };
     if first == [HANDSHAKE_RECORD] {
-        let Err(error) = handshake(&mut connection, tls, limits.handshake_timeout).await else {
+        let Err(error) = handshake(&mut connection, tls, limits).await else {
             return Some(connection);
         };
         report(&connection.peer(), limits, &error.to_string());
@@ -107,8 +109,14 @@ async fn negotiate(
     None
 }
 
-async fn handshake(connection: &mut Connection, tls: &Tls, limit: Duration) -> io::Result<()> {
-    let server = ServerConnection::new(tls.server_config()).map_err(to_io_error)?;
+async fn handshake(connection: &mut Connection, tls: &Tls, limits: &Limits) -> io::Result<()> {
+    let limit = limits.handshake_timeout;
+    let mut config = tls.server_config();
+    // A reserved connection serves a single request.
+    if limits.offers_http2 && !connection.is_reserved() {
+        Arc::make_mut(&mut config).alpn_protocols = HTTP_PROTOCOLS.map(<[u8]>::to_vec).into();
+    }
+    let server = ServerConnection::new(config).map_err(to_io_error)?;
     let mut session = TlsSession::new(server);
     let socket = connection.read_half().ok_or_else(unsupported_error)?;
     let result = timeout(limit, session.handshake(&mut *socket)).await;

@@ -74,6 +74,11 @@ impl TlsSession {
         .await
     }
 
+    /// Returns whether the handshake has selected HTTP/2.
+    pub(crate) fn uses_http2(&self) -> bool {
+        self.tls.alpn_protocol() == Some(b"h2")
+    }
+
     /// Describes the verified certificate of the other end, if it presented one.
     pub(crate) fn peer_certificate(&self) -> io::Result<Option<CertificateInfo>> {
         let first = self.tls.peer_certificates().and_then(|chain| chain.first());

@@ -52,8 +52,11 @@ pub enum RoutingError {
     #[error(transparent)]
     Remote(#[from] CallError),
     /// The idempotency key was already used for different records.
-    #[error("the idempotency key was already used for a request with a different body")]
+    #[error("the idempotency key was already used for a request with other records or parameters")]
     KeyReused,
+    /// The records were stored, but the query for their offsets failed.
+    #[error("the records were stored, but their offsets are unknown; send the request again")]
+    NotLocated,
     /// The records could not be compressed with the topic's codec.
     #[error("{cause}")]
     CompressionFailed {
@@ -86,6 +89,7 @@ impl RoutingError {
             Self::Remote(CallError::Broken { .. } | CallError::Unreadable { .. }) => {
                 KafkaError::NetworkException
             }
+            Self::NotLocated => KafkaError::RequestTimedOut,
             Self::KeyReused => KafkaError::OutOfOrderSequenceNumber,
             Self::CompressionFailed { error, .. } => *error,
         }
@@ -137,6 +141,7 @@ impl RoutingError {
             },
             Self::Remote(CallError::Refused(api_error)) => write_outcome(api_error),
             Self::Remote(error) if !error.is_surely_without_effect() => WriteOutcome::Unknown,
+            Self::NotLocated => WriteOutcome::Unknown,
             _ => WriteOutcome::NothingWritten,
         }
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use http::header::CONTENT_TYPE;
+use trimaran_api::replica::AppendCondition;
 use trimaran_api::replica::append_stream::STREAMED_BYTES_MAX;
 use trimaran_api::replica::read_stream::{LogHistory, PartitionQuery, QueryResult};
 use trimaran_api::replica::{
@@ -75,17 +76,18 @@ impl Remote {
         callee: &'a Callee,
         batches: &'a [RecordBatch],
         acks: RequiredAcks,
-        expected_offset: Option<Offset>,
+        condition: Option<AppendCondition>,
         timeout: Duration,
     ) -> BoxFuture<'a, Result<AppendResponse, CallError>> {
         Box::pin(async move {
             let batches = concatenate(batches);
-            if batches.len() <= STREAMED_BYTES_MAX && expected_offset.is_none() {
+            if batches.len() <= STREAMED_BYTES_MAX && condition.is_none() {
                 return self.appends.append(callee, batches, acks, timeout).await;
             }
             let query = AppendQuery {
                 acks,
-                expected_offset,
+                expected_offset: condition.map(|condition| condition.offset),
+                expected_leader_epoch: condition.and_then(|condition| condition.leader_epoch),
                 timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             };
             let request = Request::post(callee.path(paths::PARTITION_APPEND))

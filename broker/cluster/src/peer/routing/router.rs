@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use trimaran_api::replica::AppendCondition;
 use trimaran_api::replica::read_stream::LogHistory;
 use trimaran_api::replica::{
     AppendResponse, OffsetsQuery, PartitionOffsets, ReadQuery, RequiredAcks, TimestampQuery,
@@ -110,13 +111,13 @@ impl PartitionRouter {
         self.append_if(None, partition, batches, acks, deadline)
     }
 
-    /// Appends like [`Self::append`], on the condition that the first record gets `expected_offset`, if there is one.
+    /// Appends like [`Self::append`], if the log meets `condition` or there is none.
     ///
     /// # Errors
     /// Also fails like [`Replicas::append_at`].
     pub async fn append_if(
         &self,
-        expected_offset: Option<Offset>,
+        condition: Option<AppendCondition>,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
@@ -145,7 +146,7 @@ impl PartitionRouter {
                 let timeout = deadline.saturating_duration_since(Instant::now());
                 let response = match self.callee(location, partition) {
                     None => {
-                        let appended = match expected_offset {
+                        let appended = match condition {
                             Some(expected) => {
                                 self.local
                                     .append_at(expected, partition, batches.clone(), timeout)
@@ -155,9 +156,9 @@ impl PartitionRouter {
                         appended.await.map_err(RoutingError::from)
                     }
                     Some(callee) => {
-                        let response =
-                            self.remote
-                                .append(&callee, batches, acks, expected_offset, timeout);
+                        let response = self
+                            .remote
+                            .append(&callee, batches, acks, condition, timeout);
                         let policy = AbandonPolicy::OnNewLeader;
                         let response = self.unless_replaced(&callee, policy, response).await;
                         response.map_err(RoutingError::from)
@@ -170,7 +171,7 @@ impl PartitionRouter {
         // Even if the last attempt wrote nothing, an earlier one may have.
         appended.map_err(|last| match unknown_outcome.into_inner() {
             // The expected offset has other records, so no attempt can have succeeded.
-            _ if last.actual_end() > expected_offset => last,
+            _ if last.actual_end() > condition.map(|condition| condition.offset) => last,
             Some(error) if last.outcome() == WriteOutcome::NothingWritten => error,
             _ => last,
         })

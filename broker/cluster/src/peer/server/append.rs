@@ -18,6 +18,7 @@ use http_body_util::BodyExt as _;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use trimaran_api::ApiError;
 use trimaran_api::limits::Limit;
+use trimaran_api::replica::AppendCondition;
 use trimaran_api::replica::AppendQuery;
 use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame, PROTOCOL};
 use trimaran_data_plane::replicas::Replicas;
@@ -77,7 +78,11 @@ pub(super) async fn append(
     let timeout = Duration::from_millis(query.timeout_ms).min(TIMEOUT_MAX);
     let local = &broker.partitions;
     let appended = match query.expected_offset {
-        Some(expected) => {
+        Some(offset) => {
+            let expected = AppendCondition {
+                offset,
+                leader_epoch: query.expected_leader_epoch,
+            };
             local
                 .append_at(expected, partition_id, batches, timeout)
                 .await

@@ -8,11 +8,18 @@ use trimaran_coordinator::{
     ConsumerProgress, DeliveryId, DeliveryRanges, DeliveryVerdict, MemberEpoch, Subscription,
     TopicPattern,
 };
+use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::{MonotonicTime, Offset, TopicIdPartition};
 
 use super::hand_over::HandOver;
+use super::leases::Lease;
 use super::settings::ConsumerSettings;
 use crate::groups::ClientIdentity;
+
+/// The default of `max.poll.interval.ms`: how long a hand-over waits for the consumer.
+const HAND_OVER_MS_DEFAULT: u64 = 30_000;
+/// How long a vacant member keeps its partitions for the next request.
+const VACANCY_MS_MAX: u64 = 3_000;
 
 /// How a consumer selects its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +54,8 @@ pub(super) struct HttpConsumer {
     pub(super) is_settled: bool,
     pub(super) progress: ConsumerProgress,
     pub(super) hand_over: Option<HandOver>,
+    /// Set for a member of `/v1/groups`.
+    pub(super) lease: Option<Lease>,
     /// The offsets that the logs had when the positions in these partitions were found to be out of range.
     pub(super) valid_offsets: BTreeMap<TopicIdPartition, RangeInclusive<Offset>>,
     /// The partitions in which the client has set a position since its last read.
@@ -81,6 +90,7 @@ impl HttpConsumer {
             owner,
             progress: ConsumerProgress::new(!settings.auto_commit),
             hand_over: None,
+            lease: None,
             valid_offsets: BTreeMap::new(),
             sought: BTreeSet::new(),
             // A loaded consumer may have been read under another coordinator.
@@ -105,8 +115,22 @@ impl HttpConsumer {
         matches!(self.subscription, ConsumerSubscription::Topics(_))
     }
 
-    pub(super) const fn expires_at(&self) -> MonotonicTime {
-        self.used_at.plus_ms(self.settings.instance_timeout_ms)
+    /// Returns whether this is a member without a name that has neither records nor a waiting request.
+    pub(super) fn is_vacant(&self) -> bool {
+        self.lease
+            .as_ref()
+            .is_some_and(|lease| lease.worker.is_some())
+            && self.changes.is_closed()
+            && !self.progress.has_unfinished_records()
+    }
+
+    pub(super) fn expires_at(&self) -> MonotonicTime {
+        let timeout_ms = self.settings.instance_timeout_ms;
+        self.used_at.plus_ms(if self.is_vacant() {
+            timeout_ms.min(VACANCY_MS_MAX)
+        } else {
+            timeout_ms
+        })
     }
 
     /// Returns when the consumer expires or its hand-over times out, whichever is earlier.
@@ -123,11 +147,40 @@ impl HttpConsumer {
         hand_over.is_some_and(|hand_over| hand_over.partitions.binary_search(&id).is_ok())
     }
 
-    /// Returns the group session timeout, which is twice the instance timeout. The shard tracks the
-    /// consumer's last use and removes it before its session can expire.
+    /// Returns the group session timeout, which is twice the longest time between two requests. The shard
+    /// tracks the consumer's last use and removes it before its session can expire.
     pub(super) fn session_timeout_ms(&self) -> u32 {
-        let twice = self.settings.instance_timeout_ms.saturating_mul(2);
+        // A lease can be much shorter than a wait for records.
+        let wait_ms = if self.lease.is_some() {
+            LONG_POLL_MS_MAX
+        } else {
+            0
+        };
+        let twice = self
+            .settings
+            .instance_timeout_ms
+            .saturating_add(wait_ms)
+            .saturating_mul(2);
         u32::try_from(twice).unwrap_or(u32::MAX)
+    }
+
+    /// Returns how long the consumer may keep a partition that must move. Under a lease, that is as long as
+    /// it extends the lease.
+    pub(super) fn hand_over_timeout_ms(&self) -> u64 {
+        let settings = &self.settings;
+        match self.lease {
+            Some(_) => i32::MAX.unsigned_abs().into(),
+            None => settings
+                .hand_over_timeout_ms
+                .unwrap_or(HAND_OVER_MS_DEFAULT)
+                .min(settings.instance_timeout_ms),
+        }
+    }
+
+    /// Returns the time after which the group removes a member that has not released a partition.
+    pub(super) fn rebalance_timeout_ms(&self) -> u32 {
+        let hand_over_ms = u32::try_from(self.hand_over_timeout_ms()).unwrap_or(u32::MAX);
+        self.session_timeout_ms().max(hand_over_ms)
     }
 
     /// Records that a response has records of the partitions in `ranges`, which ends their turns.

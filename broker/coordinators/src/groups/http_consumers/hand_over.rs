@@ -11,9 +11,6 @@ use super::consumer::ConsumerSubscription;
 use super::{ConsumerName, earlier};
 use crate::groups::shard::Shard;
 
-/// The default of `max.poll.interval.ms`: how long a hand-over waits for the consumer.
-const TIMEOUT_MS_DEFAULT: u64 = 30_000;
-
 /// The partitions that a consumer has to give up.
 #[derive(Debug)]
 pub(super) struct HandOver {
@@ -32,11 +29,7 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        let timeout_ms = consumer
-            .settings
-            .hand_over_timeout_ms
-            .unwrap_or(TIMEOUT_MS_DEFAULT);
-        let timeout_ms = timeout_ms.min(consumer.settings.instance_timeout_ms);
+        let timeout_ms = consumer.hand_over_timeout_ms();
         let deadline = consumer
             .hand_over
             .take()
@@ -99,13 +92,19 @@ impl Shard {
         let Some(consumer) = self.consumers.get(name) else {
             return;
         };
-        let is_due = |hand_over: &HandOver| {
-            let mut partitions = hand_over.partitions.iter();
-            self.now >= hand_over.deadline
-                || !partitions.any(|id| consumer.progress.is_processing(*id))
+        let Some(hand_over) = &consumer.hand_over else {
+            return;
         };
-        if consumer.hand_over.as_ref().is_some_and(is_due) {
-            self.finish_hand_over(name);
+        if hand_over
+            .partitions
+            .iter()
+            .any(|id| consumer.progress.is_processing(*id))
+        {
+            if self.now < hand_over.deadline {
+                return;
+            }
+            self.record_lost_work(name, consumer.hand_over_timeout_ms());
         }
+        self.finish_hand_over(name);
     }
 }

@@ -39,9 +39,22 @@ impl Shard {
         self.reject_share_group(&name.group)?;
         let is_open_to_all = !self.enforces_acls();
         if let Some(existing) = self.consumers.get_mut(name) {
+            if existing.lease.is_some() {
+                return Err(CoordinationError::OtherConsumerApi);
+            }
             // Without tokens, only this request shows that the worker has restarted.
             if is_open_to_all || existing.owner.principal == owner.principal {
                 existing.restart();
+                let differing = existing.settings.differences(&settings);
+                if !differing.is_empty() {
+                    self.incidents
+                        .record_ignored_settings(name, differing.clone(), self.now);
+                    return Err(CoordinationError::InstanceDiffers {
+                        group: name.group.to_string(),
+                        instance: name.instance.clone(),
+                        settings: differing,
+                    });
+                }
             }
             return Err(CoordinationError::InstanceExists {
                 group: name.group.to_string(),
@@ -275,7 +288,8 @@ impl Shard {
         }
     }
 
-    fn remove_consumer(&mut self, name: &ConsumerName) {
+    pub(super) fn remove_consumer(&mut self, name: &ConsumerName) {
+        self.incidents.forget_settings(name);
         self.leave(name);
         self.consumers.remove(name);
         self.write(vec![stored::tombstone(name)]);
@@ -301,12 +315,16 @@ impl Shard {
                 consumer.used_at = now;
             }
             if consumer.expires_at() <= now {
-                tracing::info!(
-                    group = %name.group,
-                    instance = name.instance,
-                    "an HTTP consumer expired"
-                );
+                let timeout_ms = consumer.settings.instance_timeout_ms;
+                if !consumer.is_vacant() {
+                    tracing::info!(
+                        group = %name.group,
+                        instance = name.instance,
+                        "an HTTP consumer expired"
+                    );
+                }
                 self.auto_commit(&name, &|_| true);
+                self.record_lost_work(&name, timeout_ms);
                 self.remove_consumer(&name);
             }
             self.finish_hand_over_if_due(&name);

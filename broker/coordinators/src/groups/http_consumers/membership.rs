@@ -102,7 +102,7 @@ impl Shard {
             },
             subscription: Some(subscription.clone()),
             owned: Some(consumer.progress.partitions().collect()),
-            rebalance_timeout_ms: Some(consumer.session_timeout_ms()),
+            rebalance_timeout_ms: Some(consumer.rebalance_timeout_ms()),
             session_timeout_ms: Some(consumer.session_timeout_ms()),
             assignor: None,
         })

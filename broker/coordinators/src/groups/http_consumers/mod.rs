@@ -11,10 +11,13 @@
 //! positions, and is used only to resume that instance on another coordinator.
 //!
 //! The rules for positions and deliveries are in [`trimaran_coordinator::ConsumerProgress`]. This module
-//! connects them to the group, the clock and the log.
+//! connects them to the group, the clock and the log. `leases` adds the members of `/v1/groups`, and `incidents`
+//! counts the work and the records that consumers have lost.
 
 mod consumer;
 mod hand_over;
+pub mod incidents;
+pub mod leases;
 mod lifecycle;
 mod membership;
 #[cfg(test)]

@@ -177,7 +177,7 @@ impl Shard {
             .collect()
     }
 
-    fn offsets_by_id(
+    pub(super) fn offsets_by_id(
         &self,
         group: &GroupId,
     ) -> impl Iterator<Item = (TopicIdPartition, &CommittedOffset)> {
@@ -341,7 +341,24 @@ impl Shard {
         name: &ConsumerName,
         positions: &[PositionToCommit],
     ) -> Result<(), CoordinationError> {
-        let Some(consumer) = self.consumers.get(name).filter(|_| !positions.is_empty()) else {
+        let offsets = positions.iter().map(|position| {
+            let offset = OffsetToCommit {
+                next_offset: position.next_offset,
+                leader_epoch: None,
+                metadata: position.metadata.clone(),
+            };
+            (position.partition.clone(), offset)
+        });
+        self.commit_offsets(name, offsets.collect())
+    }
+
+    /// Like [`Self::commit`], for offsets that may have a leader epoch.
+    pub(super) fn commit_offsets(
+        &mut self,
+        name: &ConsumerName,
+        offsets: Vec<(TopicPartition, OffsetToCommit)>,
+    ) -> Result<(), CoordinationError> {
+        let Some(consumer) = self.consumers.get(name).filter(|_| !offsets.is_empty()) else {
             return Ok(());
         };
         let member = MemberId::new(&name.instance).ok();
@@ -353,27 +370,19 @@ impl Shard {
             },
             _ => Committer::Standalone,
         };
-        let offsets = positions.iter().map(|position| {
-            let offset = OffsetToCommit {
-                next_offset: position.next_offset,
-                leader_epoch: None,
-                metadata: position.metadata.clone(),
-            };
-            (position.partition.clone(), offset)
-        });
         let request = OffsetCommit {
             group: name.group.clone(),
             committer,
-            offsets: offsets.collect(),
+            offsets,
         };
         let rejected = self.try_decide(|groups, context| groups.commit(context, &request))?;
         let rejected_partitions: BTreeSet<_> = rejected.iter().map(|it| &it.partition).collect();
         if let Some(consumer) = self.consumers.get_mut(name) {
-            for position in positions {
-                if !rejected_partitions.contains(&position.partition)
-                    && let Some(id) = self.image.resolve_partition_id(&position.partition)
+            for (partition, offset) in &request.offsets {
+                if !rejected_partitions.contains(partition)
+                    && let Some(id) = self.image.resolve_partition_id(partition)
                 {
-                    consumer.progress.record_commit(id, position.next_offset);
+                    consumer.progress.record_commit(id, offset.next_offset);
                 }
             }
         }

@@ -211,6 +211,30 @@ impl Shard {
         }
     }
 
+    /// Clears a position at `offset`, which is outside the `valid` offsets of its log, and counts the deleted ones.
+    pub(super) fn reset_position(
+        &mut self,
+        name: &ConsumerName,
+        id: TopicIdPartition,
+        offset: Offset,
+        valid: std::ops::RangeInclusive<Offset>,
+    ) -> Result<(), CoordinationError> {
+        let consumer = self.touch_consumer(name)?;
+        let deleted = offset..*valid.start();
+        let is_skip = !deleted.is_empty()
+            && consumer
+                .progress
+                .read_bounds()
+                .any(|(held, start, _)| held == id && start == Some(offset));
+        consumer.progress.reset(id, offset);
+        consumer.valid_offsets.insert(id, valid);
+        if is_skip {
+            self.incidents
+                .record_skip(&name.group, id, deleted, self.now);
+        }
+        Ok(())
+    }
+
     /// Returns the consumer's settings and the partitions whose start offset is not resolved yet.
     pub(crate) fn partitions_without_start(
         &mut self,

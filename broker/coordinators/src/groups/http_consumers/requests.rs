@@ -80,7 +80,7 @@ pub enum Update {
     Seek(Vec<(TopicPartition, Offset)>),
     /// `Shard::set_start_offsets`.
     SetStartOffsets(Vec<(TopicIdPartition, Offset)>),
-    /// [`trimaran_coordinator::ConsumerProgress::reset`].
+    /// `Shard::reset_position`.
     ResetPosition {
         id: TopicIdPartition,
         offset: Offset,
@@ -115,10 +115,7 @@ impl ConsumerAction for Update {
             Self::Seek(positions) => shard.seek(name, &positions),
             Self::SetStartOffsets(starts) => shard.set_start_offsets(name, &starts),
             Self::ResetPosition { id, offset, valid } => {
-                shard.touch_consumer(name).map(|consumer| {
-                    consumer.progress.reset(id, offset);
-                    consumer.valid_offsets.insert(id, valid);
-                })
+                shard.reset_position(name, id, offset, valid)
             }
             Self::CommitDelivered(id, token) => shard.commit_delivered(name, id, token),
             Self::CommitPositions(positions) => shard.commit_positions(name, &positions),
@@ -170,6 +167,13 @@ impl ConsumerAction for PlanRead {
     const IS_CANCELLABLE: bool = true;
 
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<ReadPlan> {
+        if shard
+            .consumers
+            .get(name)
+            .is_some_and(|consumer| consumer.lease.is_some())
+        {
+            return Err(CoordinationError::OtherConsumerApi);
+        }
         match self {
             Self::Start(attempt) => shard.start_read(name, attempt),
             Self::Restart(attempt) => {

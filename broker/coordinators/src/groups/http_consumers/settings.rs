@@ -35,6 +35,44 @@ pub struct ConsumerSettings {
     pub isolation: Isolation,
 }
 
+impl ConsumerSettings {
+    /// Returns the names of the settings that have other values in `other`.
+    pub(super) fn differences(&self, other: &Self) -> Vec<&'static str> {
+        let key_format = |settings: &Self| settings.key_format.unwrap_or(settings.format);
+        let comparisons = [
+            ("format", self.format == other.format),
+            ("key.format", key_format(self) == key_format(other)),
+            (
+                "max.poll.records",
+                self.poll_records_max == other.poll_records_max,
+            ),
+            (
+                "max.poll.interval.ms",
+                self.hand_over_timeout_ms == other.hand_over_timeout_ms,
+            ),
+            ("auto.offset.reset", self.reset == other.reset),
+            ("auto.commit.enable", self.auto_commit == other.auto_commit),
+            (
+                "fetch.min.bytes",
+                self.fetch_min_bytes == other.fetch_min_bytes,
+            ),
+            (
+                "consumer.request.timeout.ms",
+                self.request_timeout_ms == other.request_timeout_ms,
+            ),
+            (
+                "consumer.instance.timeout.ms",
+                self.instance_timeout_ms == other.instance_timeout_ms,
+            ),
+            ("isolation.level", self.isolation == other.isolation),
+        ];
+        comparisons
+            .into_iter()
+            .filter_map(|(name, is_equal)| (!is_equal).then_some(name))
+            .collect()
+    }
+}
+
 /// Where to start in a partition that has no committed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

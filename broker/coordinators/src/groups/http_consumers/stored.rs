@@ -15,6 +15,7 @@ use trimaran_types::{
 };
 
 use super::consumer::{ConsumerSubscription, HttpConsumer};
+use super::leases::Lease;
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, HttpConsumers};
 use crate::groups::ClientIdentity;
@@ -50,6 +51,9 @@ struct Value {
     /// The latest address of an owner that is not anonymous, for ACLs that name a host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     owner_address: Option<IpAddr>,
+    /// Set for a member of `/v1/groups`, from `metadata.version` 12 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lease: Option<Lease>,
 }
 
 impl Key {
@@ -104,6 +108,7 @@ pub(super) fn record(name: &ConsumerName, consumer: &mut HttpConsumer) -> Encode
         progress: consumer.progress.take_checkpoint(scope),
         owner: owner.principal.clone(),
         owner_address: owner.address.filter(|_| !owner.principal.is_anonymous()),
+        lease: consumer.lease.as_ref().map(Lease::without_cache),
     };
     EncodedRecord {
         key: key(name),
@@ -152,6 +157,7 @@ impl Value {
             address: self.owner_address,
         };
         let mut consumer = HttpConsumer::new(self.settings, owner, MonotonicTime::default());
+        consumer.lease = self.lease;
         let id = |(topic_id, partition)| TopicIdPartition {
             topic_id,
             partition,

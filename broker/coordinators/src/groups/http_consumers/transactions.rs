@@ -7,24 +7,27 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use trimaran_coordinator::{
-    Committer, DeliveryId, OffsetCommit, OffsetToCommit, PollConflict, ProducerIdentity,
+    Committer, DeliveryId, GroupId, OffsetCommit, OffsetToCommit, PollConflict, ProducerIdentity,
 };
 use trimaran_types::{ProducerId, TopicIdPartition, TopicPartition};
 
 use super::ConsumerName;
+use super::leases::Receipt;
 use super::requests::ConsumerAction;
 use crate::groups::shard::Shard;
 use crate::groups::transactional::{CommitInTransaction, TransactionalCommit};
 use crate::runtime::{CoordinationError, Request as _};
 
 /// The metadata of the staged offsets. The offsets of a Kafka client's transaction move no HTTP consumer.
-const OFFSET_METADATA: &str = "http-transaction";
+pub(super) const OFFSET_METADATA: &str = "http-transaction";
 
 /// Adds the offsets after a poll to a transaction.
 #[derive(Debug)]
 pub struct StagePoll {
     pub producer: ProducerIdentity,
     pub token: DeliveryId,
+    /// The receipt that contains the token, for a member under a lease.
+    pub receipt: Option<Receipt>,
     /// Whether the transaction has records.
     pub has_outputs: bool,
     /// As in [`CommitInTransaction`].
@@ -43,16 +46,15 @@ impl ConsumerAction for StagePoll {
             // The response to an earlier attempt was lost.
             return Ok(TransactionalCommit::Written(Vec::new()));
         }
-        let pending = shard.groups.pending_offsets_of(&name.group);
-        let image = Arc::clone(&shard.image);
+        let pending = shard.partitions_in_transactions(&name.group);
         let consumer = shard.touch_consumer(name)?;
         if consumer.settings.auto_commit {
             return Err(CoordinationError::CommitsAutomatically);
         }
-        let mut pending = pending
-            .iter()
-            .filter_map(|partition| image.resolve_partition_id(partition));
-        if pending.any(|id| consumer.progress.holds(id)) {
+        if consumer.lease.is_some() != self.receipt.is_some() {
+            return Err(CoordinationError::OtherConsumerApi);
+        }
+        if pending.into_iter().any(|id| consumer.progress.holds(id)) {
             return Err(CoordinationError::PendingOffsets);
         }
         let offsets = match self.offsets(shard, name) {
@@ -89,6 +91,14 @@ impl StagePoll {
         let ends = consumer
             .progress
             .transaction_offsets(self.token, self.has_outputs)?;
+        if self
+            .receipt
+            .as_ref()
+            .is_some_and(|receipt| !receipt.ends_at(&ends))
+        {
+            return Err(PollConflict::UnknownToken);
+        }
+        let record_epoch = |partition| Some(self.receipt.as_ref()?.record_epoch(partition)?.0);
         let offsets = ends.into_iter().map(|(id, next_offset)| {
             let partition = shard.resolve_partition(id).ok_or(PollConflict::Revoked)?;
             let metadata = OFFSET_METADATA.to_owned();
@@ -96,7 +106,7 @@ impl StagePoll {
                 partition,
                 OffsetToCommit {
                     next_offset,
-                    leader_epoch: None,
+                    leader_epoch: record_epoch(id.partition),
                     metadata,
                 },
             ))
@@ -106,6 +116,15 @@ impl StagePoll {
 }
 
 impl Shard {
+    /// Returns the partitions in which an open transaction has staged an offset of the group.
+    pub(super) fn partitions_in_transactions(&self, group: &GroupId) -> BTreeSet<TopicIdPartition> {
+        let pending = self.groups.pending_offsets_of(group);
+        pending
+            .iter()
+            .filter_map(|partition| self.image.resolve_partition_id(partition))
+            .collect()
+    }
+
     /// Moves the consumers past the offsets that the producer's transaction commits, and returns their names.
     ///
     /// The checkpoints must precede the marker in the log. A lost marker is written again, but a lost
@@ -141,6 +160,7 @@ impl Shard {
             }
         }
         for name in &moved {
+            self.after_lease_change(name);
             self.checkpoint(name);
         }
         moved

@@ -19,10 +19,12 @@ use trimaran_metadata::TopicImage;
 use trimaran_rest_body::native::{Cursor, Position};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_security::quota::QuotaKind;
-use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicId, TopicIdPartition, TopicName};
+use trimaran_types::{
+    KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicIdPartition, TopicName,
+};
 
 use super::gaps::{Gap, confirm, gap_error};
-use super::lines::{LineEncoder, View};
+use super::lines::{LineEncoder, View, line_offset};
 use crate::records::many::{READ_CONCURRENCY, RETRY_BACKOFF, STALL_TIMEOUT};
 use crate::records::{PartitionCursor, ReadOptions, RecordOps};
 use crate::topics::ResolvedTopic;
@@ -54,6 +56,19 @@ pub struct FollowedBatch {
     pub lines: Vec<u8>,
     pub count: usize,
     is_full: bool,
+    pages: Vec<PageStart>,
+}
+
+/// The beginning of the lines that one read of one partition has added to a batch.
+#[derive(Debug, Clone, Copy)]
+struct PageStart {
+    /// The length of the earlier lines.
+    at: usize,
+    /// The index of the partition's position.
+    index: usize,
+    before: Position,
+    /// The leader epoch of the page's records.
+    record_epoch: Option<LeaderEpoch>,
 }
 
 /// What a follower knows about one of its positions.
@@ -124,6 +139,57 @@ impl Follower {
     /// Returns the position after the records that the follower has returned.
     pub fn cursor(&self) -> String {
         self.cursor.encode(&self.topic)
+    }
+
+    /// Divides the latest batch into parts of at most `bytes_max`, each with the cursor after it. A larger record
+    /// is a part of its own.
+    pub fn divide<'a>(
+        &self,
+        batch: &'a FollowedBatch,
+        bytes_max: usize,
+    ) -> Vec<(&'a [u8], String)> {
+        let mut parts = Vec::new();
+        let mut part_cursor = self.cursor();
+        let mut part = batch.lines.len()..batch.lines.len();
+        if part.end > bytes_max {
+            // It moves back over one line at a time.
+            let mut cursor = self.cursor.clone();
+            for page in batch.pages.iter().rev() {
+                for line in batch.lines[page.at..part.start]
+                    .split_inclusive(|byte| *byte == b'\n')
+                    .rev()
+                {
+                    if !part.is_empty() && part.len() + line.len() > bytes_max {
+                        let after = std::mem::replace(&mut part_cursor, cursor.encode(&self.topic));
+                        parts.push((&batch.lines[part.clone()], after));
+                        part.end = part.start;
+                    }
+                    part.start -= line.len();
+                    cursor.positions[page.index] =
+                        match line_offset(line).filter(|_| part.start > page.at) {
+                            Some(offset) => Position {
+                                offset: Some(offset),
+                                record_epoch: page.record_epoch,
+                                ..page.before
+                            },
+                            None => page.before,
+                        };
+                }
+            }
+        }
+        parts.push((&batch.lines[..part.end], part_cursor));
+        parts.reverse();
+        parts
+    }
+
+    /// Returns the positions after the records that the follower has returned, sorted by partition.
+    pub(crate) fn positions(&self) -> &[Position] {
+        &self.cursor.positions
+    }
+
+    /// Returns the gaps that have made the follower fail.
+    pub(crate) fn gaps(&self) -> &[Gap] {
+        &self.gaps
     }
 
     /// Returns the offset of a follower of one partition.
@@ -454,6 +520,16 @@ impl Follower {
             .ops
             .read_watched(&self.context, &mut cursors, first, &mut self.watch, options)
             .await;
+        for (id, page) in &collected.pages {
+            let index = cursors.partition_point(|cursor| cursor.id.partition < id.partition);
+            batch.pages.push(PageStart {
+                at: batch.lines.len(),
+                index,
+                before: self.cursor.positions[index],
+                record_epoch: cursors[index].record_epoch,
+            });
+            batch.lines.extend_from_slice(page);
+        }
         let mut has_advanced = false;
         for index in (first..cursors.len())
             .chain(0..first)
@@ -477,9 +553,6 @@ impl Follower {
             } else if !collected.is_full && collected.throttled.is_none() {
                 self.states[index] = State::Stalled;
             }
-        }
-        for (_, page) in &collected.pages {
-            batch.lines.extend_from_slice(page);
         }
         self.throttled = collected.throttled;
         batch.count += collected.count;

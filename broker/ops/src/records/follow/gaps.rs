@@ -10,7 +10,7 @@ use crate::{OpError, Reason};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum GapCause {
+pub(crate) enum GapCause {
     /// Records that the reader has not read are gone.
     Deleted,
     /// Records that the reader has read are gone, and others may have their offsets.
@@ -21,19 +21,22 @@ pub(super) enum GapCause {
 
 /// A position from which a reader cannot continue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(super) struct Gap {
-    partition: PartitionIndex,
+pub(crate) struct Gap {
+    pub(crate) partition: PartitionIndex,
     cause: GapCause,
-    offset: Offset,
+    pub(crate) offset: Offset,
     /// The offset from which the reader misses none of the log's records.
-    next_offset: Offset,
+    pub(crate) next_offset: Offset,
+    /// The leader epoch of the record that the reader has before `offset`.
+    #[serde(skip)]
+    pub(crate) record_epoch: Option<LeaderEpoch>,
 }
 
 /// Returns the position as this leader confirms it.
 ///
 /// In a compacted log, a replica can lack an epoch whose records were all replaced. Only a later epoch is then
 /// evidence of a truncation.
-pub(super) fn confirm(
+pub(crate) fn confirm(
     mut position: Position,
     history: &LogHistory,
     is_compacted: bool,
@@ -54,6 +57,7 @@ pub(super) fn confirm(
         cause,
         offset,
         next_offset: next.min(log.high_watermark).max(log.log_start),
+        record_epoch: position.record_epoch,
     };
     if offset < log.log_start {
         return Err(gap(GapCause::Deleted, log.log_start));
@@ -103,12 +107,29 @@ pub(super) fn gap_error(topic: &TopicName, mut cursor: Cursor, mut gaps: Vec<Gap
             *position = Position::unconfirmed(position.partition, Some(gaps[index].next_offset));
         }
     }
+    gap_error_with(
+        topic,
+        gaps,
+        "continue with",
+        ("cursor", cursor.encode(topic)),
+    )
+}
+
+/// Returns the error that reports `gaps`, with a field of its details that lets the reader continue after them.
+pub(crate) fn gap_error_with(
+    topic: &TopicName,
+    mut gaps: Vec<Gap>,
+    action: &str,
+    (field, value): (&str, String),
+) -> OpError {
+    gaps.sort_by_key(|gap| gap.partition);
     let text = match gaps.first() {
         Some(Gap {
             cause: GapCause::Deleted,
             partition,
             offset,
             next_offset,
+            ..
         }) => format!(
             "the records of {topic}-{partition} from offset {offset} up to {next_offset} were deleted before they were read"
         ),
@@ -118,16 +139,16 @@ pub(super) fn gap_error(topic: &TopicName, mut cursor: Cursor, mut gaps: Vec<Gap
             "{topic}-{partition} was truncated before offset {offset}, so records that were read no longer exist"
         ),
         None => format!(
-            "topic {topic} was deleted and created again, or the cursor belongs to another cluster"
+            "topic {topic} was deleted and created again, or the {field} belongs to another cluster"
         ),
     };
     let cause = gaps.first().map_or(GapCause::Recreated, |gap| gap.cause);
     OpError::new(
         KafkaError::OffsetOutOfRange,
-        format!("{text}; to accept that, continue with details.cursor"),
+        format!("{text}; to accept that, {action} details.{field}"),
     )
     .with_reason(Reason::RecordsGone)
-    .with_details(json!({ "cause": cause, "cursor": cursor.encode(topic), "partitions": gaps }))
+    .with_details(json!({ "cause": cause, field: value, "partitions": gaps }))
 }
 
 #[cfg(test)]

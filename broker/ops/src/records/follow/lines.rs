@@ -10,7 +10,7 @@ use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 use trimaran_api::ApiError;
 use trimaran_api::rest::native::FieldFormat;
 use trimaran_records::{DecompressLimits, RecordBatch, RecordView, decompress, split};
-use trimaran_types::{KafkaError, Offset, Timestamp};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicName};
 
 use crate::aborted_batches::AbortedBatches;
 use crate::records::json::{EncodedRecords, PageEncoder, number_text};
@@ -27,12 +27,30 @@ const DEPTH_MAX: usize = 60;
 
 /// Which records a follower gets, and in which form.
 #[derive(Debug)]
-pub(super) struct View {
+pub(crate) struct View {
     pub(super) filters: Vec<Filter>,
     /// The key of the follower's token. Unlike a filter, it matches only the same bytes.
     pub(super) fixed_key: Option<String>,
     pub(super) key_format: Option<FieldFormat>,
     pub(super) format: Option<FieldFormat>,
+}
+
+impl View {
+    pub(crate) const fn unfiltered(
+        key_format: Option<FieldFormat>,
+        format: Option<FieldFormat>,
+    ) -> Self {
+        Self {
+            filters: Vec::new(),
+            fixed_key: None,
+            key_format,
+            format,
+        }
+    }
+
+    pub(crate) fn uses_schemas(&self) -> bool {
+        [self.format, self.key_format].contains(&Some(FieldFormat::Schema))
+    }
 }
 
 /// The encoder of one round of reads. Its limits apply to each partition.
@@ -49,7 +67,7 @@ impl PageEncoder for LineEncoder {
     const PASSES_SKIPPED: bool = true;
 
     fn uses_schemas(&self) -> bool {
-        [self.view.format, self.view.key_format].contains(&Some(FieldFormat::Schema))
+        self.view.uses_schemas()
     }
 
     fn encode(
@@ -68,8 +86,13 @@ impl PageEncoder for LineEncoder {
         let mut page = Page {
             encoder: self,
             read,
-            out,
-            schemas,
+            lines: LineWriter {
+                view: &self.view,
+                topic: &read.topic,
+                partition: read.id.partition,
+                out,
+                schemas,
+            },
             written,
             scanned_bytes: 0,
             omitted_bytes: 0,
@@ -89,8 +112,7 @@ impl PageEncoder for LineEncoder {
 struct Page<'a> {
     encoder: &'a LineEncoder,
     read: &'a PartitionRead,
-    out: &'a mut Vec<u8>,
-    schemas: Option<&'a mut RecordSchemas>,
+    lines: LineWriter<'a>,
     written: EncodedRecords,
     scanned_bytes: usize,
     omitted_bytes: usize,
@@ -98,7 +120,8 @@ struct Page<'a> {
 
 impl Page<'_> {
     fn is_full(&self) -> bool {
-        self.written.count >= self.encoder.records_max || self.out.len() >= self.encoder.bytes_max
+        self.written.count >= self.encoder.records_max
+            || self.lines.out.len() >= self.encoder.bytes_max
     }
 
     fn write_batches(&mut self, records: &PartitionRecords) -> OpResult<()> {
@@ -115,6 +138,10 @@ impl Page<'_> {
                 )
             })?;
             let header = batch.header();
+            // The records of a page have one epoch, so that a position between them is known too.
+            if self.written.count > 0 && header.leader_epoch != self.written.record_epoch {
+                break;
+            }
             let is_visible = !header.attributes.is_control() && !aborted.contains(header);
             if is_visible
                 && (self.is_full()
@@ -148,7 +175,13 @@ impl Page<'_> {
                 break;
             };
             if record.offset >= self.written.next {
-                self.write_record(&record)?;
+                if self.lines.write_record(&record)? {
+                    self.written.count += 1;
+                } else {
+                    let headers = record.headers.filter_map(|header| header.value);
+                    let fields = record.key.into_iter().chain(record.value).chain(headers);
+                    self.omitted_bytes += 1 + fields.map(<[u8]>::len).sum::<usize>();
+                }
                 self.advance(batch, record.offset.next());
             }
         }
@@ -158,36 +191,55 @@ impl Page<'_> {
     /// Reports the rest of a batch that has a valid checksum but cannot be decoded.
     fn write_unreadable(&mut self, batch: &RecordBatch, error: &dyn fmt::Display) {
         let header = batch.header();
-        self.begin_line(
+        self.written.count += 1;
+        let start = self.lines.begin_line(
             header.base_offset.max(self.written.next),
             header.max_timestamp,
         );
-        self.out.extend_from_slice(br#","error":"#);
-        push_string(
-            self.out,
-            &format!(
-                "the records up to offset {} cannot be read: {error}",
-                header.next_offset()
-            ),
+        let message = format!(
+            "the records up to offset {} cannot be read: {error}",
+            header.next_offset()
         );
+        self.lines.end_line(start, Some(&message));
+    }
+}
+
+/// Writes the records of one partition. Every route under `/v1` that returns records uses it.
+pub(crate) struct LineWriter<'a> {
+    pub(crate) view: &'a View,
+    pub(crate) topic: &'a TopicName,
+    pub(crate) partition: PartitionIndex,
+    pub(crate) out: &'a mut Vec<u8>,
+    pub(crate) schemas: Option<&'a mut RecordSchemas>,
+}
+
+impl LineWriter<'_> {
+    fn end_line(&mut self, start: usize, error: Option<&str>) {
+        if let Some(error) = error {
+            self.out.extend_from_slice(br#","error":"#);
+            push_string(self.out, error);
+        }
         self.out.extend_from_slice(b"}\n");
+        escape_line_separators(self.out, start);
     }
 
-    fn begin_line(&mut self, offset: Offset, timestamp: Timestamp) {
-        self.written.count += 1;
+    /// Returns where the line starts.
+    fn begin_line(&mut self, offset: Offset, timestamp: Timestamp) -> usize {
+        let start = self.out.len();
         for (prefix, number) in [
-            (r#"{"partition":"#, self.read.id.partition.0.into()),
+            (r#"{"partition":"#, self.partition.0.into()),
             (r#","offset":"#, offset.0),
             (r#","timestamp":"#, timestamp.0),
         ] {
             self.out.extend_from_slice(prefix.as_bytes());
             number_text::push(self.out, number);
         }
+        start
     }
 
-    /// Writes a record, unless the view omits it.
-    fn write_record(&mut self, stored: &RecordView<'_>) -> OpResult<()> {
-        let view = &*self.encoder.view;
+    /// Writes a record, and returns `false` if the view omits it instead.
+    pub(crate) fn write_record(&mut self, stored: &RecordView<'_>) -> OpResult<bool> {
+        let view = self.view;
         let mut denial = None;
         let key = self.decode(Field::Key, view.key_format, stored, &mut denial)?;
         let is_key_denied = denial.is_some();
@@ -213,15 +265,9 @@ impl Page<'_> {
                 .iter()
                 .all(|filter| is_undecidable(filter) || filter.matches(&record))
         {
-            let fields = stored
-                .key
-                .into_iter()
-                .chain(stored.value)
-                .chain(stored.headers.filter_map(|header| header.value));
-            self.omitted_bytes += 1 + fields.map(<[u8]>::len).sum::<usize>();
-            return Ok(());
+            return Ok(false);
         }
-        self.begin_line(record.offset, record.timestamp);
+        let start = self.begin_line(record.offset, record.timestamp);
         let key_format = view
             .key_format
             .filter(|format| *format != FieldFormat::Schema || key.is_some());
@@ -239,12 +285,8 @@ impl Page<'_> {
             format.unwrap_or_else(|| default_format(&record)),
         );
         self.write_headers(&record);
-        if let Some(denial) = denial {
-            self.out.extend_from_slice(br#","error":"#);
-            push_string(self.out, &denial.message);
-        }
-        self.out.extend_from_slice(b"}\n");
-        Ok(())
+        self.end_line(start, denial.as_ref().map(|denial| denial.message.as_str()));
+        Ok(true)
     }
 
     /// Returns a field as JSON, if the view requests its schema and that decodes it. Sets `denial` if the
@@ -268,7 +310,7 @@ impl Page<'_> {
         };
         schemas.check_deadline()?;
         let mut json = Vec::new();
-        match schemas.decode((&self.read.topic, field), data, true, &mut json) {
+        match schemas.decode((self.topic, field), data, true, &mut json) {
             Ok(_) => Ok(is_portable_json(&json).then_some(json)),
             // It is uncertain whether the schema exists.
             Err(error) if error.is_retriable => Err(error),
@@ -365,6 +407,44 @@ fn push_value(
     Some(FieldFormat::Binary)
 }
 
+/// Escapes U+0085, U+2028 and U+2029 in the JSON from `start` on. JSON allows them in strings, but some readers,
+/// such as those of httpx and requests, end a line at them.
+pub fn escape_line_separators(json: &mut Vec<u8>, start: usize) {
+    const ESCAPES: [(&str, &str); 3] = [
+        ("\u{85}", "\\u0085"),
+        ("\u{2028}", "\\u2028"),
+        ("\u{2029}", "\\u2029"),
+    ];
+    if json[start..].is_ascii() {
+        return;
+    }
+    let unescaped = json.split_off(start);
+    let mut rest = unescaped.as_slice();
+    while let Some(index) = rest.iter().position(|byte| matches!(byte, 0xc2 | 0xe2)) {
+        json.extend_from_slice(&rest[..index]);
+        rest = &rest[index..];
+        let separator = ESCAPES
+            .into_iter()
+            .find(|(character, _)| rest.starts_with(character.as_bytes()));
+        let (length, bytes) = separator.map_or((1, &rest[..1]), |(character, escape)| {
+            (character.len(), escape.as_bytes())
+        });
+        json.extend_from_slice(bytes);
+        rest = &rest[length..];
+    }
+    json.extend_from_slice(rest);
+}
+
+/// Returns the offset of the record in a line.
+pub(super) fn line_offset(line: &[u8]) -> Option<Offset> {
+    let field = line.split(|byte| *byte == b',').nth(1)?;
+    str::from_utf8(field.strip_prefix(br#""offset":"#)?)
+        .ok()?
+        .parse()
+        .ok()
+        .map(Offset)
+}
+
 fn push_string(out: &mut Vec<u8>, text: &str) {
     serde_json::to_writer(out, text).expect("a string serialises");
 }
@@ -443,6 +523,17 @@ impl<'de> Visitor<'de> for Depth {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_unicode_line_separators_are_escaped() {
+        let text = "\u{2028}\"a\u{85}\u{a3}\u{2028}\u{2027}\u{2029}\"";
+        let mut json = text.as_bytes().to_vec();
+        escape_line_separators(&mut json, 3);
+        assert_eq!(
+            String::from_utf8(json).unwrap(),
+            "\u{2028}\"a\\u0085\u{a3}\\u2028\u{2027}\\u2029\""
+        );
+    }
 
     #[test]
     fn no_value_can_break_a_line_or_a_parser() {

@@ -1,14 +1,16 @@
 //! Follows a topic from a cursor, which the client stores (ADR 0066).
 //!
 //! This module resolves where a [`Follower`] starts. `follower` waits and reads, `gaps` checks its positions
-//! against new leaders, and `lines` encodes the records. `shared` holds what all followers have in common.
+//! against new leaders, and `lines` encodes the records. `last` finds the start of the last records.
+//! `shared` holds what all followers have in common.
 
 mod follower;
 mod gaps;
+mod last;
 mod lines;
 mod shared;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -18,18 +20,20 @@ use trimaran_api::limits::Limit;
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::native::FieldFormat;
 use trimaran_api::rest::search::SearchFilter;
-use trimaran_metadata::{MetadataImage, MetadataVersion};
+use trimaran_metadata::{MetadataImage, MetadataVersion, TopicImage};
 use trimaran_rest_body::native::{Cursor, Position};
 use trimaran_security::acl::Operation;
 use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition, TopicName};
 
-use self::lines::View;
 use super::search::filter::Filter;
 use super::{ReadStart, RecordOps};
 use crate::topics::ResolvedTopic;
 use crate::{OpError, OpResult, RequestContext};
 
 pub use follower::{BatchLimits, FollowedBatch, Follower};
+pub(crate) use gaps::{Gap, confirm, gap_error_with};
+pub use lines::escape_line_separators;
+pub(crate) use lines::{LineWriter, View};
 pub(crate) use shared::Followers;
 
 /// The most partitions with which a follower starts. Its cursor must fit twice into the head of a request.
@@ -44,6 +48,8 @@ pub struct Follow {
     /// The position after an earlier response. It overrides `start`.
     pub cursor: Option<Cursor>,
     pub start: ReadStart,
+    /// The number of the topic's last records with which to start. It overrides `start`.
+    pub last: Option<u32>,
     /// The partitions, unless they are all.
     pub partitions: Option<BTreeSet<PartitionIndex>>,
     pub filters: Vec<SearchFilter>,
@@ -61,7 +67,7 @@ impl RecordOps {
     pub fn follow<'a>(
         self: &'a Arc<Self>,
         context: &'a RequestContext,
-        request: Follow,
+        mut request: Follow,
     ) -> BoxFuture<'a, OpResult<Follower>> {
         Box::pin(async move {
             self.authorizer
@@ -77,7 +83,7 @@ impl RecordOps {
                 format: request.format,
             };
             let mut topic = self.topics.resolve_topic(&request.topic).await?;
-            let cursor = match request.cursor {
+            let cursor = match request.cursor.take() {
                 Some(cursor) => {
                     let own = cursor.positions.iter().map(|position| position.partition);
                     if request
@@ -91,9 +97,7 @@ impl RecordOps {
                     topic = Box::pin(self.topic_of_cursor(topic, &cursor)).await?;
                     cursor
                 }
-                None => {
-                    Box::pin(self.start_cursor(&topic, request.partitions, request.start)).await?
-                }
+                None => Box::pin(self.start_cursor(context, &topic, &request)).await?,
             };
             Ok(Follower::new(
                 Arc::clone(self),
@@ -105,17 +109,43 @@ impl RecordOps {
         })
     }
 
+    /// Starts following at positions that a group has stored, of which the first has the first turn. Returns `None`
+    /// if there are none.
+    pub(crate) fn follow_positions(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        topic: &TopicImage,
+        mut positions: Vec<Position>,
+        view: View,
+    ) -> Option<Follower> {
+        let first = positions.first()?.partition;
+        positions.sort_unstable_by_key(|position| position.partition);
+        let cursor = Cursor {
+            incarnation: self.incarnation(topic),
+            is_whole_topic: false,
+            turn: positions.partition_point(|position| position.partition < first),
+            positions,
+        };
+        Some(Follower::new(
+            Arc::clone(self),
+            context.clone(),
+            topic,
+            cursor,
+            view,
+        ))
+    }
+
     /// Returns the topic to which a cursor belongs. The cursor may come from a broker with newer metadata.
-    async fn topic_of_cursor(
+    pub(super) async fn topic_of_cursor(
         &self,
         mut topic: ResolvedTopic,
         cursor: &Cursor,
     ) -> OpResult<ResolvedTopic> {
-        if cursor.incarnation != self.incarnation(&topic) {
+        if cursor.incarnation != self.incarnation(topic.topic()) {
             let name = topic.topic().name.clone();
             self.topics.catch_up_on_name(&name).await?;
             topic = self.topics.resolve_topic(&name).await?;
-            if cursor.incarnation != self.incarnation(&topic) {
+            if cursor.incarnation != self.incarnation(topic.topic()) {
                 return Err(self.recreated_error(&topic, cursor));
             }
         }
@@ -150,12 +180,8 @@ impl RecordOps {
         )
     }
 
-    fn incarnation(&self, topic: &ResolvedTopic) -> u64 {
-        let hash = Sha256::digest(format!(
-            "{}{}",
-            self.metadata.cluster_id(),
-            topic.topic().topic_id
-        ));
+    pub(super) fn incarnation(&self, topic: &TopicImage) -> u64 {
+        let hash = Sha256::digest(format!("{}{}", self.metadata.cluster_id(), topic.topic_id));
         u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 is longer")) >> 8
     }
 
@@ -171,7 +197,7 @@ impl RecordOps {
             .into_iter()
             .map(|partition| Position::unconfirmed(partition, None));
         Cursor {
-            incarnation: self.incarnation(topic),
+            incarnation: self.incarnation(topic.topic()),
             is_whole_topic,
             turn: 0,
             positions: positions.collect(),
@@ -180,11 +206,12 @@ impl RecordOps {
 
     async fn start_cursor(
         &self,
+        context: &RequestContext,
         topic: &ResolvedTopic,
-        selection: Option<BTreeSet<PartitionIndex>>,
-        start: ReadStart,
+        request: &Follow,
     ) -> OpResult<Cursor> {
-        let mut cursor = self.earliest_cursor(topic, selection);
+        let start = request.start;
+        let mut cursor = self.earliest_cursor(topic, request.partitions.clone());
         let count = cursor.positions.len();
         if count > PARTITIONS_MAX {
             let message = format!(
@@ -203,9 +230,20 @@ impl RecordOps {
             .iter()
             .map(|position| topic.partition(position.partition));
         let ids = ids.collect::<OpResult<Vec<_>>>()?;
+        let mut starts = BTreeMap::new();
+        if let Some(count) = request.last {
+            let partitions: Vec<_> = ids.iter().map(|id| id.partition).collect();
+            starts = Box::pin(self.starts_of_last(context, request, partitions, count)).await?;
+        }
         // The start of a log can be resolved later, so an offline partition does not stop such a reader.
-        if !matches!(start, ReadStart::Earliest) {
-            let positions = stream::iter(ids).map(|id| self.start_position(id, start));
+        if request.last.is_some() || !matches!(start, ReadStart::Earliest) {
+            let start_of = |id: TopicIdPartition| {
+                starts
+                    .get(&id.partition)
+                    .copied()
+                    .map_or(start, ReadStart::At)
+            };
+            let positions = stream::iter(ids).map(|id| self.start_position(id, start_of(id)));
             cursor.positions = positions.buffered(CONCURRENT_QUERIES).try_collect().await?;
         }
         Ok(cursor)

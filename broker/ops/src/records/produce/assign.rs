@@ -35,6 +35,19 @@ pub(super) enum DeliveryMode<'a> {
     /// The request has an idempotency key. A retry sends each record to the same partition, even if
     /// that has no leader.
     Keyed(&'a RequestKey),
+    /// Each record has a key of its own, and so a batch of its own.
+    KeyedByRecord(&'a [RequestKey]),
+}
+
+impl<'a> DeliveryMode<'a> {
+    /// Returns the idempotency key of the record at `index`.
+    fn key(self, index: usize) -> Option<&'a RequestKey> {
+        match self {
+            Self::Once { .. } => None,
+            Self::Keyed(key) => Some(key),
+            Self::KeyedByRecord(keys) => keys.get(index),
+        }
+    }
 }
 
 /// Assigns each record to a partition and builds the batches. One invalid record fails the whole
@@ -50,16 +63,15 @@ pub(super) fn assign(
     mode: DeliveryMode<'_>,
 ) -> Result<Vec<PartitionBatches>, (usize, RecordError)> {
     let mut by_partition: BTreeMap<PartitionIndex, Vec<usize>> = BTreeMap::new();
-    let count = match mode {
-        DeliveryMode::Keyed(RequestKey {
-            partition_count: Some(count),
-            ..
-        }) => *count,
-        _ => u32::try_from(topic.partition_count()).unwrap_or(u32::MAX),
-    };
-    let sticky = match mode {
+    let count = mode.key(0).and_then(|key| key.partition_count);
+    let count = count.unwrap_or(u32::try_from(topic.partition_count()).unwrap_or(u32::MAX));
+    let unkeyed = |index| match mode {
         DeliveryMode::Once { sticky } => Some(sticky),
-        DeliveryMode::Keyed(key) => key.partition_hash().checked_rem(count).map(PartitionIndex),
+        _ => mode
+            .key(index)?
+            .partition_hash()
+            .checked_rem(count)
+            .map(PartitionIndex),
     };
     let timestamps = LazyCell::new(|| timestamp_bounds(image, &topic.name));
     for (index, draft) in drafts.iter().enumerate() {
@@ -71,7 +83,7 @@ pub(super) fn assign(
             let key = draft.key.as_deref()?;
             partition_for_key(key, count)
         };
-        let partition = draft.partition.or_else(by_key).or(sticky);
+        let partition = draft.partition.or_else(by_key).or_else(|| unkeyed(index));
         let partition = partition.unwrap_or(PartitionIndex(0));
         if topic.partition(partition).is_none() {
             let topic = topic.name.clone();
@@ -143,11 +155,27 @@ fn build(
     bytes_max: usize,
     mode: DeliveryMode<'_>,
 ) -> Result<Vec<RecordBatch>, (usize, RecordError)> {
+    if let DeliveryMode::KeyedByRecord(keys) = mode {
+        let alone = |index: &usize| {
+            build(
+                drafts,
+                &[*index],
+                now,
+                bytes_max,
+                DeliveryMode::Keyed(&keys[*index]),
+            )
+        };
+        return Ok(records
+            .iter()
+            .map(alone)
+            .collect::<Result<Vec<_>, _>>()?
+            .concat());
+    }
     let new_batch = |number| {
         let builder = BatchBuilder::with_bytes_max(TimestampType::CreateTime, bytes_max);
-        match mode {
-            DeliveryMode::Once { .. } => builder,
-            DeliveryMode::Keyed(key) => builder.producer(key.producer(number)),
+        match mode.key(0) {
+            Some(key) => builder.producer(key.producer(number)),
+            None => builder,
         }
     };
     let mut batches = Vec::new();

@@ -9,6 +9,8 @@
 mod assign;
 mod batches;
 mod compression;
+mod condition;
+mod earlier_attempts;
 mod pipeline;
 mod posted;
 mod records;
@@ -22,6 +24,7 @@ mod transaction;
 pub use batches::{BatchResult, PartitionBatch, ProduceBatches};
 pub use pipeline::BatchPipeline;
 pub(crate) use posted::PartitionWrite;
+pub use posted::PostOutcome;
 pub use records::{
     PreparedRecords, ProduceRecords, ProduceRecordsError, ProduceTopic, RecordChunk, RecordDecoder,
 };

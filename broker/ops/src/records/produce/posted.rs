@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use trimaran_api::ApiError;
-use trimaran_api::replica::RequiredAcks;
+use trimaran_api::replica::{AppendCondition, RequiredAcks};
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataVersion;
 use trimaran_metadata::settings::SchemaValidation;
-use trimaran_rest_body::native::{PostOptions, PostedRecord, gunzip, parse_transaction};
+use trimaran_rest_body::native::{
+    PostOptions, PostedBody, PostedRecord, gunzip, parse_transaction,
+};
 use trimaran_rest_body::{SchemaSelector, SchemaSource, SubjectSource};
 use trimaran_security::acl::Resource;
 use trimaran_security::quota::QuotaKind;
@@ -21,6 +22,8 @@ use trimaran_types::{KafkaError, PartitionIndex, Timestamp, TopicIdPartition, To
 
 use super::assign::DeliveryMode;
 use super::compression::compress;
+use super::earlier_attempts::AttemptLayout;
+use super::request_key::is_divided;
 use super::{PreparedRecords, RecordError, RecordResult, RequestKey};
 use crate::records::RecordOps;
 use crate::schemas::{Field, RecordSchemas, SchemaScope, Validator};
@@ -29,9 +32,15 @@ use crate::{OpError, OpResult, Reason, RequestContext};
 
 /// The error code for a topic without the schema that a record needs.
 const SCHEMA_LOOKUP_FAILED: u32 = 42207;
-/// The most additions of partitions across which a retry is recognised.
-const GROWTHS_MAX: usize = 8;
-const CONCURRENT_LOOKUPS: usize = 64;
+
+/// The result of a request to store a body.
+#[derive(Debug)]
+pub struct PostOutcome {
+    /// One result for each record, in order.
+    pub results: Vec<Option<RecordResult>>,
+    /// After a write with an expected cursor, that cursor advanced over the records.
+    pub cursor: Option<String>,
+}
 
 /// The batches of a transaction for one partition, as they travel to its coordinator.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -80,6 +89,15 @@ struct Post {
     body: Bytes,
 }
 
+/// The batches of a [`Post`] in one layout.
+struct Attempt {
+    records: PreparedRecords,
+    /// For a new attempt with an idempotency key, the layouts that an earlier one may have had.
+    earlier_layouts: Vec<AttemptLayout>,
+    /// Whether the request leaves the choice of a partition to the broker.
+    is_routed: bool,
+}
+
 impl RecordOps {
     /// Decompresses a request's body on a codec thread. It needs no permission.
     ///
@@ -121,9 +139,14 @@ impl RecordOps {
         topic: &'a TopicName,
         options: PostOptions,
         body: Bytes,
-    ) -> BoxFuture<'a, OpResult<Vec<Option<RecordResult>>>> {
+    ) -> BoxFuture<'a, OpResult<PostOutcome>> {
         Box::pin(async move {
             let bytes = body.len();
+            let mut expected_cursor = None;
+            if let Some(text) = &options.expected_cursor {
+                self.reject_denied_write(context, topic)?;
+                expected_cursor = Some(Box::pin(self.expected_cursor(topic, text)).await?);
+            }
             let target = self.target(context, topic, bytes).await?;
             if options.expected_offset.is_some() {
                 self.metadata
@@ -135,13 +158,21 @@ impl RecordOps {
                 options,
                 body,
             });
-            let mut prepared = self.prepare_post(&post, None).await?;
-            if prepared.key.is_some()
-                && let Some(earlier) = Box::pin(self.find_attempt_before_growth(&post)).await?
-            {
-                prepared = earlier;
+            let mut attempt = self.prepare_post(&post, None).await?;
+            for layout in std::mem::take(&mut attempt.earlier_layouts) {
+                let earlier = match Box::pin(self.prepare_post(&post, Some(layout))).await {
+                    Ok(earlier) => earlier,
+                    // The records of a conditional append had several partitions, so it was rejected.
+                    Err(error) if error.code == KafkaError::InvalidRequest => continue,
+                    Err(error) => return Err(error),
+                };
+                if Box::pin(self.is_stored(context, &earlier.records)).await? {
+                    attempt = earlier;
+                    break;
+                }
             }
-            let batches = prepared
+            let batches = attempt
+                .records
                 .partitions
                 .iter()
                 .flat_map(|assigned| &assigned.batches);
@@ -150,85 +181,37 @@ impl RecordOps {
                 bytes,
                 batches.map(|batch| batch.bytes().len()).sum(),
             );
-            Ok(self
-                .append_records(context, prepared, RequiredAcks::All)
-                .await)
+            let Some(expected) = expected_cursor else {
+                let results = self
+                    .append_records(context, attempt.records, RequiredAcks::All)
+                    .await;
+                return Ok(PostOutcome {
+                    results,
+                    cursor: None,
+                });
+            };
+            let appending = self.append_at_cursor(
+                context,
+                &post.target.topic,
+                attempt.records,
+                expected,
+                attempt.is_routed,
+            );
+            let (results, cursor) = Box::pin(appending).await?;
+            Ok(PostOutcome { results, cursor })
         })
     }
 
-    /// Returns the batches of an earlier attempt at the request, if the topic had fewer partitions then.
-    async fn find_attempt_before_growth(
-        self: &Arc<Self>,
-        post: &Arc<Post>,
-    ) -> OpResult<Option<PreparedRecords>> {
-        let topic = &post.target.topic;
-        let recent = topic.topic().growths().take(GROWTHS_MAX).filter(|growth| {
-            growth
-                .at
-                .is_some_and(|time| self.remembers_keys_from(topic.image(), time))
-        });
-        let counts: Vec<u32> = recent.map(|growth| growth.from).collect();
-        for count in counts {
-            let earlier = match self.prepare_post(post, Some(count)).await {
-                Ok(earlier) => earlier,
-                // The records of a conditional append had several partitions, so it was rejected.
-                Err(error) if error.code == KafkaError::InvalidRequest => continue,
-                Err(error) => return Err(error),
-            };
-            let lookups = stream::iter(0..earlier.partitions.len())
-                .map(|index| self.has_first_batch(&post.context, &earlier, index));
-            let found: Vec<_> = lookups.buffered(CONCURRENT_LOOKUPS).collect().await;
-            if found
-                .into_iter()
-                .collect::<OpResult<Vec<_>>>()?
-                .contains(&true)
-            {
-                return Ok(Some(earlier));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns whether the `index`-th partition of a request has stored its first batch.
-    async fn has_first_batch(
-        &self,
-        context: &RequestContext,
-        prepared: &PreparedRecords,
-        index: usize,
-    ) -> OpResult<bool> {
-        let assigned = &prepared.partitions[index];
-        let Some(lookup) = prepared
-            .key
-            .and_then(|key| key.lookup(0, assigned.batches.first()?))
-        else {
-            return Ok(false);
-        };
-        let id = TopicIdPartition {
-            topic_id: prepared.topic_id,
-            partition: assigned.partition,
-        };
-        match self
-            .router
-            .append(id, vec![lookup], RequiredAcks::All, context.deadline)
-            .await
-        {
-            Ok(_) => Ok(true),
-            Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => Ok(false),
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Builds the batches for the topic as it is, or as it was with `earlier_count` partitions.
+    /// Builds the batches as a new attempt would, or as one with an `earlier` layout did.
     async fn prepare_post(
         self: &Arc<Self>,
         post: &Arc<Post>,
-        earlier_count: Option<u32>,
-    ) -> OpResult<PreparedRecords> {
+        earlier: Option<AttemptLayout>,
+    ) -> OpResult<Attempt> {
         let ops = Arc::clone(self);
         let shared = Arc::clone(post);
-        let build = move |schemas: Option<&mut RecordSchemas>| {
-            ops.build_post(&shared, earlier_count, schemas)
-        };
+        let build =
+            move |schemas: Option<&mut RecordSchemas>| ops.build_post(&shared, earlier, schemas);
         self.run_preparation(&post.context, post.body.len(), build)
             .await
     }
@@ -236,9 +219,9 @@ impl RecordOps {
     fn build_post(
         &self,
         post: &Post,
-        earlier_count: Option<u32>,
+        earlier: Option<AttemptLayout>,
         schemas: Option<&mut RecordSchemas>,
-    ) -> Result<PreparedRecords, Unprepared> {
+    ) -> Result<Attempt, Unprepared> {
         let Post {
             context,
             target,
@@ -252,39 +235,117 @@ impl RecordOps {
             record.draft.partition.is_some() || record.draft.key.is_some()
         };
         let is_ambiguous = topic.partition_count() > 1 && !posted.records.iter().all(is_placed);
-        let key = posted.idempotency_key.map(|key| {
-            // The holder of a token must not use up the keys of its issuer, or of other senders.
-            let token = context.token.as_ref().map_or("", |token| &token.id.0);
-            // A partition's share of the records must not pass for its share under another count.
-            let is_divided = posted.records.len() > 1
-                && posted
-                    .records
-                    .iter()
-                    .any(|record| record.draft.partition.is_none());
-            let count = earlier_count.map_or(topic.partition_count(), |count| count as usize);
-            let namespace = format!("\0{token} {}\0", if is_divided { count } else { 0 });
-            let mut key = RequestKey::new(
-                &[namespace.as_bytes(), &key].concat(),
-                &options.fingerprint(body).to_be_bytes(),
-            );
-            key.partition_count = earlier_count;
-            self.scope_key(context, key)
+        let is_routed = posted
+            .records
+            .iter()
+            .any(|record| record.draft.partition.is_none());
+        let mut earlier_layouts = Vec::new();
+        let mut keys = Vec::new();
+        if posted.idempotency_key.is_some() {
+            let layout = earlier.unwrap_or_else(|| {
+                earlier_layouts = self.attempt_layouts(target.topic.image(), topic);
+                earlier_layouts.remove(0)
+            });
+            keys = self.post_keys(post, &posted, layout);
+        }
+        let mode = match keys.as_slice() {
+            [] => DeliveryMode::Once {
+                sticky: target.sticky,
+            },
+            [key] => DeliveryMode::Keyed(key),
+            keys => DeliveryMode::KeyedByRecord(keys),
+        };
+        let mut records = target.prepare(posted.records, mode, schemas)?;
+        records.condition = options.expected_offset.map(|offset| AppendCondition {
+            offset,
+            leader_epoch: None,
         });
-        let mut prepared = target.prepare(posted.records, key.as_ref(), schemas)?;
-        prepared.expected_offset = options.expected_offset;
-        let (code, message) = match prepared.partitions.as_slice() {
-            _ if options.expected_offset.is_none() => return Ok(prepared),
+        let (code, message) = match records.partitions.as_slice() {
+            _ if !options.is_conditional() => {
+                return Ok(Attempt {
+                    records,
+                    earlier_layouts,
+                    is_routed,
+                });
+            }
             [only] if only.batches.len() > 1 => (
                 KafkaError::MessageTooLarge,
-                "with expected_offset, the records together must fit the topic's max.message.bytes",
+                "with a condition, the records together must fit the topic's max.message.bytes",
             ),
-            [_] if !is_ambiguous => return Ok(prepared),
+            [_] if !is_ambiguous => {
+                return Ok(Attempt {
+                    records,
+                    earlier_layouts,
+                    is_routed,
+                });
+            }
             _ => (
                 KafkaError::InvalidRequest,
-                "expected_offset needs records for exactly one partition; select it with 'partition' or 'key'",
+                "a condition needs records for exactly one partition; select it with 'partition' or 'key'",
             ),
         };
         Err(OpError::new(code, message).into())
+    }
+
+    /// Returns the key of a request that has an idempotency key, or one for each of its CloudEvents.
+    fn post_keys(
+        &self,
+        post: &Post,
+        posted: &PostedBody<'_>,
+        layout: AttemptLayout,
+    ) -> Vec<RequestKey> {
+        let Post {
+            context,
+            options,
+            body,
+            ..
+        } = post;
+        let new_key = |namespace: &str, key: &[u8], fingerprint: u32| {
+            let mut key = RequestKey::new(
+                &[namespace.as_bytes(), key].concat(),
+                &fingerprint.to_be_bytes(),
+            );
+            key.partition_count = Some(layout.partition_count);
+            self.scope_key(context, key)
+        };
+        let events = &posted.event_identities;
+        // The records of a conditional append must share a batch, and so a key.
+        if layout.is_level_12
+            && !events.is_empty()
+            && (events.len() == 1 || !options.is_conditional())
+        {
+            // A token that replaces another has the same issuer and scope, and continues its events.
+            let scope = context
+                .token
+                .as_ref()
+                .map(|token| (&token.grant.topic, token.grant.is_prefix, &token.grant.key));
+            let namespace = format!("\0event {}\0", serde_json::json!(scope));
+            return events
+                .iter()
+                .map(|identity| new_key(&namespace, identity, 0))
+                .collect();
+        }
+        // The holder of a token must not use up the keys of its issuer, or of other senders.
+        let token = context.token.as_ref().map_or("", |token| &token.id.0);
+        let is_divided = is_divided(posted.records.iter().map(|record| &record.draft));
+        let namespace = format!(
+            "\0{token} {}\0",
+            if is_divided {
+                layout.partition_count
+            } else {
+                0
+            }
+        );
+        let fingerprint = match layout.is_level_12 {
+            true if events.is_empty() => options.fingerprint(&posted.records),
+            true => 0,
+            false => options.body_fingerprint(body),
+        };
+        posted
+            .idempotency_key
+            .iter()
+            .map(|key| new_key(&namespace, key, fingerprint))
+            .collect()
     }
 
     /// Gives the records the key of the caller's token, if that has one.
@@ -415,7 +476,13 @@ fn prepare_topics(
             .zip(by_topic.into_values())
             .map(|(target, (indexes, records))| {
                 target
-                    .prepare(records, None, schemas.as_deref_mut())
+                    .prepare(
+                        records,
+                        DeliveryMode::Once {
+                            sticky: target.sticky,
+                        },
+                        schemas.as_deref_mut(),
+                    )
                     .map_err(|cause| match cause {
                         Unprepared::Record(index, error) => {
                             Unprepared::Record(indexes[index], error)
@@ -430,7 +497,7 @@ impl Target {
     fn prepare(
         &self,
         mut records: Vec<PostedRecord<'_>>,
-        key: Option<&RequestKey>,
+        mode: DeliveryMode<'_>,
         schemas: Option<&mut RecordSchemas>,
     ) -> Result<PreparedRecords, Unprepared> {
         let image = self.topic.image();
@@ -448,12 +515,6 @@ impl Target {
             )?;
         }
         let drafts: Vec<_> = records.into_iter().map(|record| record.draft).collect();
-        let mode = key.map_or(
-            DeliveryMode::Once {
-                sticky: self.sticky,
-            },
-            DeliveryMode::Keyed,
-        );
         PreparedRecords::build(image, topic, &drafts, self.received_at, mode)
             .map_err(|(index, error)| Unprepared::Record(index, error))
     }

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use trimaran_api::limits::Limit;
-use trimaran_api::replica::RequiredAcks;
+use trimaran_api::replica::{AppendCondition, RequiredAcks};
 use trimaran_api::rest::WriteOutcome;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::settings::SchemaValidation;
@@ -19,12 +19,11 @@ use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::TopicCompression;
 use trimaran_rest_body::v2::ParsedBody;
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::{
-    KafkaError, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
-};
+use trimaran_types::{KafkaError, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName};
 
 use super::assign::{DeliveryMode, PartitionBatches, assign, validate_for_topic};
 use super::compression::topic_compression;
+use super::earlier_attempts::{AttemptLayout, proxy_layouts};
 use super::schemas::{SchemaIds, encode_and_validate};
 use super::send::{ProduceTarget, send};
 use super::sticky::LocalLogs;
@@ -42,7 +41,7 @@ const APPEND_BYTES: usize = 4 * 1024;
 
 /// Parses the records of a request body. It may run on a blocking thread, and the records borrow
 /// from the body, so that they are copied only into their batches.
-pub trait RecordDecoder: Send + 'static {
+pub trait RecordDecoder: Send + Sync + 'static {
     /// The front end's error for an invalid body.
     type Error: Send + 'static;
 
@@ -119,8 +118,8 @@ pub struct PreparedRecords {
     pub(super) topic_id: TopicId,
     pub(super) compression: TopicCompression,
     pub(super) partitions: Vec<PartitionBatches>,
-    /// The offset that the only batch must get.
-    pub(super) expected_offset: Option<Offset>,
+    /// The state of the log in which the only batch may be appended.
+    pub(super) condition: Option<AppendCondition>,
     count: usize,
     pub(super) key: Option<RequestKey>,
 }
@@ -140,11 +139,11 @@ impl PreparedRecords {
             topic_id: topic.topic_id,
             compression: topic_compression(image, &topic.name),
             partitions: assign(image, topic, drafts, now, mode)?,
-            expected_offset: None,
+            condition: None,
             count: drafts.len(),
             key: match mode {
                 DeliveryMode::Keyed(key) => Some(*key),
-                DeliveryMode::Once { .. } => None,
+                DeliveryMode::Once { .. } | DeliveryMode::KeyedByRecord(_) => None,
             },
         })
     }
@@ -177,26 +176,52 @@ impl RecordOps {
         let needs_schemas = decoder.uses_schemas()
             || SchemaValidation::for_topic(resolved.image(), &topic).is_enabled();
         let now = self.metadata.now();
-        let prepare = move |schemas: Option<&mut RecordSchemas>| {
+        let layouts =
+            key.map(|_| proxy_layouts(self.attempt_layouts(resolved.image(), resolved.topic())));
+        let mut layouts = layouts.into_iter().flatten();
+        let prepare = move |layout: Option<AttemptLayout>, schemas: Option<&mut RecordSchemas>| {
             let mut parsed = decoder.decode(&body).map_err(ProduceRecordsError::Body)?;
             let ids = match schemas {
                 Some(schemas) => encode_and_validate::<D::Error>(schemas, &topic, &mut parsed)?,
                 None => SchemaIds::default(),
             };
-            let mode = (key.as_ref()).map_or(DeliveryMode::Once { sticky }, DeliveryMode::Keyed);
             let drafts = &parsed.drafts;
+            let key = key
+                .zip(layout)
+                .map(|(key, layout)| key.for_proxy_layout(layout, drafts));
+            let mode = (key.as_ref()).map_or(DeliveryMode::Once { sticky }, DeliveryMode::Keyed);
             PreparedRecords::build(resolved.image(), resolved.topic(), drafts, now, mode)
                 .map(|prepared| (prepared, ids))
                 .map_err(|(index, error)| ProduceRecordsError::<D::Error>::Record { index, error })
         };
-        let (prepared, ids) = if needs_schemas {
-            let scope = SchemaScope::new(&self.schemas, context);
-            let prepare = move |schemas: &mut RecordSchemas| prepare(Some(schemas));
-            Box::pin(scope.run(prepare)).await??
-        } else {
-            let prepared = self.codecs.run(effort, move || prepare(None)).await;
-            prepared.map_err(OpError::from)??
+        let prepare = Arc::new(prepare);
+        let run = |layout| {
+            let prepare = Arc::clone(&prepare);
+            async move {
+                if needs_schemas {
+                    let scope = SchemaScope::new(&self.schemas, context);
+                    return Box::pin(
+                        scope
+                            .run(move |schemas: &mut RecordSchemas| prepare(layout, Some(schemas))),
+                    )
+                    .await?;
+                }
+                self.codecs
+                    .run(effort, move || prepare(layout, None))
+                    .await
+                    .map_err(OpError::from)?
+            }
         };
+        let (mut prepared, ids) = run(layouts.next()).await?;
+        for layout in layouts {
+            let (earlier, _) = Box::pin(run(Some(layout))).await?;
+            if Box::pin(self.is_stored(context, &earlier)).await? {
+                prepared = earlier;
+                break;
+            }
+        }
+        // The batches have replaced the body.
+        drop(prepare);
         Ok((self.append_records(context, prepared, acks).await, ids))
     }
 
@@ -267,18 +292,27 @@ impl RecordOps {
                 index += 1;
                 is_valid
             });
-            let key = chunk.key.map(|key| self.scope_key(context, *key));
-            let mode = match &key {
-                Some(key) => DeliveryMode::Keyed(key),
-                None => DeliveryMode::Once {
-                    sticky: self
-                        .sticky_partition(topic, drafts.iter().map(Draft::payload_bytes).sum()),
-                },
-            };
             // Records that pass `validate_for_topic` cannot fail here.
-            let prepared = PreparedRecords::build(&image, topic, &drafts, now, mode)
-                .map_err(|(_, error)| OpError::new(KafkaError::InvalidRecord, error.to_string()))?;
-            Ok((prepared, rejected))
+            let build = |mode: DeliveryMode<'_>| {
+                PreparedRecords::build(&image, topic, &drafts, now, mode).map_err(|(_, error)| {
+                    OpError::new(KafkaError::InvalidRecord, error.to_string())
+                })
+            };
+            let Some(key) = chunk.key.map(|key| self.scope_key(context, *key)) else {
+                let sticky =
+                    self.sticky_partition(topic, drafts.iter().map(Draft::payload_bytes).sum());
+                return Ok((build(DeliveryMode::Once { sticky })?, rejected));
+            };
+            let build_for =
+                |layout| build(DeliveryMode::Keyed(&key.for_proxy_layout(layout, &drafts)));
+            let layouts = proxy_layouts(self.attempt_layouts(&image, topic));
+            for layout in &layouts[1..] {
+                let earlier = build_for(*layout)?;
+                if Box::pin(self.is_stored(context, &earlier)).await? {
+                    return Ok((earlier, rejected));
+                }
+            }
+            Ok((build_for(layouts[0])?, rejected))
         })
     }
 
@@ -307,7 +341,7 @@ impl RecordOps {
                 compression: records.compression,
                 topic_id: records.topic_id,
                 key: records.key.as_ref(),
-                expected_offset: records.expected_offset,
+                condition: records.condition,
                 acks,
                 context,
             };

@@ -11,6 +11,8 @@ use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_records::{BatchBuilder, BatchProducer, RecordBatch, TimestampType};
 use trimaran_types::{MetadataOffset, ProducerEpoch, ProducerId, Timestamp};
 
+use super::Draft;
+use super::earlier_attempts::AttemptLayout;
 use crate::RequestContext;
 use crate::records::RecordOps;
 
@@ -42,6 +44,19 @@ impl RequestKey {
             account: None,
             partition_count: None,
         }
+    }
+
+    /// Returns the identity of a request of the REST Proxy API whose `drafts` are divided according to `layout`.
+    pub(super) fn for_proxy_layout(mut self, layout: AttemptLayout, drafts: &[Draft<'_>]) -> Self {
+        self.partition_count = Some(layout.partition_count);
+        if layout.has_grown_at_level_12 && is_divided(drafts.iter()) {
+            let mixed = crc32c::crc32c_append(
+                self.sequence.cast_unsigned(),
+                &layout.partition_count.to_be_bytes(),
+            );
+            self.sequence = (mixed >> 1).cast_signed();
+        }
+        self
     }
 
     /// Returns a deterministic hash that selects the partition for records with neither a partition
@@ -76,23 +91,33 @@ impl RequestKey {
             scoped_digest: None,
             ..*self
         };
-        unscoped.lookup(number, batch)
+        lookup(unscoped.producer(number), batch)
     }
+}
 
-    /// Returns a batch that queries whether the leader has stored the request's `number`-th batch.
-    pub(super) fn lookup(&self, number: u32, batch: &RecordBatch) -> Option<RecordBatch> {
-        let producer = BatchProducer {
-            epoch: LOOKUP_EPOCH,
-            ..self.producer(number)
-        };
-        let mut lookup = BatchBuilder::new(TimestampType::CreateTime).producer(producer);
-        for _ in 0..batch.header().record_count {
-            lookup
-                .push(batch.header().max_timestamp, Some(&[]), None, &[])
-                .ok()?;
-        }
-        lookup.build()
+/// Returns whether the number of partitions decides which records share a batch. A partition's share of the records
+/// must then not pass for its share under another number.
+pub(super) fn is_divided<'a>(mut drafts: impl ExactSizeIterator<Item = &'a Draft<'a>>) -> bool {
+    drafts.len() > 1 && drafts.any(|draft| draft.partition.is_none())
+}
+
+/// Returns a batch that queries whether the leader has stored `batch`, unless that has no idempotency key.
+pub(super) fn lookup_of(batch: &RecordBatch) -> Option<RecordBatch> {
+    lookup(batch.header().producer?, batch)
+}
+
+fn lookup(producer: BatchProducer, batch: &RecordBatch) -> Option<RecordBatch> {
+    let producer = BatchProducer {
+        epoch: LOOKUP_EPOCH,
+        ..producer
+    };
+    let mut lookup = BatchBuilder::new(TimestampType::CreateTime).producer(producer);
+    for _ in 0..batch.header().record_count {
+        lookup
+            .push(batch.header().max_timestamp, Some(&[]), None, &[])
+            .ok()?;
     }
+    lookup.build()
 }
 
 impl RecordOps {

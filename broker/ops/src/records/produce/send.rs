@@ -2,8 +2,8 @@
 
 use futures_util::StreamExt as _;
 use futures_util::TryFutureExt;
-use futures_util::stream::FuturesUnordered;
-use trimaran_api::replica::{AppendResponse, RequiredAcks};
+use futures_util::stream::{self, FuturesUnordered};
+use trimaran_api::replica::{AppendCondition, AppendResponse, RequiredAcks};
 use trimaran_broker_cluster::peer::routing::{PartitionRouter, RoutingError};
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_records::{RecordBatch, TopicCompression};
@@ -12,9 +12,12 @@ use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicId, Top
 use super::RequestKey;
 use super::assign::PartitionBatches;
 use super::compression::compress;
+use super::request_key::lookup_of;
 use crate::records::errors::append_error;
 use crate::traffic::Traffic;
 use crate::{OpResult, RequestContext};
+
+const CONCURRENT_LOOKUPS: usize = 16;
 
 /// The destination and options for a produce request.
 #[derive(Debug, Clone, Copy)]
@@ -29,8 +32,8 @@ pub(super) struct ProduceTarget<'a> {
     pub(super) topic_id: TopicId,
     /// The request's idempotency key.
     pub(super) key: Option<&'a RequestKey>,
-    /// The offset that the only batch must get.
-    pub(super) expected_offset: Option<Offset>,
+    /// The state of the log in which the only batch may be appended.
+    pub(super) condition: Option<AppendCondition>,
     /// The required acknowledgement level.
     pub(super) acks: RequiredAcks,
     /// The time at which the request times out.
@@ -139,7 +142,7 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
             .sum();
         let bytes = batches.iter().map(|it| it.bytes().len()).sum();
         let appending = target.router.append_if(
-            target.expected_offset,
+            target.condition,
             partition_id,
             batches,
             target.acks,
@@ -152,8 +155,21 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
         })
     };
     let Some(key) = target.key else {
-        let response = append(batches).await;
-        let responses = vec![(records, response)];
+        // A batch has a producer without a key of the request only if its record has a key of its own.
+        let lookups: Vec<_> = batches.iter().filter_map(lookup_of).collect();
+        let responses = match append(batches).await {
+            Ok(response) if lookups.len() > 1 => {
+                Box::pin(locate_each(
+                    target,
+                    partition_id,
+                    lookups,
+                    records,
+                    response.is_duplicate,
+                ))
+                .await
+            }
+            response => vec![(records, response)],
+        };
         return PartitionOutcome {
             partition,
             responses,
@@ -187,6 +203,37 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
         partition,
         responses,
     }
+}
+
+/// Finds the offset of each record of an append, because earlier requests may have stored any of them.
+async fn locate_each(
+    target: ProduceTarget<'_>,
+    partition: TopicIdPartition,
+    lookups: Vec<RecordBatch>,
+    records: Vec<usize>,
+    is_duplicate: bool,
+) -> Vec<(Vec<usize>, Result<AppendResponse, RoutingError>)> {
+    let locate = |(index, lookup): (usize, RecordBatch)| async move {
+        let found = target
+            .router
+            .append(
+                partition,
+                vec![lookup],
+                target.acks,
+                target.context.deadline,
+            )
+            .await;
+        let found = found.map(|response| AppendResponse {
+            is_duplicate,
+            ..response
+        });
+        (vec![index], found.map_err(|_| RoutingError::NotLocated))
+    };
+    stream::iter(records.into_iter().zip(lookups))
+        .map(locate)
+        .buffered(CONCURRENT_LOOKUPS)
+        .collect()
+        .await
 }
 
 /// Sends a lookup, and returns `None` if the leader has not stored the batch that it asks for.

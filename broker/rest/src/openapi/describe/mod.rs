@@ -1,8 +1,9 @@
-//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `native`, `v2`, `v3`,
+//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `native`, `groups`, `v2`, `v3`,
 //! `queues`, `schemas`, `security`, `admin`, `summary` or `search`.
 
 mod admin;
 mod backup;
+mod groups;
 mod maintenance;
 mod mirrors;
 mod native;
@@ -23,6 +24,7 @@ use crate::content_type::V2 as V2_JSON;
 pub(super) fn operations() -> Vec<Operation> {
     [
         native::operations(),
+        groups::operations(),
         v2::operations(),
         v3::operations(),
         queues::operations(),

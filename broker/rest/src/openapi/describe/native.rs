@@ -44,15 +44,36 @@ impl JsonSchema for AnyBytes {
     }
 }
 
+/// A JSON body. The route stores any value, but openapi-python-client needs a class to choose the media type, so
+/// generated clients send other values as bytes.
+struct JsonBody;
+
+impl JsonSchema for JsonBody {
+    fn schema_name() -> Cow<'static, str> {
+        "JsonBody".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": "object", "additionalProperties": true })
+    }
+}
+
 /// Returns the operations, in document order.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         post(),
         follow(),
-        Operation::new(&RECORDS, Method::POST, paths::TRANSACTIONS, "Write records and commit a poll atomically")
-            .text("Needs Write on each topic, and Read on the consumer's group and topics. One \
-                 transaction commits one poll. After 409, nothing was written: poll with \
-                 `token=start`. With a consumer or an idempotency key, the same request returns the \
+        Operation::new(&RECORDS, Method::OPTIONS, paths::RECORDS, "Validate a webhook")
+            .text("The handshake of the CloudEvents webhook specification. It consents if the caller has Write on the topic.")
+            .query("access_token", text(), ACCESS_TOKEN)
+            .header("WebHook-Request-Origin", text(), "The name of the sender.")
+            .empty_response(200)
+            .empty_response(204)
+            .response_header("WebHook-Allowed-Origin", "The name of the sender, if it may deliver events."),
+        Operation::new(&RECORDS, Method::POST, paths::TRANSACTIONS, "Write records and acknowledge a receipt atomically")
+            .text("Needs Write on each topic, and Read on the receipt's group and topic. After \
+                 409, nothing was written: discard the outputs, and receive without the receipt. With a \
+                 receipt, a consumer or an idempotency key, the same request returns the \
                  first outcome for at least 15 minutes.")
             .header("Idempotency-Key", text(), IDEMPOTENCY_KEY)
             .body::<TransactionBody>(json!({ "records": [{ "topic": "orders", "key": "7", "value": { "boat": "trimaran" } }] }))
@@ -120,8 +141,10 @@ fn post() -> Operation {
     .query(
         "expected_offset",
         natural(),
-        "Stores the records only if the partition ends here.",
+        "Stores the records only if the partition ends at this offset, whichever log it has.",
     )
+    .query("expected_cursor", text(), "Stores the records only if their partition ends at this cursor of a read or of a conditional write.")
+    .query("return", json!({ "enum": ["minimal", "representation"] }), "With `minimal`, success is status 204 without a body.")
     .query(
         "batch",
         json!({ "enum": ["none", "lines", "records"] }),
@@ -130,10 +153,11 @@ fn post() -> Operation {
     )
     .query("access_token", text(), ACCESS_TOKEN)
     .header("Idempotency-Key", text(), IDEMPOTENCY_KEY)
-    .body::<Value>(json!({ "boat": "trimaran" }))
+    .body::<JsonBody>(json!({ "boat": "trimaran" }))
     .body_as::<AnyBytes>("application/octet-stream", json!("trimaran"))
     .optional_body()
     .response::<StoredRecords>(200)
+    .empty_response(204)
     .response_header("Idempotent-Replayed", REPLAYED)
     .errors(&[412, 507])
 }
@@ -145,6 +169,8 @@ fn follow() -> Operation {
              opens a stream of records and cursors, one on each line. With \
              `Accept: text/event-stream`, each event is an array of records, and its id is the cursor.")
         .query("from", text(), "`earliest` (the default), `latest`, or a time.")
+        .query("last", json!({ "type": "integer", "minimum": 1, "maximum": REQUEST_RECORDS_MAX }), "Starts at the last so many records that match the filters.")
+        .query("max_bytes", json!({ "type": "integer", "minimum": 1, "maximum": i32::MAX }), "A soft limit on the size of the response, or of each event.")
         .query("cursor", text(), "The cursor of an earlier response. It overrides `from`.")
         .query("partition", text(), "The partitions, as in `0,3,10-19`; all by default.")
         .query("offset", natural(), "The first offset, for one partition.")

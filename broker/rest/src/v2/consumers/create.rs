@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use axum::http::HeaderMap;
+use axum::response::IntoResponse as _;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use trimaran_api::ApiError;
@@ -20,6 +21,9 @@ use trimaran_broker_rest_common::params::{PathParams, encode_path_segment};
 use super::request::{self, ConsumerPath, RawBody, json, no_content, parse};
 use crate::RestCompat;
 
+/// The response header that lists the settings which have no effect, and the most names in it.
+const IGNORED_SETTINGS: &str = "ignored-settings";
+const IGNORED_NAMES_MAX: usize = 16;
 /// Upper limit of `fetch.min.bytes`, as in Confluent's REST Proxy.
 const FETCH_BYTES_MAX: i64 = 10_000_000;
 /// Maximum length of a consumer's path. The path and its subresources must fit into a request head.
@@ -46,10 +50,10 @@ pub(crate) async fn create(
     RawBody(body): RawBody,
 ) -> HttpResult {
     let expected = RestCompat::from_headers(&headers)?.behaviour();
-    let body = if expected.accepts_extra_consumer_settings {
+    let (body, ignored) = if expected.accepts_extra_consumer_settings {
         parse_with_extra_settings(&body)?
     } else {
-        parse(&body)?
+        (parse(&body)?, Vec::new())
     };
     let timeout = caller.ops.consumers.default_consumer_timeout();
     let settings = parse_settings(
@@ -72,24 +76,36 @@ pub(crate) async fn create(
         .consumers
         .create_consumer(&caller.context, request)
         .await?;
-    Ok(json(&CreatedConsumer {
+    let response = json(&CreatedConsumer {
         base_uri: caller.url(&instance_path(group, &instance)?),
         instance_id: instance,
-    })?)
+    })?;
+    let ignored = (!ignored.is_empty()).then(|| ignored.join(", "));
+    if let Some(settings) = &ignored {
+        tracing::info!(group, settings, "ignored settings of a new HTTP consumer");
+    }
+    Ok((ignored.map(|names| [(IGNORED_SETTINGS, names)]), response).into_response())
 }
 
 /// Parses a body that may carry further Kafka consumer settings. Karapace ignores all of them except
 /// `topic.metadata.refresh.interval.ms`, which any value satisfies here because consumers see metadata changes
 /// at once. A field that does not look like a setting, such as a misspelled `format`, is still rejected.
-fn parse_with_extra_settings(body: &[u8]) -> Result<CreateConsumerBody, ApiError> {
+/// It also returns the names of the ignored settings, in a form that a header can hold.
+fn parse_with_extra_settings(body: &[u8]) -> Result<(CreateConsumerBody, Vec<String>), ApiError> {
     if body.len() > EXTRA_SETTINGS_BODY_BYTES_MAX {
-        return parse(body);
+        return Ok((parse(body)?, Vec::new()));
     }
     let BodyWithExtraSettings { known, extra } = parse(body)?;
-    match extra.keys().find(|field| !field.contains(['.', '_'])) {
-        Some(field) => Err(ApiError::new(422, format!("Unrecognized field: {field}"))),
-        None => Ok(known),
+    if let Some(field) = extra.keys().find(|field| !field.contains(['.', '_'])) {
+        return Err(ApiError::new(422, format!("Unrecognized field: {field}")));
     }
+    let ignored = extra
+        .keys()
+        .filter(|name| *name != "topic.metadata.refresh.interval.ms");
+    let names = ignored
+        .take(IGNORED_NAMES_MAX)
+        .map(|name| encode_path_segment(&format!("{name:.64}")));
+    Ok((known, names.collect()))
 }
 
 /// Returns the path of a consumer. Rejects names whose path no client could request.

@@ -321,7 +321,10 @@ async fn stream_delivers_records_and_its_final_error_through_another_broker() {
             .oneshot(request)
             .await
             .unwrap();
-        assert_eq!(response.headers()["content-type"], "text/event-stream");
+        assert_eq!(
+            response.headers()["content-type"],
+            "text/event-stream; charset=utf-8"
+        );
         let mut chunks = response.into_body().into_data_stream();
         let mut next_event = async || {
             let chunk = timeout(Duration::from_secs(30), chunks.next()).await;

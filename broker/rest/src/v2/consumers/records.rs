@@ -93,10 +93,11 @@ async fn consume(
         }
         ConsumeOutcome::Stream { records, token } => {
             let framing = framing.unwrap_or(StreamFormat::Lines);
-            let response_headers = [
-                (CONTENT_TYPE, framing.content_type()),
-                (CACHE_CONTROL, "no-cache"),
-            ];
+            let content_type = match framing {
+                StreamFormat::Lines => framing.content_type(),
+                StreamFormat::Events => framing.content_type_with_charset(),
+            };
+            let response_headers = [(CONTENT_TYPE, content_type), (CACHE_CONTROL, "no-cache")];
             let body = Body::from_stream(framing.encode_stream(records, token));
             Ok((response_headers, [UNBUFFERED], body).into_response())
         }

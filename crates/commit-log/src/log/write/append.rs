@@ -266,7 +266,14 @@ impl Log {
             .then_some(header.base_offset)
     }
 
+    /// Moves the start of an empty log, which keeps the idempotency keys that it has imported.
     fn restart_at(&mut self, offset: Offset) -> Result<(), AppendError> {
+        let keys = self.export_deleted_keys();
+        self.empty_and_start_at(offset)?;
+        Ok(self.import_start_producers(&keys)?)
+    }
+
+    fn empty_and_start_at(&mut self, offset: Offset) -> Result<(), AppendError> {
         self.truncate_fully_and_start_at(offset)
             .map_err(|error| match error {
                 TruncateError::DirFailed(failed) => failed.into(),

@@ -192,7 +192,18 @@ impl Log {
         Ok(format_snapshot(&self.producers_before(self.log_start)?))
     }
 
-    /// Durably gives an empty log the producers that [`Log::export_start_producers`] returned. Ignores
+    /// Returns a snapshot of the idempotency keys whose records were deleted, which a new replica cannot
+    /// learn from the log. It is empty if there are none, and needs no disk access.
+    pub fn export_deleted_keys(&self) -> Vec<u8> {
+        let keys = self.producers.keys_before(self.log_start);
+        if keys.is_empty() {
+            Vec::new()
+        } else {
+            format_snapshot(&keys)
+        }
+    }
+
+    /// Durably gives an empty log the producers that another log has exported. Ignores
     /// an invalid snapshot, and a log that has records.
     ///
     /// # Errors

@@ -185,6 +185,23 @@ impl ProducerStates {
             .collect()
     }
 
+    /// Returns the idempotency keys whose batches lie before `end`.
+    pub(crate) fn keys_before(&self, end: Offset) -> Self {
+        let is_before = |entry: &ProducerEntry| {
+            entry
+                .batches
+                .back()
+                .is_some_and(|batch| batch.last_offset < end)
+        };
+        let keys = self
+            .without_transaction()
+            .filter(|(id, entry)| id.is_key_derived() && is_before(entry));
+        Self {
+            entries: keys.map(|(id, entry)| (*id, entry.clone())).collect(),
+            ..Self::default()
+        }
+    }
+
     /// Returns the position of every producer, sorted by id.
     pub(crate) fn positions(&self) -> Vec<ProducerPosition> {
         let end = |(producer, entry): (ProducerId, &ProducerEntry)| ProducerPosition {

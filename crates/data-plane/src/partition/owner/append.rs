@@ -326,14 +326,18 @@ impl Owner {
             return;
         };
         let end = self.log.log_end();
+        let holds = expected.offset == end
+            && expected
+                .leader_epoch
+                .is_none_or(|epoch| epoch == leader_epoch);
         let is_unmet = |request: &mut AppendRequest| {
-            expected != end && !request.batches.iter().all(|batch| self.is_stored(batch))
+            !holds && !request.batches.iter().all(|batch| self.is_stored(batch))
         };
         for request in requests.extract_if(.., is_unmet) {
             let partition = self.context.name.clone();
             let _ = request.reply.send(Err(PartitionError::UnexpectedEnd {
                 partition,
-                expected,
+                expected: expected.offset,
                 end,
                 leader_epoch,
             }));

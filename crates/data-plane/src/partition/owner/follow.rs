@@ -181,7 +181,7 @@ impl Owner {
                 }
                 self.log.truncate_fully_and_start_at(at)?;
                 self.on_truncated();
-                // With this error, the leader of a tiered topic sends its producers instead of records.
+                // With this error, the leader sends its producers instead of records.
                 if fetched.error == Some(KafkaError::OffsetOutOfRange) {
                     let imported = self.log.import_start_producers(&fetched.records);
                     imported.map_err(TruncateError::from)?;

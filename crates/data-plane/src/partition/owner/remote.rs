@@ -236,12 +236,17 @@ impl Owner {
         }
     }
 
-    /// Replies with the producers at the local start offset, if that is `expected`.
+    /// Replies with the producers at the local start offset, if that is `expected`. Unless the topic is tiered,
+    /// those are only the idempotency keys: as in Kafka, another producer continues with any sequence number.
     pub(super) fn send_start_producers(&mut self, expected: Offset, reply: oneshot::Sender<Bytes>) {
         if self.log.log_start() != expected {
             return;
         }
-        let snapshot = self.log.export_start_producers().unwrap_or_else(|error| {
+        let snapshot = match self.is_tiered() {
+            true => self.log.export_start_producers(),
+            false => Ok(self.log.export_deleted_keys()),
+        };
+        let snapshot = snapshot.unwrap_or_else(|error| {
             tracing::warn!(
                 partition = %self.context.name, %error,
                 "cannot read the producers for a new replica, which will not know the idle ones"

@@ -1,0 +1,107 @@
+//! Moves a group without members to a position in a topic.
+
+use std::collections::BTreeMap;
+
+use trimaran_api::replica::{Isolation, TimestampQuery};
+use trimaran_api::rest::groups::{GroupMove, GroupMoves, GroupPosition, GroupSeekBody};
+use trimaran_coordinator::{GroupId, OffsetToCommit};
+use trimaran_security::acl::{Operation, Resource};
+use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition, TopicPartition};
+
+use super::GroupOps;
+use crate::fan_out::join_bounded;
+use crate::records::{ReadStart, RecordOps};
+use crate::{OpError, OpResult, RequestContext};
+
+impl GroupOps {
+    /// Sets a group's offsets, and creates the group if necessary. It needs Read on the group and on the topic.
+    ///
+    /// # Errors
+    /// Fails without effect if the group has members, an offset is outside its log, or a leader is unavailable.
+    pub async fn seek_group(
+        &self,
+        context: &RequestContext,
+        records: &RecordOps,
+        group: &GroupId,
+        request: GroupSeekBody,
+    ) -> OpResult<GroupMoves> {
+        self.authorizer
+            .access(context)
+            .require(Operation::Read, Resource::group(group.as_str()))?;
+        self.authorizer
+            .require_on_topic(context, Operation::Read, request.topic.as_str())?;
+        let topic = self.topics.resolve_topic(&request.topic).await?;
+        let indexes: Vec<_> = match request.partition {
+            Some(index) => vec![index],
+            None => topic.topic().partitions().map(|(index, _)| index).collect(),
+        };
+        let ids = indexes
+            .into_iter()
+            .map(|index| topic.partition(index))
+            .collect::<OpResult<Vec<_>>>()?;
+        let earlier: BTreeMap<_, _> = match Box::pin(self.list_group_offsets(context, group)).await
+        {
+            Err(error) if error.code == KafkaError::GroupIdNotFound => BTreeMap::new(),
+            offsets => offsets?.into_iter().collect(),
+        };
+        let targets = join_bounded(
+            ids.iter()
+                .map(|id| self.resolve_position(records, *id, request.to)),
+        )
+        .await;
+        let mut offsets = Vec::with_capacity(ids.len());
+        let mut partitions = Vec::with_capacity(ids.len());
+        for (id, target) in ids.iter().zip(targets) {
+            let after = target?;
+            let partition = TopicPartition {
+                topic: request.topic.clone(),
+                partition: id.partition,
+            };
+            partitions.push(GroupMove {
+                topic: request.topic.clone(),
+                partition: id.partition,
+                before: earlier.get(&partition).map(|offset| offset.next_offset),
+                after,
+            });
+            offsets.push((
+                partition,
+                OffsetToCommit {
+                    next_offset: after,
+                    leader_epoch: None,
+                    metadata: String::new(),
+                },
+            ));
+        }
+        if !request.dry_run {
+            Box::pin(self.set_offsets(context, group, offsets)).await?;
+        }
+        Ok(GroupMoves { partitions })
+    }
+
+    async fn resolve_position(
+        &self,
+        records: &RecordOps,
+        id: TopicIdPartition,
+        position: GroupPosition,
+    ) -> OpResult<Offset> {
+        let start = match position {
+            GroupPosition::Earliest => ReadStart::Earliest,
+            GroupPosition::Latest => ReadStart::Latest,
+            GroupPosition::Timestamp(time) => {
+                ReadStart::Time(TimestampQuery::AtLeast(time.max(Timestamp(0))))
+            }
+            GroupPosition::Offset(offset) => {
+                let log = self.router.offsets(id, None).await?;
+                if !(log.log_start..=log.high_watermark).contains(&offset) {
+                    let message = format!(
+                        "offset {offset} is outside partition {}, which spans {} to {}",
+                        id.partition, log.log_start, log.high_watermark
+                    );
+                    return Err(OpError::new(KafkaError::InvalidRequest, message));
+                }
+                ReadStart::At(offset)
+            }
+        };
+        Box::pin(records.resolve_start(id, start, Isolation::ReadCommitted)).await
+    }
+}
