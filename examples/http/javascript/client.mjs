@@ -37,7 +37,8 @@ function isRetriable(status, text) {
  * @param {{body?: unknown, headers?: Record<string, string>, allow?: number[]}} options
  */
 export async function call(method, path, { body, headers, allow = [] } = {}) {
-  const request = { method, body: JSON.stringify(body), headers: { "Content-Type": "application/json", ...headers } };
+  const data = typeof body === "string" ? body : JSON.stringify(body);
+  const request = { method, body: data, headers: { "Content-Type": "application/json", ...headers } };
   for (let delay = 100; ; delay = Math.min(2 * delay, 5000)) {
     let response;
     let text;
@@ -51,7 +52,6 @@ export async function call(method, path, { body, headers, allow = [] } = {}) {
       continue;
     }
     if (!response.ok && !allow.includes(response.status)) throw new Error(`${method} ${path}: ${text}`);
-    const token = response.headers.get("Consumer-Token") ?? "";
-    return { status: response.status, body: JSON.parse(text || "null"), token };
+    return { status: response.status, body: JSON.parse(text || "null") };
   }
 }

@@ -4,26 +4,26 @@ Give each worker of a group its own name. A worker that restarts under its name 
 """
 
 import json
+import logging
 import sys
+import time
 from base64 import b64decode
 from typing import Any
 
 from client import call
 
+LEASE_SECONDS = 30
+
 source, target, group, name = sys.argv[1:]
-consumer = f"/consumers/{group}/instances/{name}"
-# The outputs of a poll must fit into one transaction of 8 MiB.
-records = f"{consumer}/records?timeout=10000&max_bytes=1000000"
 settings = {
-    "name": name,
-    # Unlike "json", this format can deliver every record.
+    "topic": source,
+    "member": name,
+    "lease_ms": LEASE_SECONDS * 1000,
+    # The outputs of a response must fit into one transaction of 8 MiB.
+    "max_bytes": 1_000_000,
+    # Every record has these formats.
     "format": "binary",
-    "auto.offset.reset": "earliest",
-    "auto.commit.enable": False,
-    "isolation.level": "read_committed",
-    "max.poll.records": 250,
-    # The others take over the partitions of a worker that has been silent for this long.
-    "consumer.instance.timeout.ms": 30_000,
+    "key_format": "binary",
 }
 
 
@@ -38,21 +38,24 @@ def process(record: dict[str, Any]) -> dict[str, Any]:
     return {"topic": target, "key": record["key"], "key_format": "binary", "value": output}
 
 
+def commit(records: list[dict[str, Any]], receipt: str) -> bool:
+    """Processes the records, and stores their outputs unless the lease ends first."""
+    outputs, leased_at = [], time.monotonic()
+    for record in records:
+        if time.monotonic() - leased_at > LEASE_SECONDS / 3:
+            if call("POST", f"/v1/groups/{group}/extend", {"receipt": receipt}, allow=(409,)).status == 409:
+                return False
+            leased_at = time.monotonic()
+        outputs.append(process(record))
+    # A repeated request takes effect once.
+    return call("POST", "/v1/transactions", {"records": outputs, "acknowledge": receipt}, allow=(409,)).status != 409
+
+
 while True:
-    # This fails if the output topic is missing, so that a transaction's 404 cannot repeat forever.
-    call("GET", f"/topics/{target}")
-    # 409: the consumer exists already.
-    call("POST", f"/consumers/{group}", settings, allow=(409,))
-    call("POST", f"{consumer}/subscription", {"topics": [source]}, allow=(404,))
-    token = "start"
-    # 404: the consumer has expired.
-    while (poll := call("GET", f"{records}&token={token}", allow=(404,))).status == 200:
-        token = poll.token
-        if not poll.body:
-            continue
-        outputs = [process(record) for record in poll.body]
-        transaction = {"records": outputs, "consumer": {"group": group, "instance": name, "token": token}}
-        # A repeated request takes effect once. After 404 or 409, start again at the group's committed offsets.
-        if call("POST", "/v1/transactions", transaction, allow=(404, 409)).status != 200:
-            break
-        print(f"committed {len(outputs)} records", flush=True)
+    received = call("POST", f"/v1/groups/{group}/receive", settings).body
+    if not received["records"]:
+        continue
+    if commit(received["records"], received["receipt"]):
+        print(f"committed {len(received['records'])} records", flush=True)
+    else:
+        logging.warning("the lease has ended, so the last records will be delivered again")

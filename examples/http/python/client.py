@@ -15,17 +15,16 @@ SERVER = os.environ.get("TRIMARAN_SERVER", "http://localhost:8082")
 class Response(NamedTuple):
     status: int
     body: Any = None
-    token: str = ""
 
 
-def send(request: Request) -> tuple[int, str, str]:
-    """Returns the status, the body and the token of the response, whatever its status."""
+def send(request: Request) -> tuple[int, str]:
+    """Returns the status and the body of the response, whatever its status."""
     try:
         response = urlopen(request, timeout=40)
     except HTTPError as error:
         response = error
     with response:
-        return response.status, response.read().decode(errors="replace"), response.headers.get("Consumer-Token", "")
+        return response.status, response.read().decode(errors="replace")
 
 
 def is_retriable(status: int, text: str) -> bool:
@@ -40,17 +39,17 @@ def call(
     method: str, path: str, body: Any = None, headers: dict[str, str] | None = None, allow: tuple[int, ...] = ()
 ) -> Response:
     """Repeats a request until it gets a final response. Raises an error unless that is a success or in `allow`."""
-    data = None if body is None else json.dumps(body).encode()
+    data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
     request = Request(SERVER + path, data, {"Content-Type": "application/json"} | (headers or {}), method=method)
     delay = 0.1
     while True:
         try:
-            status, text, token = send(request)
+            status, text = send(request)
         except (OSError, HTTPException) as error:
             text = str(error)
         else:
             if status < 300:
-                return Response(status, json.loads(text or "null"), token)
+                return Response(status, json.loads(text or "null"))
             if status in allow:
                 return Response(status)
             if not is_retriable(status, text):

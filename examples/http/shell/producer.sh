@@ -7,19 +7,9 @@ source "$(dirname "$0")/client.sh"
 request=$(mktemp)
 trap 'rm -f "$request"' EXIT
 
-# Each line is sent as text, because jq would round its integers above 2^53.
-jq -cR --unbuffered '{records: [{value: .}]}' | while read -r records; do
-    printf %s "$records" >"$request"
+while IFS= read -r line || [ -n "$line" ]; do
+    printf %s "$line" >"$request"
     # All attempts have the same key, so a retry is not stored again.
     key=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
-    headers=(-H "Idempotency-Key: $key" -H 'Content-Type: application/vnd.kafka.text.v2+json')
-    while :; do
-        call 200 POST "/topics/$1" "${headers[@]}" --data-binary "@$request"
-        # With status 200, a record can still fail. Only error code 50003 is retriable.
-        case $(jq '.offsets[0].error_code' <<<"$body") in
-        null) break ;;
-        50003) sleep 1 ;;
-        *) echo "$body" >&2 && exit 1 ;;
-        esac
-    done
+    call 200 POST "/v1/topics/$1/records" -H "Idempotency-Key: $key" -H 'Content-Type: application/x-ndjson' --data-binary "@$request"
 done

@@ -3,7 +3,6 @@
 import json
 import os
 import signal
-import socket
 import sys
 import threading
 from base64 import b64encode
@@ -130,7 +129,8 @@ def test_examples_store_each_record_once_and_process_all(
             wait_until(f"the {program} is done", is_done)
             process.send_signal(signal.SIGTERM)
             process.wait()
-            if program == "consumer":
+            # The proxy keeps the last request of an HTTP consumer open.
+            if program == "consumer" and directory not in HTTP_EXAMPLES:
                 assert group_state(cluster, f"{topic}-consumer") == "EMPTY"
         printed = [json.loads(line) for line in output.read_text().splitlines() if line.startswith("{")]
         # A queue keeps no order, and repeats a record whose lease ends on a busy machine.
@@ -161,12 +161,13 @@ def test_closed_output_stops_a_program_without_finishing_records(
 
 @pytest.mark.short
 @pytest.mark.parametrize("directory", HTTP_EXAMPLES, ids=example_id)
-def test_consumer_prints_records_with_a_binary_key(
+def test_consumer_prints_records_with_a_binary_key_and_leaves_when_it_is_killed(
     directory: Path, cluster: DevCluster, topic: str, environment: dict[str, str], tmp_path: Path
 ) -> None:
     produce(cluster, topic, key=b"\xff")
     with Process([*command(directory, "consumer", tmp_path), topic, topic], tmp_path / "consumer.log", environment) as process:
         process.wait_until("done", lambda: all(json.dumps(it) in process.read_log() for it in VALUES))
+    wait_until("the group is empty", lambda: group_state(cluster, topic) == "EMPTY")
 
 
 @pytest.mark.short
@@ -177,16 +178,3 @@ def test_producer_stores_a_long_line_once(
     line = json.dumps("x" * 200_000) + "\n"
     run(*command(directory, "producer", tmp_path), topic, stdin=line, env={"TRIMARAN_SERVER": lossy_server})
     assert get(cluster, f"/topics/{topic}/partitions/0/offsets")["end_offset"] == 1
-
-
-@pytest.mark.short
-@pytest.mark.parametrize("directory", HTTP_EXAMPLES, ids=example_id)
-def test_sigterm_stops_a_consumer_during_an_outage(directory: Path, tmp_path: Path) -> None:
-    # This server never responds.
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        server.settimeout(120)
-        environment = os.environ | {"TRIMARAN_SERVER": f"http://127.0.0.1:{server.getsockname()[1]}"}
-        arguments = [*command(directory, "consumer", tmp_path), "orders", "billing"]
-        with Process(arguments, tmp_path / "consumer.log", environment) as process, server.accept()[0]:
-            process.send_signal(signal.SIGTERM)
-            process.wait(timeout=30)

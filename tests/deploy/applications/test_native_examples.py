@@ -37,6 +37,14 @@ OBSERVER = """<script>
       for (const node of addedNodes) console.log(`${target.localName}=${node.textContent};`);
   }).observe(document.body, { childList: true, subtree: true });
 </script>"""
+# Logs each batch, and takes 150 ms for each of 250 records, which together exceed a lease.
+SLOW_PROCESSING = """\
+        if not outputs:
+            print("received", flush=True)
+        outputs.append(process(record))
+        if outputs[-1]["value"]["input"] >= 9000 and record["partition"] < 3:
+            time.sleep(0.15)
+"""
 
 
 @dataclass
@@ -184,19 +192,19 @@ def test_live_page_shows_each_record_once_while_brokers_are_killed(cluster: DevC
 
 def test_worker_turns_10000_inputs_into_10000_outputs_through_crashes(cluster: DevCluster, tmp_path: Path) -> None:
     inputs, outputs = Topic(cluster, "inputs"), Topic(cluster, "outputs")
+    before, after = (EXAMPLES / "worker.py").read_text().split("        outputs.append(process(record))\n")
+    (tmp_path / "worker.py").write_text(before + SLOW_PROCESSING + after)
 
     def worker(name: str) -> Process:
-        command = [sys.executable, str(EXAMPLES / "worker.py"), inputs.name, outputs.name, "workers", name]
-        environment = os.environ | {"TRIMARAN_SERVER": url, "SSL_CERT_FILE": str(certificate)}
+        command = [sys.executable, str(tmp_path / "worker.py"), inputs.name, outputs.name, "workers", name]
+        environment = os.environ | {"TRIMARAN_SERVER": url, "SSL_CERT_FILE": str(certificate), "PYTHONPATH": str(EXAMPLES)}
         return Process(command, tmp_path / f"{name}.log", environment)
 
     def make_busy(*workers: Process) -> None:
         """Adds inputs, and returns once a worker has a batch, so that the caller's fault tends to hit its transaction."""
 
         def batches() -> int:
-            log = (tmp_path / "access.log").read_text()
-            # A response with records has at least 100 bytes.
-            return sum(len(re.findall(rf'/{it.name}/records" 200 \d\d\d', log)) for it in workers)
+            return sum(process.read_log().count("received") for process in workers)
 
         before = batches()
         inputs.write(1000)

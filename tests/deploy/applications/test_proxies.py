@@ -122,6 +122,11 @@ def test_browser_shows_the_console_and_the_api_reference(proxy: Proxy, topic: st
     proxy.call("POST", f"/topics/{topic}", {"records": [{"value": 1}]}, headers=JSON_RECORDS | origin)
 
 
+def test_supplied_files_offer_http2(proxy: Proxy, tmp_path: Path) -> None:
+    options = ["-fsS", "--noproxy", "*", "--cacert", str(proxy.certificate), "-o", str(tmp_path / "index.json")]
+    assert run("curl", *options, "-w", "%{http_version}", f"{proxy.url}/v1") == ("1.1" if proxy.kind in DEFAULTS else "2")
+
+
 def test_foreign_pages_stay_locked_out(proxy: Proxy, topic: str) -> None:
     for headers in [{"Origin": "https://elsewhere.example"}, {"Host": "rebound.example", "Origin": "http://rebound.example"}]:
         response = proxy.http.post(f"/topics/{topic}", json={"records": [{"value": 1}]}, headers=JSON_RECORDS | headers)

@@ -303,7 +303,7 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
             route if route.contains("/acls") => reporting,
             route if route.contains("/queues") => with_queues,
             route if route.contains("/mirror") => with_mirror,
-            _ if operation.group.name == "records" => with_latest_version,
+            _ if ["records", "groups"].contains(&operation.group.name) => with_latest_version,
             _ => broker,
         };
         let examples = example_requests(operation, &fill_path(&operation.path())).into_iter();

@@ -81,6 +81,16 @@ impl Pki {
         keystore: Option<&str>,
         version: &'static SupportedProtocolVersion,
     ) -> std::io::Result<TlsStream<TcpStream>> {
+        let socket = TcpStream::connect(address).await?;
+        let connector = TlsConnector::from(Arc::new(self.client_config(keystore, version)));
+        connector.connect(address.ip().into(), socket).await
+    }
+
+    pub(crate) fn client_config(
+        &self,
+        keystore: Option<&str>,
+        version: &'static SupportedProtocolVersion,
+    ) -> ClientConfig {
         let provider = crypto_provider();
         let mut roots = RootCertStore::empty();
         let authorities = read_certificates(self.0.certificate_pem().as_bytes());
@@ -88,7 +98,7 @@ impl Pki {
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider));
         let builder = builder.with_protocol_versions(&[version]).unwrap();
         let builder = builder.with_root_certificates(roots);
-        let config = match keystore.map(str::as_bytes) {
+        match keystore.map(str::as_bytes) {
             None => builder.with_no_client_auth(),
             Some(pem) => {
                 let key = read_private_key(pem, None).unwrap();
@@ -96,10 +106,7 @@ impl Pki {
                 let key = CertifiedKey::new(read_certificates(pem).unwrap(), key);
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))
             }
-        };
-        let socket = TcpStream::connect(address).await?;
-        let connector = TlsConnector::from(Arc::new(config));
-        connector.connect(address.ip().into(), socket).await
+        }
     }
 }
 
@@ -132,13 +139,16 @@ impl Server {
             tls,
             ..Limits::default()
         };
-        let (server, listener, limits, stop) = Self::bind(limits).await;
         let caller = async |peer: Peer| match peer.certificate() {
             Some(certificate) => certificate.subject.clone(),
             None if peer.is_tls() => "anonymous".to_owned(),
             None => "plaintext".to_owned(),
         };
-        let router = Router::new().route("/", get(caller));
+        Self::with_router(limits, Router::new().route("/", get(caller))).await
+    }
+
+    pub(crate) async fn with_router(limits: Limits, router: Router) -> Self {
+        let (server, listener, limits, stop) = Self::bind(limits).await;
         tokio::spawn(crate::serve(listener, router, limits, stop));
         server
     }

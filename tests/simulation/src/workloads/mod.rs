@@ -80,6 +80,8 @@ pub(crate) enum Workload {
     HttpTransactions,
     /// Two workers that copy with HTTP transactions, and forget their state at random.
     HttpWorkers,
+    /// Workers of `/v1/groups` that acknowledge, extend, release, stall and crash.
+    LeasedWorkers,
 }
 
 impl Workload {
@@ -99,11 +101,12 @@ impl Workload {
     ];
 
     /// The workloads of the native HTTP API, each with the remainders modulo 7 of the seeds that run it.
-    pub(crate) const NATIVE: [(Self, &[u64]); 4] = [
+    pub(crate) const NATIVE: [(Self, &[u64]); 5] = [
         (Self::CursorReaders, &[2, 3, 4]),
         (Self::ConditionalWriters, &[1, 4, 6]),
         (Self::HttpTransactions, &[1, 3]),
         (Self::HttpWorkers, &[0, 2, 5]),
+        (Self::LeasedWorkers, &[0, 2, 6]),
     ];
 }
 
@@ -305,6 +308,7 @@ impl Workloads {
                 tasks.push(Box::pin(native::transactions::write(client())))
             }
             Workload::HttpWorkers => repeat(2, &|| Box::pin(workers::work(client()))),
+            Workload::LeasedWorkers => repeat(2, &|| Box::pin(groups::leased::work(client()))),
             Workload::Undelete => tasks.push(Box::pin(undelete::run(client()))),
             Workload::Accounting => tasks.push(Box::pin(accounting::run(client()))),
             Workload::Queues => {

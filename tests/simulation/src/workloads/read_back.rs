@@ -107,6 +107,7 @@ pub(super) async fn read_offsets(client: &mut Client) -> Result<GroupOffsets> {
         (Workload::Transactions, copying::CURRENT.name),
         (Workload::LegacyTransactions, copying::LEGACY.name),
         (Workload::HttpWorkers, native::workers::NAME),
+        (Workload::LeasedWorkers, groups::leased::GROUP),
     ] {
         if !client.shared.plan.enabled.contains(&workload) {
             continue;

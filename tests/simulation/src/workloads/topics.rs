@@ -46,6 +46,7 @@ pub(super) fn needs_input(plan: &Plan) -> bool {
         Workload::Queues,
         Workload::CursorReaders,
         Workload::HttpWorkers,
+        Workload::LeasedWorkers,
     ];
     consumers.iter().any(|it| plan.enabled.contains(it))
 }

@@ -52,6 +52,8 @@ pub(super) enum Fixture {
     Assignment,
     /// The HTTP consumer has received the topic's record.
     Poll,
+    /// The caller's member of `/v1/groups` has leased the topic's record.
+    GroupLease,
     /// The caller has issued a scoped token for the topic.
     OwnToken,
     /// The administrator has issued a scoped token for the topic.
@@ -379,13 +381,25 @@ impl Setup<'_> {
         Ok(true)
     }
 
-    /// Obtains a scoped token or the token of a poll. Returns false for any other fixture.
+    /// Obtains a scoped token, the token of a poll, or a group's receipt. Returns false for any other fixture.
     async fn create_token(&self, case: &mut Case<'_>, fixture: Fixture) -> Result<bool> {
         let issuer = match fixture {
             Fixture::OwnToken => case.caller(),
             Fixture::OtherToken => ADMIN.to_owned(),
             Fixture::Poll => {
                 case.resources.consumer_token = self.poll(case).await?;
+                return Ok(true);
+            }
+            Fixture::GroupLease => {
+                let path = case.resources.fill("/v1/groups/{group}/receive");
+                let topic = case.resources.name(ResourceType::Topic);
+                let body = json!({ "topic": topic, "member": "instance", "lease_ms": LONG_MS });
+                let response = self.http(&case.caller(), Method::POST, &path, body).await?;
+                ensure!(response["records"][0].is_object(), "{response}");
+                case.resources.receipt = response["receipt"]
+                    .as_str()
+                    .context("no receipt")?
+                    .to_owned();
                 return Ok(true);
             }
             _ => return Ok(false),

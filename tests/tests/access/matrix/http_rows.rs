@@ -4,7 +4,7 @@
 //! the other routes. A row without needs requires only a login.
 
 use super::fixtures::Fixture::{
-    Acl, Assignment, Consumer, DeadLetterTopic, DeletedTopic, Lease, NoTopic, Offsets,
+    Acl, Assignment, Consumer, DeadLetterTopic, DeletedTopic, GroupLease, Lease, NoTopic, Offsets,
     OtherPreferredLeader, OtherToken, OwnToken, Poll, Queue, Reassignment, Schema, SubjectLevel,
     SubjectMode, Subscription, Topic, User,
 };
@@ -20,6 +20,7 @@ pub(super) fn rows() -> Vec<Row> {
         topics(),
         records(),
         native(),
+        application(),
         settings(),
         groups(),
         consumers(),
@@ -215,7 +216,9 @@ fn native() -> Vec<Row> {
         write("POST /v1/topics/{topic}/records"),
         write("POST /v1/topics/{topic}/records?batch=lines").header("idempotency-key", "1"),
         write("POST /v1/topics/{topic}/records?expected_offset=0").fails_with(412),
+        http("OPTIONS /v1/topics/{topic}/records").header("webhook-request-origin", "sender.example").needs("Write T").repeatable(true),
         read(),
+        http("GET /v1/topics/{topic}/records?last=1").needs("Read T"),
         read().header("accept", "application/x-ndjson"),
         read().header("accept", "text/event-stream"),
         http("POST /v1/transactions").body(RECORDS).needs("Write T").repeatable(true),
@@ -226,6 +229,34 @@ fn native() -> Vec<Row> {
         http("GET /v1/tokens").shows("{token_id}", "Describe C").given(&[OtherToken]),
         http("DELETE /v1/tokens/{token_id}").given(&[OwnToken]).audits("revoke_token"),
         http("DELETE /v1/tokens/{token_id}").needs_or("Alter C", NotFound).given(&[OtherToken]).audits("revoke_token"),
+    ]
+}
+
+#[rustfmt::skip]
+fn application() -> Vec<Row> {
+    const SETTINGS: &str = r#"{"settings": {"retention.ms": 172800000}}"#;
+    const RECEIPT: &str = r#"{"receipt": "{receipt}"}"#;
+    let topic = |method| under("/v1/topics/{topic}", method);
+    let group = |line| under("/v1/groups/{group}", line).given(&[Offsets]);
+    let with_receipt = |line| group(line).body(RECEIPT).needs("Read G, Read T").given(&[GroupLease]);
+    vec![
+        http("GET /v1"),
+        topic("PUT").body("{}").needs("Create C | Create T").given(&[NoTopic]).audits("create_topic"),
+        topic("PUT").body("{}").needs("Describe T").repeatable(true),
+        topic("PUT").body(SETTINGS).needs("Describe T, DescribeConfigs T").repeatable(true),
+        topic("PATCH").body(r#"{"partitions": 2}"#).needs("Alter T").audits("create_partitions"),
+        topic("PATCH").body(r#"{"settings": {"retention.ms": 86400000}}"#).needs("Describe T, AlterConfigs T").audits("alter_configs"),
+        topic("DELETE").needs("Delete C | Describe T, Delete C | Delete T").audits("delete_topic"),
+        http("GET /v1/groups").shows("{group}", "Describe C | Describe G").given(&[Offsets]),
+        group("GET").needs("Describe G").shows("{topic}", "Describe T"),
+        group("DELETE").needs("Delete G").audits("delete_group"),
+        group("POST /seek").body(r#"{"topic": "{topic}", "to": "latest"}"#).needs("Read G, Read T").audits("set_offsets"),
+        group("POST /receive").body(r#"{"topic": "{topic}", "wait_ms": 0}"#).needs("Read G, Read T"),
+        group("POST /receive").body(r#"{"topic": "{topic}", "wait_ms": 0, "member": "{instance}"}"#).needs("Read G, Read T").given(&[GroupLease]),
+        with_receipt("POST /acknowledge"),
+        with_receipt("POST /extend"),
+        with_receipt("POST /release"),
+        http("POST /v1/transactions").body(r#"{"acknowledge": "{receipt}"}"#).needs("Read G, Read T").given(&[Offsets, GroupLease]),
     ]
 }
 

@@ -189,7 +189,9 @@ impl Row {
         let names_instance = |text: &str| text.contains("{instance}");
         match &self.request {
             Request::Http(http) => {
-                names_instance(&http.target) || http.body.is_some_and(names_instance)
+                names_instance(&http.target)
+                    || http.body.is_some_and(names_instance)
+                    || self.fixtures.contains(&Fixture::GroupLease)
             }
             Request::Kafka(_) => false,
         }

@@ -1,14 +1,14 @@
-//! Of the writers that expect the same offset, exactly one succeeds.
+//! Of the writers that expect the same end of the same log, exactly one succeeds.
 
 use anyhow::{Context as _, Result, ensure};
 use futures_util::future::try_join_all;
-use reqwest::RequestBuilder;
+use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
-use trimaran_tests::cluster::{ClusterSpec, NodeName, scenario};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 
 use super::client::{
     Api, check_members, check_status, create_topic, expect, expect_replay, leader,
-    send_with_retries, values,
+    send_with_retries, values, wait_for_status,
 };
 
 const WRITERS: usize = 6;
@@ -94,4 +94,76 @@ async fn check_batch(api: &Api) -> Result<()> {
     ensure!(expect(batch(ROUNDS), 200).await?["next_offset"] == ROUNDS + 2);
     ensure!(api.read("t").await?["next_offset"] == ROUNDS + 2);
     Ok(())
+}
+
+#[test]
+fn expected_cursor_never_holds_on_another_log() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let api = Api::new(cluster, 1)?;
+        create_topic(cluster, "t", 1, &[]).await?;
+        let empty = api.read("t?key=a").await?;
+        let keyed = || append_after(&api, &empty).header("idempotency-key", "1");
+        let first = expect(keyed(), 200).await?;
+        expect_replay(keyed(), &first).await?;
+        expect_mismatch(&api, &empty, "changed").await?;
+        let second = expect(append_after(&api, &first), 200).await?;
+
+        expect(
+            api.request(Method::PATCH, "/v1/topics/t")
+                .json(&json!({ "partitions": 5 })),
+            200,
+        )
+        .await?;
+        for previous in [&empty, &second] {
+            expect_mismatch(&api, previous, "partitions_added").await?;
+        }
+        ensure!(expect(keyed(), 200).await?["offset"] == first["offset"]);
+        wait_for_status(append_after(&api, &api.read("t?key=a").await?), 200).await?;
+
+        expect(api.request(Method::DELETE, "/v1/topics/t"), 204).await?;
+        create_topic(
+            cluster,
+            "t",
+            1,
+            &[
+                ("min.insync.replicas", "1"),
+                ("unclean.leader.election.enable", "true"),
+            ],
+        )
+        .await?;
+        expect_mismatch(&api, &empty, "recreated").await?;
+        check_unclean_election(cluster).await
+    });
+}
+
+/// Returns a write with the key `a` that expects the cursor of `previous`.
+fn append_after(api: &Api, previous: &Value) -> RequestBuilder {
+    api.post("t?key=a")
+        .query(&[("expected_cursor", previous["cursor"].as_str())])
+        .json(&1)
+}
+
+async fn expect_mismatch(api: &Api, previous: &Value, cause: &str) -> Result<()> {
+    let error = check_status(send_with_retries(append_after(api, previous)).await?, 412).await?;
+    check_members(
+        &error["details"],
+        &json!({ "cause": cause, "outcome": "nothing-written" }),
+    )
+}
+
+/// Replaces the record that a writer has read, so that the log has the same length.
+async fn check_unclean_election(cluster: &mut Cluster) -> Result<()> {
+    let old_leader = leader(cluster, "t").await?;
+    let new_leader = 3 - old_leader;
+    cluster.kill(NodeName::Broker(new_leader))?;
+    let api = Api::new(cluster, old_leader)?;
+    api.write("t?key=a", json!(["lost"])).await?;
+    let diverged = api.read("t?key=a").await?;
+    cluster.kill(NodeName::Broker(old_leader))?;
+    cluster.restart(NodeName::Broker(new_leader)).await?;
+    let api = Api::new(cluster, new_leader)?;
+    api.write("t?key=a", json!(["other"])).await?;
+    expect_mismatch(&api, &diverged, "truncated").await?;
+    expect(append_after(&api, &api.read("t?key=a").await?), 200).await?;
+    api.wait_for_values("t", json!(["other", 1])).await
 }

@@ -2,10 +2,13 @@
 
 pub(crate) mod client;
 mod conditions;
+mod contract;
 mod cursors;
+mod groups;
 mod offline;
 mod reads;
 mod retries;
+mod topics;
 mod transactions;
 mod writes;
 

@@ -5,10 +5,12 @@ use serde_json::json;
 use trimaran_api::paths;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 
+use super::TIMEOUT;
 use super::client::{
     Api, NDJSON, check_status, create_topic, expect, expect_replay, send_with_retries, values,
     wait_for_status,
 };
+use crate::scenarios::mirrors::run;
 
 #[test]
 fn retries_are_recognised_after_changes_of_the_topic() {
@@ -98,8 +100,59 @@ async fn check_identities(cluster: &Cluster, api: &Api) -> Result<()> {
             .header("ce-id", "1");
         expect(event.header("content-type", NDJSON).body("1\n2"), 200).await?;
     }
+    let with_header = |value| json!([{ "value": 4, "headers": [{ "name": "h", "value": value }] }]);
+    for (query, value, status) in [("", "1", 200), ("", "2", 422), ("&key=other", "1", 422)] {
+        let request = api
+            .post(&format!("t?batch=records{query}"))
+            .header("idempotency-key", "headers");
+        expect(request.json(&with_header(value)), status).await?;
+    }
     expect(api.post("t").header("expected-offset", 0).body("3"), 400).await?;
     expect(api.post("t?batch=lines").body("a\0b\0\nc"), 400).await?;
-    ensure!(values(&api.read("t").await?) == json!([0, "1\n2"]));
+    ensure!(values(&api.read("t").await?) == json!([0, "1\n2", 4]));
     Ok(())
+}
+
+#[test]
+fn retries_are_recognised_after_the_upgrade_and_on_a_replica_that_never_had_the_records() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (_, admin) = cluster.clients()?;
+        let api = Api::new(cluster, 1)?;
+        run(cluster, "features downgrade --metadata-version 11").await?;
+        admin.create_topic("t", 1, 1, &[]).await?;
+        let keyed = |key: usize| {
+            api.post("t?keep_headers=x-a")
+                .header("idempotency-key", key)
+                .header("x-a", "1")
+                .json(&key)
+        };
+        let event = || {
+            api.post("t")
+                .header("ce-specversion", "1.0")
+                .header("ce-source", "s")
+                .header("ce-id", "1")
+                .json(&"event")
+        };
+        let mut stored = Vec::new();
+        for request in [keyed(0), event()] {
+            stored.push(wait_for_status(request, 200).await?);
+        }
+        run(cluster, "features upgrade").await?;
+        stored.push(wait_for_status(keyed(2), 200).await?);
+        let expect_replays = async || {
+            for (request, first) in [keyed(0), event(), keyed(2)].into_iter().zip(&stored) {
+                expect_replay(request, first).await?;
+            }
+            anyhow::Ok(())
+        };
+        expect_replays().await?;
+
+        run(cluster, "topic delete-records t -p 0 --before 3").await?;
+        let other = 3 - admin.partition("t", 0).await?.replicas[0].0;
+        admin.reassign("t", 0, &[other]).await?;
+        admin.wait_for_replicas("t", 0, &[other], TIMEOUT).await?;
+        expect_replays().await?;
+        ensure!(api.read("t").await?["next_offset"] == 3);
+        Ok(())
+    });
 }

@@ -28,7 +28,7 @@ fn guide_leads_from_an_empty_directory_to_a_secured_cluster() -> Result<()> {
         log("broker-1.log"),
         String::from_utf8_lossy(&output.stderr)
     );
-    let end_offset = format!("\"end_offset\":{}", u8::from(has_kcat()));
+    let end_offset = format!("\"next_offset\":{}", u8::from(has_kcat()));
     for expected in [
         "HEALTHY",
         "ALLOWED",

@@ -30,7 +30,7 @@ static TOPICS: ApiGroup = ApiGroup {
 };
 
 /// A well-formed receipt of the group `g`, to which the tests send the examples.
-const RECEIPT: &str = "@RECEIPT@";
+const RECEIPT: &str = "mAGhZ6FhwAG2YzJGdGNHeGxMWFJ2Y0dsakxXbGtJUcKQOQuo9g";
 
 /// Returns the operations, in document order.
 pub(super) fn operations() -> Vec<Operation> {

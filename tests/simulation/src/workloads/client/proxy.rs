@@ -3,17 +3,33 @@
 //! It reads every response to its end, so no broker can tell which of them reach the client.
 
 use rand::RngExt as _;
+use serde_json::Value;
 use trimaran_tests::client::JsonResponse;
 
 use super::{CallError, CallResult, Client};
 
-const HEADERS: &str = "accept: application/vnd.kafka.json.v2+json\r\n";
+/// A request that the proxy may send several times.
+#[derive(Clone)]
+struct Request {
+    method: &'static str,
+    path: String,
+    headers: &'static str,
+    body: Option<Value>,
+}
+
+impl Request {
+    async fn send(&self, client: &mut Client) -> CallResult<(JsonResponse, Option<String>)> {
+        client
+            .http_with_token(self.method, &self.path, self.headers, self.body.as_ref())
+            .await
+    }
+}
 
 /// The proxy in front of one client.
 pub(crate) struct Proxy {
     /// Sends the delayed copies, at the same time as the client's later requests.
     upstream: Client,
-    delayed: Vec<(&'static str, String)>,
+    delayed: Vec<Request>,
 }
 
 impl Proxy {
@@ -32,22 +48,58 @@ impl Proxy {
         method: &'static str,
         path: &str,
     ) -> CallResult<(JsonResponse, Option<String>)> {
+        let headers = "accept: application/vnd.kafka.json.v2+json\r\n";
+        self.pass_on(
+            client,
+            Request {
+                method,
+                path: path.to_owned(),
+                headers,
+                body: None,
+            },
+        )
+        .await
+    }
+
+    /// Passes on a JSON request, and returns the response to one of its copies.
+    pub(crate) async fn post(
+        &mut self,
+        client: &mut Client,
+        path: &str,
+        body: &Value,
+    ) -> CallResult<JsonResponse> {
+        let headers = "content-type: application/json\r\n";
+        let request = Request {
+            method: "POST",
+            path: path.to_owned(),
+            headers,
+            body: Some(body.clone()),
+        };
+        let (response, _) = self.pass_on(client, request).await?;
+        Ok(response)
+    }
+
+    async fn pass_on(
+        &mut self,
+        client: &mut Client,
+        request: Request,
+    ) -> CallResult<(JsonResponse, Option<String>)> {
         if client.one_in(6) {
-            self.delayed.push((method, path.to_owned()));
+            self.delayed.push(request.clone());
         }
         let index = client.rng.random_range(0..8);
         let delayed = (index < self.delayed.len()).then(|| self.delayed.swap_remove(index));
         let send_delayed = async {
-            if let Some((method, path)) = delayed {
+            if let Some(delayed) = delayed {
                 self.upstream.close_http();
-                let _ = self.upstream.http(method, &path, HEADERS, None).await;
+                let _ = delayed.send(&mut self.upstream).await;
             }
         };
         let send = async {
-            let mut result = client.http_with_token(method, path, HEADERS, None).await;
+            let mut result = request.send(client).await;
             if client.one_in(if result.is_ok() { 8 } else { 2 }) {
                 client.close_http();
-                result = client.http_with_token(method, path, HEADERS, None).await;
+                result = request.send(client).await;
             }
             match result {
                 Ok(_) if client.one_in(12) => Err(CallError::NoResponse(

@@ -5,6 +5,7 @@
 pub(super) mod classic;
 pub(super) mod consumer;
 pub(super) mod http;
+pub(super) mod leased;
 
 use std::collections::BTreeMap;
 

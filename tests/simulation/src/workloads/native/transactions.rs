@@ -50,8 +50,10 @@ pub(super) struct Receipt {
 }
 
 impl Request {
-    /// Records a transaction whose outcome is still unknown. Without a consumer, it gets an idempotency key.
-    pub(super) fn new(client: &Client, mut records: Vec<Attempt>, consumer: Option<Value>) -> Self {
+    /// Records a transaction whose outcome is still unknown. Without `progress`, it gets an idempotency key.
+    ///
+    /// `progress` is an object with the member `consumer` or `acknowledge`.
+    pub(super) fn new(client: &Client, mut records: Vec<Attempt>, progress: Option<Value>) -> Self {
         let id = u64::from(client.next_id());
         let invoked = client.now();
         let mut encoded = Vec::new();
@@ -67,11 +69,9 @@ impl Request {
                 "value": record.value.to_json(0),
             }));
         }
-        let headers = json_headers(consumer.is_none().then_some(records[0].value));
-        let mut body = json!({ "records": encoded });
-        if let Some(consumer) = consumer {
-            body["consumer"] = consumer;
-        }
+        let headers = json_headers(progress.is_none().then_some(records[0].value));
+        let mut body = progress.unwrap_or_default();
+        body["records"] = encoded.into();
         Self {
             id,
             records,

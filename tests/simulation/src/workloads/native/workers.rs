@@ -1,23 +1,25 @@
 //! Workers that copy the input topic over HTTP, with one transaction for each poll.
 //!
 //! A worker crashes at random, and then remembers at most its consumer's name. Its outputs are new
-//! values every time, so only the consumer's progress can prevent a duplicate.
+//! values every time, so only the consumer's progress can prevent a duplicate. Each process uses
+//! either `/v1/groups` or a v2 consumer, in the same group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use rand::RngExt as _;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 use trimaran_tests::history::{
     Attempt, CopySource, History, ObservedRecord, OffsetCommit, Outcome,
 };
 use trimaran_types::{Offset, PartitionIndex};
 
-use super::StoredValues;
 use super::transactions::{Request, SETTLE_TIME};
+use super::{StoredValues, json_headers};
 use crate::workloads::client::{CallError, CallResult, Client, parse_records};
+use crate::workloads::groups::leased::Delivery;
 use crate::workloads::topics::{INPUT_TOPIC, PARTITIONS, random_partition};
 
 /// The name of the workers' group and of their output topic.
@@ -28,6 +30,8 @@ const PAUSE_MS: u64 = 5_000;
 const RECORDS_MAX: usize = 14;
 /// How long a worker repeats a failed poll.
 const RETRY_LIMIT: Duration = Duration::from_secs(30);
+/// The token of a v2 poll that starts at the last commit.
+const START: &str = "start";
 
 /// Restarts one worker until the workloads stop.
 pub(crate) async fn work(mut client: Client) -> Result<()> {
@@ -41,12 +45,25 @@ pub(crate) async fn work(mut client: Client) -> Result<()> {
             // The previous consumer keeps its partitions until it expires.
             id = client.next_id();
         }
-        let instance = format!("worker-{id}");
-        match Box::pin(run_until_crash(&mut client, &instance)).await {
+        let mut source = match id % 3 {
+            0 => Source::Consumer {
+                instance: format!("worker-{id}"),
+                token: START.to_owned(),
+            },
+            1 => Source::Group {
+                member: Some(format!("worker-{id}")),
+                receipt: None,
+            },
+            _ => Source::Group {
+                member: None,
+                receipt: None,
+            },
+        };
+        match Box::pin(run_until_crash(&mut client, &mut source)).await {
             // The consumer has expired, or a request of its previous process has interfered.
             Err(CallError::Http(response)) if matches!(response.status, 404 | 409) => {}
             Err(error) if error.is_retriable() => {}
-            result => result.context(instance)?,
+            result => result.with_context(|| format!("{source:?}"))?,
         }
         client.close_http();
     }
@@ -54,11 +71,63 @@ pub(crate) async fn work(mut client: Client) -> Result<()> {
     Ok(())
 }
 
-async fn run_until_crash(client: &mut Client, instance: &str) -> CallResult<()> {
-    subscribe(client, instance).await?;
-    let mut token = "start".to_owned();
+/// The API from which a process reads, and the state that it keeps.
+#[derive(Debug)]
+enum Source {
+    Consumer {
+        instance: String,
+        token: String,
+    },
+    Group {
+        member: Option<String>,
+        receipt: Option<String>,
+    },
+}
+
+impl Source {
+    async fn read(&mut self, client: &mut Client) -> CallResult<Vec<(u32, ObservedRecord)>> {
+        let (member, receipt) = match self {
+            Self::Consumer { instance, token } => return poll(client, instance, token).await,
+            Self::Group { member, receipt } => (member, receipt),
+        };
+        let lease_ms: u32 = client.rng.random_range(8_000..=20_000);
+        let body = json!({
+            "topic": INPUT_TOPIC, "member": member, "acknowledge": receipt,
+            "max_records": RECORDS_MAX, "wait_ms": 300, "lease_ms": lease_ms,
+        });
+        let path = format!("/v1/groups/{NAME}/receive");
+        let headers = json_headers(None);
+        let attempt =
+            async |client: &mut Client| client.http("POST", &path, &headers, Some(&body)).await;
+        let delivery = Delivery::parse(client.retry(RETRY_LIMIT, attempt).await?)?;
+        *receipt = Some(delivery.receipt);
+        Ok(delivery.records)
+    }
+
+    /// Returns the members of a transaction that commits the latest read.
+    fn progress(&self) -> Value {
+        match self {
+            Self::Consumer { instance, token } => {
+                json!({ "consumer": { "group": NAME, "instance": instance, "token": token } })
+            }
+            Self::Group { receipt, .. } => json!({ "acknowledge": receipt }),
+        }
+    }
+
+    fn restart_at_commit(&mut self) {
+        match self {
+            Self::Consumer { token, .. } => START.clone_into(token),
+            Self::Group { receipt, .. } => *receipt = None,
+        }
+    }
+}
+
+async fn run_until_crash(client: &mut Client, source: &mut Source) -> CallResult<()> {
+    if let Source::Consumer { instance, .. } = source {
+        subscribe(client, instance).await?;
+    }
     loop {
-        let inputs = poll(client, instance, &mut token).await?;
+        let inputs = source.read(client).await?;
         if !inputs.is_empty() {
             if client.one_in(15) {
                 return Ok(());
@@ -68,8 +137,7 @@ async fn run_until_crash(client: &mut Client, instance: &str) -> CallResult<()> 
                 client.pause(3 * PAUSE_MS).await;
             }
             let outputs = transform(client, &inputs);
-            let consumer = json!({ "group": NAME, "instance": instance, "token": token });
-            let request = Request::new(client, outputs, Some(consumer));
+            let request = Request::new(client, outputs, Some(source.progress()));
             let ends: BTreeMap<_, _> = inputs
                 .iter()
                 .map(|(index, input)| (*index, input.offset.next()))
@@ -85,7 +153,7 @@ async fn run_until_crash(client: &mut Client, instance: &str) -> CallResult<()> 
                 Ok(receipts) if client.one_in(8) => request.replay(client, &receipts).await?,
                 Ok(_) => {}
                 Err(CallError::Http(response)) if response.status == 409 => {
-                    token = "start".to_owned()
+                    source.restart_at_commit()
                 }
                 Err(error) => return Err(error),
             }
