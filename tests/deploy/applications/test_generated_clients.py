@@ -1,6 +1,9 @@
-"""Generates clients from /openapi.json. With each, a program in generated/ produces, consumes and works off a queue."""
+"""Generates clients from /openapi.json. With each, a program in generated/ uses the REST Proxy API, a queue, and every
+operation for records, groups and topics.
+"""
 
 import json
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -18,6 +21,17 @@ GENERATOR_VERSION = "7.27.0"
 NPM_PACKAGES = ["openapi-typescript@7.13.0", "openapi-fetch@0.17.0", "typescript@5.9.3"]
 # Each program prints what its consumer and its worker received, the committed offset, and the acknowledged records.
 EXPECTED = [[{"id": 1}, "text", 3], [{"id": 1}, "text", 3], 3, 3]
+# It then prints what it has observed in the native API.
+EXPECTED_NATIVE = {
+    "lists_routes": True,
+    "partitions": [1, 2],
+    "read": ["output"],
+    "received": [{"id": 1}, {"id": 1}, {"id": 2}],
+    "lag": 1,
+    "lists_group": True,
+    "moved": [2, 0],
+    "lists_token": True,
+}
 
 
 @pytest.fixture
@@ -27,7 +41,24 @@ def document(cluster: DevCluster, tmp_path: Path) -> Path:
 
 
 def check(cluster: DevCluster, topic: str, directory: Path, *command: str | Path) -> None:
-    assert json.loads(run(*command, cluster.urls[0], topic, env={"PYTHONPATH": str(directory)})) == EXPECTED
+    output = run(*command, cluster.urls[0], topic, env={"PYTHONPATH": str(directory)})
+    assert [json.loads(line) for line in output.splitlines()] == [EXPECTED, EXPECTED_NATIVE]
+    assert f"{topic}-native" not in cluster.cli("topic", "list") + cluster.cli("group", "list")
+
+
+def test_each_program_calls_every_operation_for_records_groups_and_topics(document: Path) -> None:
+    operations = [
+        (method, path, operation["operationId"].replace("-", "_"))
+        for path, item in json.loads(document.read_text())["paths"].items()
+        for method, operation in item.items()
+        if "tags" in operation and operation["tags"][0] in ("records", "groups", "topics")
+    ]
+    assert len(operations) > 15
+    for program in PROGRAMS.glob("with*"):
+        source = program.read_text()
+        for method, path, name in operations:
+            call = rf"{name}(\.sync|\()" if program.suffix == ".py" else re.escape(f'.{method.upper()}("{path}"')
+            assert re.search(call, source), f"{program.name} does not call {name}"
 
 
 def test_openapi_generator(cluster: DevCluster, topic: str, document: Path, tmp_path: Path) -> None:

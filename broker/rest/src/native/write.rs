@@ -165,13 +165,12 @@ pub(super) async fn validate_webhook(
     uri: Uri,
     headers: HeaderMap,
 ) -> HttpResult {
+    let topic = topic_name(&path.topic)?;
     let methods = [(header::ALLOW, "GET, HEAD, POST, OPTIONS")];
     let Some(origin) = headers.get("webhook-request-origin") else {
         return Ok((StatusCode::NO_CONTENT, methods).into_response());
     };
-    ops.records
-        .open_produce_topic(&context, topic_name(&path.topic)?)
-        .await?;
+    ops.records.open_produce_topic(&context, topic).await?;
     PostOptions::check_parameter_names(uri.query())?;
     let consent = [
         ("webhook-allowed-origin", origin.clone()),

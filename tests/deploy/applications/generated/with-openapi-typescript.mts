@@ -29,3 +29,51 @@ await client.POST("/v1/queues/{group}/acknowledge", { params, body: { receipts: 
 const acknowledged = (await client.GET("/v1/queues/{group}", { params })).data?.totals.acknowledged;
 
 console.log(JSON.stringify([poll.data?.map((it) => it.value), jobs.map((it) => it.value), committed, acknowledged]));
+
+client.use({
+  async onResponse({ response }) {
+    if (!response.ok) throw new Error(await response.text());
+  },
+});
+const name = `${topic}-native`;
+const named = { params: { path: { topic: name, group: name } } };
+const created = await client.PUT("/v1/topics/{topic}", { ...named, body: { partitions: 1, settings: { "retention.ms": 86_400_000 } } });
+await client.OPTIONS("/v1/topics/{topic}/records", { params: { ...named.params, header: { "WebHook-Request-Origin": "sender.example" } } });
+await client.POST("/v1/topics/{topic}/records", { params: { ...named.params, query: { key: "7" } }, body: { id: 1 } });
+await client.POST("/v1/topics/{topic}/records", { params: { ...named.params, query: { expected_offset: 1 } }, body: { id: 2 } });
+
+async function receive() {
+  const { data } = await client.POST("/v1/groups/{group}/receive", { ...named, body: { topic: name, max_records: 1 } });
+  return { receipt: data?.receipt ?? "", value: data?.records[0].value };
+}
+const first = await receive();
+await client.POST("/v1/groups/{group}/extend", { ...named, body: { receipt: first.receipt, lease_ms: 60_000 } });
+await client.POST("/v1/groups/{group}/release", { ...named, body: { receipt: first.receipt } });
+const second = await receive();
+await client.POST("/v1/transactions", { body: { records: [{ topic: name, value: "output" }], acknowledge: second.receipt } });
+const third = await receive();
+await client.POST("/v1/groups/{group}/acknowledge", { ...named, body: { receipt: third.receipt } });
+const page = await client.GET("/v1/topics/{topic}/records", { params: { ...named.params, query: { offset: 2, wait_ms: 30_000 } } });
+
+const lag = (await client.GET("/v1/groups/{group}", named)).data?.lag;
+const groups = (await client.GET("/v1/groups")).data?.groups;
+const moved = (await client.POST("/v1/groups/{group}/seek", { ...named, body: { topic: name, to: "earliest" } })).data?.partitions[0];
+await client.DELETE("/v1/groups/{group}", named);
+
+const tokenId = (await client.POST("/v1/tokens", { body: { topic: name, permission: "read" } })).data?.id ?? "";
+const tokens = (await client.GET("/v1/tokens")).data?.tokens;
+await client.DELETE("/v1/tokens/{token_id}", { params: { path: { token_id: tokenId } } });
+const changed = await client.PATCH("/v1/topics/{topic}", { ...named, body: { partitions: 2 } });
+await client.DELETE("/v1/topics/{topic}", named);
+
+const observed = {
+  lists_routes: Boolean((await client.GET("/v1")).data?.routes.length),
+  partitions: [created.data?.partitions, changed.data?.partitions],
+  read: page.data?.records.map((record) => record.value),
+  received: [first.value, second.value, third.value],
+  lag,
+  lists_group: groups?.some((entry) => entry.group === name),
+  moved: [moved?.before, moved?.after],
+  lists_token: tokens?.some((entry) => entry.id === tokenId),
+};
+console.log(JSON.stringify(observed));

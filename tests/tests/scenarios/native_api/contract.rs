@@ -112,7 +112,7 @@ async fn check_aborted_records(cluster: &Cluster, api: &Api) -> Result<()> {
         ("queues/committed-queue", "plain"),
         ("queues/uncommitted", "aborted 1"),
     ] {
-        let body = json!({ "topic": TOPIC, "max_records": 1 });
+        let body = json!({ "topic": TOPIC, "max_records": 1, "format": "text" });
         let response =
             wait_for_status(api.post_json(&format!("/v1/{path}/receive"), &body), 200).await?;
         ensure!(values(&response) == json!([expected]), "{path}: {response}");

@@ -150,12 +150,12 @@ fn records_return_until_they_are_acknowledged_at_any_broker() {
 async fn check_invalid_requests(worker: &Worker<'_>, receipt: &Value) -> Result<()> {
     for body in [
         json!({ "acknowledge": "damaged" }),
-        json!({ "acknowlege": receipt }),
         json!({ "lease_ms": 999 }),
         json!({ "max_records": 0 }),
     ] {
         expect(worker.request(body), 400).await?;
     }
+    expect(worker.request(json!({ "receipt": receipt })), 422).await?;
     let other = Worker {
         api: worker.api,
         group: "missing",

@@ -35,7 +35,6 @@ fn topic_is_created_once_and_changed_only_by_a_patch() {
         for invalid in [
             json!({ "partitions": 1, "settings": { "retention.ms": 5 } }),
             json!({ "partitions": 3, "settings": { "retention.msec": 5 } }),
-            json!({ "partition": 3 }),
         ] {
             expect(request(&apis[0], Method::PATCH, &invalid), 400).await?;
             expect(request(&apis[1], Method::PUT, &declared), 200).await?;

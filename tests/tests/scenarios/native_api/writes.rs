@@ -76,10 +76,10 @@ async fn check_batches(api: &Api) -> Result<()> {
     let requests = vec![
         api.post("t")
             .header("content-type", NDJSON)
-            .body("1\n\nb\n"),
+            .body("1\n\n\"b\"\n"),
         api.post("t")
             .header("content-type", "application/jsonl")
-            .body("1\r\nb\r\n"),
+            .body("1\r\n\"b\"\r\n"),
         with_gzip(api.post("t?batch=lines"), b"1\nb")?,
         batch().json(&json!({ "records": [first, second] })),
         batch().json(&json!([first, second])),
