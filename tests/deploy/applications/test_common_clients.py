@@ -80,7 +80,8 @@ def test_worker_of_the_guide_shares_its_group_with_a_kafka_consumer(cluster: Dev
 
     def write(first: int) -> None:
         for partition in range(2):
-            cluster.cli("produce", topic, f"--partition={partition}", stdin=f"{first + partition}\n")
+            url = f"{cluster.urls[0]}/v1/topics/{topic}/records?partition={partition}"
+            httpx.post(url, json=first + partition, timeout=60, trust_env=False).raise_for_status()
 
     with Process([sys.executable, "-c", source], tmp_path / "worker.log") as worker:
         write(0)

@@ -29,14 +29,20 @@ impl TopicOps {
         body: TopicBody,
     ) -> OpResult<(TopicOutline, bool)> {
         let configs = config_entries(&body.settings)?;
-        let may_describe = self
-            .authorizer
-            .access(context)
-            .is_granted(Operation::Describe, Resource::topic(name.as_str()));
-        if may_describe {
+        // Any other caller gets the denial of a creation, whether or not the topic exists.
+        let may_learn_existence = {
+            let (access, topic) = (
+                self.authorizer.access(context),
+                Resource::topic(name.as_str()),
+            );
+            access.is_granted(Operation::Describe, topic)
+                || access.is_granted(Operation::Create, topic)
+                || access.is_granted(Operation::Create, Resource::CLUSTER)
+        };
+        if may_learn_existence {
             self.catch_up_on_name(name).await?;
         }
-        if !may_describe
+        if !may_learn_existence
             || self
                 .metadata
                 .with_image(|image| image.topics.by_name(name).is_none())

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::RecordHeaderV2;
-use super::native::{FieldFormat, FollowedRecord};
+use super::native::FieldFormat;
 
 /// The most records that one request receives or acknowledges.
 pub const QUEUE_RECORDS_MAX: u32 = 10_000;
@@ -79,28 +79,18 @@ pub enum RecordShape {
     Topic,
 }
 
-/// A record that one worker holds, in either shape.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(untagged)]
-pub enum ShapedRecord {
-    /// The shape `queue`.
-    Queue(LeasedRecord),
-    /// The shape `topic`.
-    Topic(LeasedTopicRecord),
-}
-
-/// A record that one worker holds, in the shape `topic`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct LeasedTopicRecord {
-    /// The record.
-    #[serde(flatten)]
-    pub record: FollowedRecord,
-    /// The number of deliveries, including this one.
-    pub delivery_count: u16,
-    /// Identifies this delivery in later requests.
-    pub receipt: String,
+/// A header of a leased record, in either shape.
+#[cfg(feature = "schema")]
+#[derive(Debug, schemars::JsonSchema)]
+pub struct LeasedHeader {
+    /// The name, in the shape `queue`.
+    pub key: Option<String>,
+    /// The name, in the shape `topic`.
+    pub name: Option<String>,
+    /// The value. It is in base64 in the shape `queue`, or if `format` is `binary`.
+    pub value: Option<String>,
+    /// In the shape `topic`, `binary` if the value is not text.
+    pub format: Option<FieldFormat>,
 }
 
 /// Response to `POST /v1/queues/{group}/receive`.
@@ -110,7 +100,6 @@ pub struct ReceivedRecords {
     /// The duration of the leases, in milliseconds.
     pub lease_ms: u32,
     /// The leased records. The list is empty if none became available in time.
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<ShapedRecord>"))]
     pub records: Vec<LeasedRecord>,
 }
 
@@ -118,7 +107,11 @@ pub struct ReceivedRecords {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LeasedRecord {
-    /// The topic.
+    /// The topic, in the shape `queue`.
+    #[cfg_attr(
+        feature = "schema",
+        schemars(with = "Option<TopicName>", skip_serializing_if = "Option::is_none")
+    )]
     pub topic: TopicName,
     /// The key.
     pub key: Option<serde_json::Value>,
@@ -130,11 +123,16 @@ pub struct LeasedRecord {
     pub offset: Offset,
     /// The timestamp, in milliseconds since 1970.
     pub timestamp: Timestamp,
-    /// The headers, with their values in base64.
+    /// The headers.
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<LeasedHeader>"))]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<RecordHeaderV2>,
     /// The representation of the value, and by default of the key. It is `binary` if the value does not
-    /// have the requested one.
+    /// have the requested one. In the shape `topic`, a tombstone has none.
+    #[cfg_attr(
+        feature = "schema",
+        schemars(with = "Option<QueueFormat>", skip_serializing_if = "Option::is_none")
+    )]
     pub format: QueueFormat,
     /// The representation of a key that does not have `format`: `text`, or else `binary`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -108,8 +108,8 @@ async fn check_aborted_records(cluster: &Cluster, api: &Api) -> Result<()> {
     )
     .await?;
     for (path, expected) in [
-        ("groups/committed-group", "plain"),
-        ("queues/committed-queue", "plain"),
+        ("groups/committed-group", r#""plain""#),
+        ("queues/committed-queue", r#""plain""#),
         ("queues/uncommitted", "aborted 1"),
     ] {
         let body = json!({ "topic": TOPIC, "max_records": 1, "format": "text" });

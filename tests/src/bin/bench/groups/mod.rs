@@ -1,6 +1,7 @@
-//! Consumer group benchmarks: time to the first record, commit throughput, rebalance time, the cost
+//! Consumer group benchmarks: time to the first record, commit throughput, an HTTP worker's backlog, rebalance time, the cost
 //! of idle members, and coordinator load time.
 
+mod backlog;
 mod commits;
 mod idle_members;
 mod loading;
@@ -21,6 +22,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let spec = ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk);
     let cluster = Cluster::start(&spec).await?;
     let measured = async {
+        add_figures(report, backlog::measure(options, &cluster).await?);
         add_figures(report, members::measure(options, &cluster).await?);
         add_figures(report, commits::measure(options, &cluster).await?);
         add_figures(report, idle_members::measure(options, &cluster).await?);
