@@ -186,6 +186,8 @@ async fn describe_group(Caller { ops, context, .. }: Caller, path: PathParams) -
         members: members.collect(),
         partitions: partitions.collect(),
         lag: lag.total_records(),
+        is_incomplete: lag.partitions.is_empty()
+            || lag.partitions.iter().any(|lag| lag.records().is_none()),
         expired_leases: incidents.expired_leases,
         skipped_offsets: incidents.skipped_offsets,
     })

@@ -1,4 +1,4 @@
-"""Reads streams as the documentation of common HTTP libraries shows it, and shares a group between the guide's worker and Kafka's client."""
+"""Reads streams with common HTTP libraries, and shares a group between the guide's worker and Kafka's client."""
 
 import asyncio
 import json
@@ -47,7 +47,9 @@ def with_go(url: str, accept: str) -> list[str]:
 
 
 @pytest.mark.parametrize("read_lines", [with_httpx, with_requests, with_aiohttp, with_go])
-def test_streams_deliver_a_backlog_unchanged(cluster: DevCluster, topic: str, read_lines: Callable[[str, str], list[str]]) -> None:
+def test_streams_deliver_a_backlog_unchanged(
+    cluster: DevCluster, topic: str, read_lines: Callable[[str, str], list[str]]
+) -> None:
     url = f"{cluster.urls[0]}/v1/topics/{topic}/records"
     body = "\n".join(json.dumps(value, ensure_ascii=False) for value in VALUES)
     httpx.post(f"{url}?batch=lines", content=body, timeout=60, trust_env=False).raise_for_status()
@@ -55,12 +57,16 @@ def test_streams_deliver_a_backlog_unchanged(cluster: DevCluster, topic: str, re
 
     items = [json.loads(line) for line in read_lines(url, "application/x-ndjson") if line.strip()]
     assert [item["value"] for item in items if "value" in item] == VALUES
-    events = [json.loads(line.removeprefix("data: ")) for line in read_lines(url, "text/event-stream") if line.startswith("data: [")]
+    events = [
+        json.loads(line.removeprefix("data: ")) for line in read_lines(url, "text/event-stream") if line.startswith("data: [")
+    ]
     assert [record["value"] for event in events for record in event] == VALUES
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-def test_worker_of_the_guide_shares_its_group_with_a_kafka_consumer(cluster: DevCluster, topic: str, protocol: str, tmp_path: Path) -> None:
+def test_worker_of_the_guide_shares_its_group_with_a_kafka_consumer(
+    cluster: DevCluster, topic: str, protocol: str, tmp_path: Path
+) -> None:
     cluster.cli("topic", "alter", topic, "--partitions=2")
     (source,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/build/http.md").read_text(), re.DOTALL)
     source = source.replace("http://localhost:8082", cluster.urls[0]).replace("sales", topic).replace("shipping", topic)

@@ -40,9 +40,13 @@ class Site(ThreadingHTTPServer):
         return response.content
 
     def page(self) -> bytes:
-        (function,) = re.findall(r"```js\n(async function follow.*?)```", (REPOSITORY / "docs/build/http.md").read_text(), re.DOTALL)
+        (function,) = re.findall(
+            r"```js\n(async function follow.*?)```", (REPOSITORY / "docs/build/http.md").read_text(), re.DOTALL
+        )
         url = f"{self.cluster.urls[0]}/v1/topics/orders/records"
-        calls = [f'follow("{url}", (record) => console.log(`stream {number}=${{record.value}};`));' for number in range(STREAMS)]
+        calls = [
+            f'follow("{url}", (record) => console.log(`stream {number}=${{record.value}};`));' for number in range(STREAMS)
+        ]
         return f"<!doctype html><script>{function}{''.join(calls)}</script>".encode()
 
 
@@ -60,7 +64,9 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def site() -> Iterator[Site]:
     with Site() as server, scratch_directory() as directory:
-        with DevCluster(directory, "--controllers=1", "--brokers=1", "--secure", f"--allow-origin={server.origin}") as server.cluster:
+        with DevCluster(
+            directory, "--controllers=1", "--brokers=1", "--secure", f"--allow-origin={server.origin}"
+        ) as server.cluster:
             threading.Thread(target=server.serve_forever).start()
             yield server
             server.shutdown()

@@ -87,6 +87,11 @@ pub enum CoordinationError {
         "/v1/groups and the REST Proxy API cannot use the same member of a group; choose another name"
     )]
     OtherConsumerApi,
+    /// A member has records of another topic, or waits for them.
+    #[error(
+        "this member is reading another topic; give each worker its own `member` name, or finish its records first"
+    )]
+    ReadsOtherTopic,
     /// The records of a receipt are no longer leased to its member.
     #[error(
         "the lease has ended, so these records are delivered again: receive without the receipt. If the work took \
@@ -227,6 +232,7 @@ impl CoordinationError {
             Self::InstanceExists { .. }
             | Self::InstanceDiffers { .. }
             | Self::OtherConsumerApi
+            | Self::ReadsOtherTopic
             | Self::ConflictingSubscription
             | Self::NotSubscribed
             | Self::ReaderReplaced

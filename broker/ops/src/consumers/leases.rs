@@ -19,7 +19,7 @@ use trimaran_broker_coordinators::groups::{CoordinationError, CoordinatorHandle}
 use trimaran_coordinator::OffsetRange;
 use trimaran_metadata::{MetadataVersion, TopicImage};
 use trimaran_rest_body::native::Position;
-use trimaran_types::{KafkaError, TopicId, TopicIdPartition, TopicName};
+use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
 
 use super::access::require_read;
 use super::poll::START_RETRY_INTERVAL;
@@ -62,6 +62,8 @@ pub struct LeasedLines {
     /// One JSON object and a line feed for each record.
     pub lines: Bytes,
     pub receipt: String,
+    /// The member's partitions that have no reachable leader.
+    pub unavailable_partitions: Vec<PartitionIndex>,
 }
 
 impl ConsumerOps {
@@ -313,6 +315,7 @@ struct ReceiveAttempt<'a> {
 struct MemberRead {
     batch: FollowedBatch,
     moves: Vec<(Position, Position)>,
+    unavailable_partitions: Vec<PartitionIndex>,
 }
 
 impl ReceiveAttempt<'_> {
@@ -320,6 +323,12 @@ impl ReceiveAttempt<'_> {
         let mut plan = self.start(self.request.acknowledged.clone()).await?;
         loop {
             let name = plan.name.clone();
+            if plan
+                .topic_id
+                .is_some_and(|read| read != self.topic.topic_id)
+            {
+                return Err(self.gap_error(&name, Vec::new()));
+            }
             let member = LocalConsumer::new(self.ops, self.context, self.coordinator, &name);
             let next = match self.deliver(member, plan).await {
                 Ok(Some(leased)) => return Ok(leased),
@@ -352,6 +361,7 @@ impl ReceiveAttempt<'_> {
             caller: caller_identity(self.context),
             recipient: recipient.clone(),
             topic: options.topic.clone(),
+            topic_id: self.topic.topic_id,
             acknowledged,
             lease_ms: options.lease_ms,
             delivery: self.delivery,
@@ -423,6 +433,7 @@ impl ReceiveAttempt<'_> {
         Ok(member.send(grant).await?.then(|| LeasedLines {
             lines: read.batch.lines.into(),
             receipt: self.receipt(member.name, self.topic.topic_id, ranges, false),
+            unavailable_partitions: read.unavailable_partitions,
         }))
     }
 
@@ -480,7 +491,18 @@ impl ReceiveAttempt<'_> {
             return Err(self.gap_error(member.name, gaps.to_vec()));
         }
         let after = follower.as_ref().map_or(&[][..], Follower::positions);
+        let without_start = plan
+            .read
+            .positions
+            .iter()
+            .filter(|position| position.next_offset.is_none());
+        let mut unavailable_partitions: Vec<_> = without_start
+            .map(|position| position.id.partition)
+            .collect();
+        unavailable_partitions.extend(follower.iter().flat_map(Follower::unavailable_partitions));
+        unavailable_partitions.sort_unstable();
         Ok(Some(MemberRead {
+            unavailable_partitions,
             batch: result?,
             moves: before.into_iter().zip(after.iter().copied()).collect(),
         }))

@@ -236,6 +236,7 @@ impl From<CoordinationError> for OpError {
             E::ConflictingSubscription
             | E::NotSubscribed
             | E::OtherConsumerApi
+            | E::ReadsOtherTopic
             | E::ReaderReplaced
             | E::UnknownDeliveries(_)
             | E::OutdatedPoll { .. }

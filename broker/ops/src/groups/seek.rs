@@ -87,6 +87,10 @@ impl GroupOps {
         let start = match position {
             GroupPosition::Earliest => ReadStart::Earliest,
             GroupPosition::Latest => ReadStart::Latest,
+            GroupPosition::Timestamp(Timestamp(1_000_000_000..10_000_000_000)) => {
+                let message = "the timestamp appears to be in seconds; send milliseconds";
+                return Err(OpError::new(KafkaError::InvalidRequest, message));
+            }
             GroupPosition::Timestamp(time) => {
                 ReadStart::Time(TimestampQuery::AtLeast(time.max(Timestamp(0))))
             }

@@ -17,7 +17,7 @@ use crate::{OpError, OpResult, Reason, RequestContext};
 impl TopicOps {
     /// Creates a topic, or checks that the existing one has the requested values. Returns whether it is new.
     ///
-    /// A creation needs Create. A check needs Describe, and DescribeConfigs if the request has settings.
+    /// A creation needs Create. A check needs Describe, and covers the settings only with DescribeConfigs.
     ///
     /// # Errors
     /// Fails if the existing topic differs, or like [`TopicOps::create_topic`].
@@ -66,6 +66,7 @@ impl TopicOps {
                             topic: name.clone(),
                             partitions: partitions.len(),
                             replication_factor,
+                            unchecked_settings: Vec::new(),
                         },
                         true,
                     ));
@@ -74,7 +75,7 @@ impl TopicOps {
                 Err(error) => return Err(error),
             }
         }
-        let outline = outline(&self.describe_topic(context, name).await?);
+        let mut outline = outline(&self.describe_topic(context, name).await?);
         let mut differences = BTreeMap::new();
         let counts = [
             (
@@ -93,7 +94,13 @@ impl TopicOps {
                 differences.insert(field.to_owned(), json!(actual));
             }
         }
-        if !configs.is_empty() {
+        let may_read_settings = self
+            .authorizer
+            .access(context)
+            .is_granted(Operation::DescribeConfigs, Resource::topic(name.as_str()));
+        if !may_read_settings {
+            outline.unchecked_settings = configs.into_iter().map(|entry| entry.name).collect();
+        } else if !configs.is_empty() {
             let current = settings
                 .describe_topic_settings(context, name, InheritedFrom::Cluster)
                 .await?;
@@ -171,6 +178,7 @@ fn outline(topic: &TopicImage) -> TopicOutline {
     TopicOutline {
         topic: topic.name.clone(),
         partitions: topic.partition_count(),
+        unchecked_settings: Vec::new(),
         replication_factor: first.map_or(0, |(_, state)| {
             state.replicas.len() - state.adding_replicas.len()
         }),

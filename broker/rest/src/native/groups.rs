@@ -46,8 +46,15 @@ pub(super) async fn receive(
     };
     let leased = ops.consumers.receive_in_group(&context, request).await?;
     let end = format!(
-        ",\"receipt\":\"{}\",\"lease_ms\":{lease_ms}}}\n",
-        leased.receipt
+        ",\"receipt\":\"{}\",\"lease_ms\":{lease_ms}{}}}\n",
+        leased.receipt,
+        match leased.unavailable_partitions.as_slice() {
+            [] => String::new(),
+            partitions => format!(
+                ",\"unavailable_partitions\":{}",
+                serde_json::json!(partitions)
+            ),
+        }
     );
     let mut json = Vec::with_capacity(leased.lines.len() + end.len() + 16);
     json.extend_from_slice(br#"{"records":"#);

@@ -52,6 +52,9 @@ pub struct GroupRecords {
     pub receipt: String,
     /// The duration of the lease, in milliseconds.
     pub lease_ms: u32,
+    /// The worker's partitions that cannot be read now, and so may have further records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unavailable_partitions: Vec<PartitionIndex>,
 }
 
 /// Body of `POST /v1/groups/{group}/acknowledge`.
@@ -172,6 +175,8 @@ pub struct GroupStatus {
     pub partitions: Vec<GroupPartitionStatus>,
     /// The number of unread records in the partitions whose lag is known.
     pub lag: i64,
+    /// Whether `lag` omits a partition that has no leader or no committed offset.
+    pub is_incomplete: bool,
     /// How often an HTTP worker did not finish its records in time. It counts since the coordinator last moved.
     pub expired_leases: u64,
     /// The offsets whose records were deleted before an HTTP worker read them. It counts since the same time.

@@ -48,6 +48,9 @@ pub struct TopicOutline {
     pub partitions: usize,
     /// The number of replicas of the first partition.
     pub replication_factor: usize,
+    /// The requested settings that an existing topic may lack, because the caller may not read its settings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unchecked_settings: Vec<String>,
 }
 
 /// Response to `GET /v1`.

@@ -30,6 +30,8 @@ pub struct PostedRecord<'a> {
     pub encodes_key: bool,
     /// Whether the value is.
     pub encodes_value: bool,
+    /// Whether the record is passed on as a read returned it, so that nothing in it is a mistake of the sender.
+    pub was_read: bool,
 }
 
 /// The body of a transaction.
@@ -227,6 +229,12 @@ pub(super) fn parse_envelope(
             "only one that is passed on with its `offset` can have `receipt` or `delivery_count`",
         ));
     }
+    if was_read && envelope.key.is_some() && envelope.key_format.is_none() {
+        return Err(malformed(
+            "the record",
+            "it has an `offset`, but its key has no `key_format`; to pass on a queue's records, receive them with \"shape\": \"topic\"",
+        ));
+    }
     let mut headers = Vec::new();
     for header in envelope.headers.into_iter().flat_map(|headers| headers.0) {
         if header.format == Some(FieldFormat::Schema) {
@@ -269,11 +277,12 @@ pub(super) fn parse_envelope(
             .map(json_scalar::timestamp)
             .transpose()?,
     };
-    check_timestamp_unit(draft.timestamp)?;
+    check_timestamp_unit(draft.timestamp.filter(|_| !was_read))?;
     let record = PostedRecord {
         draft,
         encodes_key: envelope.key_format == Some(FieldFormat::Schema),
         encodes_value: envelope.format == Some(FieldFormat::Schema),
+        was_read,
     };
     Ok((envelope.topic, record))
 }

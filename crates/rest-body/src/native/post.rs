@@ -246,6 +246,7 @@ impl PostOptions {
             draft,
             encodes_key,
             encodes_value,
+            ..
         } in records
         {
             let own = &draft.headers[..draft.headers.len() - self.common.headers.len()];

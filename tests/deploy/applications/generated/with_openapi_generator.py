@@ -29,7 +29,9 @@ print(json.dumps([[it.value for it in poll.data], [it.value for it in jobs], com
 
 topics, records, groups, name = api.TopicsApi(client), api.RecordsApi(client), api.GroupsApi(client), f"{topic}-native"
 observed = {"lists_routes": bool(topics.get_v1().routes)}
-created = topics.put_v1_topics_topic(name, topic_body_input=api.TopicBodyInput(partitions=1, settings={"retention.ms": 86_400_000}))
+created = topics.put_v1_topics_topic(
+    name, topic_body_input=api.TopicBodyInput(partitions=1, settings={"retention.ms": 86_400_000})
+)
 records.options_v1_topics_topic_records(name, web_hook_request_origin="sender.example")
 records.post_v1_topics_topic_records(name, key="7", request_body={"id": 1})
 records.post_v1_topics_topic_records(name, request_body={"id": 2}, expected_offset=1)
@@ -56,6 +58,9 @@ groups.delete_v1_groups_group(name)
 token = records.post_v1_tokens(api.IssueTokenBodyInput(topic=name, permission="read"))
 observed["lists_token"] = token.id in [entry.id for entry in records.get_v1_tokens().tokens]
 records.delete_v1_tokens_token_id(token.id)
-observed["partitions"] = [created.partitions, topics.patch_v1_topics_topic(name, api.TopicChangeBodyInput(partitions=2)).partitions]
+observed["partitions"] = [
+    created.partitions,
+    topics.patch_v1_topics_topic(name, api.TopicChangeBodyInput(partitions=2)).partitions,
+]
 topics.delete_v1_topics_topic(name)
 print(json.dumps(observed))

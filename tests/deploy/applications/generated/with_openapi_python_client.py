@@ -5,11 +5,26 @@ import json
 import sys
 
 from trimaran_client import Client, models
-from trimaran_client.api.groups import (delete_v1_groups_group, get_v1_groups, get_v1_groups_group, post_v1_groups_group_acknowledge,
-    post_v1_groups_group_extend, post_v1_groups_group_receive, post_v1_groups_group_release, post_v1_groups_group_seek)
+from trimaran_client.api.groups import (
+    delete_v1_groups_group,
+    get_v1_groups,
+    get_v1_groups_group,
+    post_v1_groups_group_acknowledge,
+    post_v1_groups_group_extend,
+    post_v1_groups_group_receive,
+    post_v1_groups_group_release,
+    post_v1_groups_group_seek,
+)
 from trimaran_client.api.queues import get_v1_queues_group, post_v1_queues_group_acknowledge, post_v1_queues_group_receive
-from trimaran_client.api.records import (delete_v1_tokens_token_id, get_v1_tokens, get_v1_topics_topic_records, options_v1_topics_topic_records,
-    post_v1_tokens, post_v1_topics_topic_records, post_v1_transactions)
+from trimaran_client.api.records import (
+    delete_v1_tokens_token_id,
+    get_v1_tokens,
+    get_v1_topics_topic_records,
+    options_v1_topics_topic_records,
+    post_v1_tokens,
+    post_v1_topics_topic_records,
+    post_v1_transactions,
+)
 from trimaran_client.api.topics import delete_v1_topics_topic, get_v1, patch_v1_topics_topic, put_v1_topics_topic
 from trimaran_client.api.v2 import (
     get_consumers_group_instances_instance_offsets,
@@ -60,11 +75,15 @@ post_v1_transactions.sync(client=client, body=models.TransactionBodyInput(record
 third = post_v1_groups_group_receive.sync(name, client=client, body=request)
 post_v1_groups_group_acknowledge.sync(name, client=client, body=models.GroupAcknowledgeBodyInput(third.receipt))
 observed["received"] = [response.records[0].value for response in (first, second, third)]
-observed["read"] = [record.value for record in get_v1_topics_topic_records.sync(name, client=client, offset=2, wait_ms=30_000).records]
+observed["read"] = [
+    record.value for record in get_v1_topics_topic_records.sync(name, client=client, offset=2, wait_ms=30_000).records
+]
 
 observed["lag"] = get_v1_groups_group.sync(name, client=client).lag
 observed["lists_group"] = name in [entry.group for entry in get_v1_groups.sync(client=client).groups]
-(moved,) = post_v1_groups_group_seek.sync(name, client=client, body=models.GroupSeekBodyInput(topic=name, to="earliest")).partitions
+(moved,) = post_v1_groups_group_seek.sync(
+    name, client=client, body=models.GroupSeekBodyInput(topic=name, to="earliest")
+).partitions
 observed["moved"] = [moved.before, moved.after]
 delete_v1_groups_group.sync(name, client=client)
 

@@ -242,8 +242,7 @@ fn application() -> Vec<Row> {
     vec![
         http("GET /v1"),
         topic("PUT").body("{}").needs("Create C | Create T").given(&[NoTopic]).audits("create_topic"),
-        topic("PUT").body("{}").needs("Describe T").repeatable(true),
-        topic("PUT").body(SETTINGS).needs("Describe T, DescribeConfigs T").repeatable(true),
+        topic("PUT").body(SETTINGS).needs("Describe T").repeatable(true),
         topic("PATCH").body(r#"{"partitions": 2}"#).needs("Alter T").audits("create_partitions"),
         topic("PATCH").body(r#"{"settings": {"retention.ms": 86400000}}"#).needs("Describe T, AlterConfigs T").audits("alter_configs"),
         topic("DELETE").needs("Delete C | Describe T, Delete C | Delete T").audits("delete_topic"),

@@ -73,6 +73,30 @@ async fn check_round_trips(cluster: &Cluster, api: &Api) -> Result<()> {
         200,
     )
     .await?;
+    let other_shape = wait_for_status(
+        api.post_json(
+            "/v1/queues/other/receive",
+            &json!({ "topic": "originals", "format": "binary" }),
+        ),
+        200,
+    )
+    .await?;
+    let mut keyed = other_shape["records"][0].clone();
+    keyed["headers"].take();
+    let error = expect(
+        api.post_json(paths::TRANSACTIONS, &json!({ "records": [keyed] })),
+        400,
+    )
+    .await?;
+    ensure!(error.to_string().contains("shape"), "{error}");
+    // A Kafka producer can write these.
+    let unusual = json!({ "topic": "unusual", "offset": 0, "timestamp": 1_800_000_000, "key": null, "value": null });
+    create_topic(cluster, "unusual", 1, &[]).await?;
+    wait_for_status(
+        api.post_json(paths::TRANSACTIONS, &json!({ "records": [unusual] })),
+        200,
+    )
+    .await?;
     for record in from_queue["records"].as_array_mut().context("no records")? {
         record["topic"] = "committed".into();
     }
@@ -249,5 +273,27 @@ async fn check_cloud_events(cluster: &Cluster, api: &Api) -> Result<()> {
     expect(binary("b", "2026-01-01T00:00:00Z"), 200).await?;
     let stored = api.read("events").await?;
     ensure!(contents(&stored).len() == 2, "{stored}");
+
+    // After partitions are added, a batch has both resent and new events.
+    let batch = |numbers: std::ops::Range<u32>| {
+        let event = |number: u32| json!({ "specversion": "1.0", "type": "t", "source": "c", "id": number.to_string(), "partitionkey": (number % 10).to_string() });
+        api.post("events")
+            .header("content-type", "application/cloudevents-batch+json")
+            .json(&Vec::from_iter(numbers.rev().map(event)))
+    };
+    expect(batch(0..10), 200).await?;
+    expect(
+        api.request(Method::PATCH, "/v1/topics/events")
+            .json(&json!({ "partitions": 5 })),
+        200,
+    )
+    .await?;
+    let mixed = wait_for_status(batch(0..20), 200).await?;
+    let new = wait_for_status(batch(20..30), 200).await?;
+    let partitions = |response: &Value| {
+        Vec::from_iter((0..10).map(|index| response["records"][index]["partition"].clone()))
+    };
+    ensure!(partitions(&mixed) == partitions(&new), "{mixed} and {new}");
+    ensure!(contents(&api.read("events").await?).len() == 32);
     Ok(())
 }

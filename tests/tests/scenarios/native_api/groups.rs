@@ -192,6 +192,14 @@ fn workers_share_partitions_and_slow_ones_are_reported() {
             },
         )
         .await?;
+        check_changed_topic(
+            cluster,
+            &Worker {
+                api: &api,
+                group: "grown",
+            },
+        )
+        .await?;
         check_administration(
             cluster,
             &Worker {
@@ -291,12 +299,48 @@ async fn check_transactions(cluster: &Cluster, worker: &Worker<'_>) -> Result<()
         .await
 }
 
+/// Changes the topic of a named worker that sends no receipt with `receive`, as one with transactions does.
+async fn check_changed_topic(cluster: &Cluster, worker: &Worker<'_>) -> Result<()> {
+    create_topic(cluster, worker.group, 1, &[]).await?;
+    worker.api.write(worker.group, json!([0])).await?;
+    let named = || json!({ "member": "a" });
+    let receipt = worker.receive(named(), json!([0])).await?;
+    expect(
+        worker.post("receive", &json!({ "member": "a", "topic": "inputs" })),
+        409,
+    )
+    .await?;
+    worker.change("acknowledge", &receipt, 204).await?;
+
+    let topic = |method| worker.api.request(method, "/v1/topics/grown");
+    expect(topic(Method::PATCH).json(&json!({ "partitions": 2 })), 200).await?;
+    worker
+        .api
+        .write("grown?partition=1", json!([1, 2, 3]))
+        .await?;
+    run(cluster, "topic delete-records grown -p 1 --before 2").await?;
+    let gap = worker.expect_gap(named(), "deleted").await?;
+    let receipt = worker
+        .receive(json!({ "acknowledge": gap["receipt"] }), json!([3]))
+        .await?;
+    worker.change("acknowledge", &receipt, 204).await?;
+    ensure!(worker.describe().await?["skipped_offsets"] == 2);
+
+    expect(topic(Method::DELETE), 204).await?;
+    create_topic(cluster, worker.group, 1, &[]).await?;
+    worker.api.write(worker.group, json!([4])).await?;
+    let gap = worker.expect_gap(named(), "recreated").await?;
+    worker.change("acknowledge", &gap["receipt"], 204).await?;
+    worker.receive(named(), json!([4])).await.map(drop)
+}
+
 async fn check_administration(cluster: &Cluster, worker: &Worker<'_>) -> Result<()> {
     create_topic(cluster, worker.group, 1, &[]).await?;
     worker.api.write(worker.group, json!([0, 1, 2])).await?;
     let seek = |to: Value| worker.post("seek", &json!({ "topic": worker.group, "to": to }));
     let delete = || worker.api.request(Method::DELETE, "/v1/groups/replayed");
     expect(seek(json!({ "offset": 4 })), 400).await?;
+    expect(seek(json!({ "timestamp": 1_800_000_000 })), 400).await?;
     expect(seek(json!({ "offset": 2 })), 200).await?;
     let receipt = worker.receive(json!({}), json!([2])).await?;
     expect(seek(json!("earliest")), 409).await?;
@@ -313,7 +357,7 @@ async fn check_administration(cluster: &Cluster, worker: &Worker<'_>) -> Result<
     expect(delete(), 404).await?;
     let list = expect(worker.api.request(Method::GET, paths::GROUPS), 200).await?;
     ensure!(
-        column(&list["groups"], "group") == json!(["inputs", "shared", "slow"]),
+        column(&list["groups"], "group") == json!(["grown", "inputs", "shared", "slow"]),
         "{list}"
     );
     Ok(())

@@ -11,13 +11,25 @@ use super::client::{Api, expect, leader, values, wait_for_status};
 
 #[test]
 fn offline_partition_stops_neither_a_new_reader_nor_its_neighbours() {
-    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+    let spec = ClusterSpec::new(1, 2).broker_setting("offsets.topic.num.partitions", 1);
+    scenario(&spec, async |cluster| {
         let (_, admin) = cluster.clients()?;
         admin.create_topic("t", 2, 1, &[]).await?;
         let lost = leader(cluster, "t").await?;
         let api = Api::new(cluster, 3 - lost)?;
         api.wait_for_values("t", json!([])).await?;
         api.write("t?partition=0", json!(["old"])).await?;
+        wait_for_status(
+            api.post_json(
+                "/v1/groups/g/seek",
+                &json!({ "topic": "t", "to": "earliest" }),
+            ),
+            200,
+        )
+        .await?;
+        admin
+            .wait_for_full_isr("__consumer_offsets", TIMEOUT)
+            .await?;
         cluster.kill(NodeName::Broker(lost))?;
         until("an offline partition", TIMEOUT, async || {
             Ok(admin
@@ -30,6 +42,20 @@ fn offline_partition_stops_neither_a_new_reader_nor_its_neighbours() {
         .await?;
 
         let start = wait_for_status(api.get("t?from=latest"), 200).await?;
+        let received = wait_for_status(
+            api.post_json(
+                "/v1/groups/g/receive",
+                &json!({ "topic": "t", "wait_ms": 2_000 }),
+            ),
+            200,
+        )
+        .await?;
+        ensure!(
+            received["unavailable_partitions"] == json!([0]),
+            "{received}"
+        );
+        let group = wait_for_status(api.request(reqwest::Method::GET, "/v1/groups/g"), 200).await?;
+        ensure!(group["is_incomplete"] == true, "{group}");
         let records =
             [0, 1].map(|partition| json!({ "topic": "t", "partition": partition, "value": 1 }));
         let response = api

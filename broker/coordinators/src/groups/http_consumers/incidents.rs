@@ -100,9 +100,19 @@ impl Incidents {
         offsets: Range<Offset>,
         now: MonotonicTime,
     ) {
-        let incidents = self.update(group, now);
-        incidents.counts.skipped_offsets += offsets.end.0.abs_diff(offsets.start.0);
-        incidents.skipped = Some((now, id, offsets));
+        self.count_skip(group, &offsets, now);
+        self.update(group, now).skipped = Some((now, id, offsets));
+    }
+
+    /// Counts deleted offsets without reporting them, as for a worker that has accepted their gap.
+    pub(super) fn count_skip(
+        &mut self,
+        group: &GroupId,
+        offsets: &Range<Offset>,
+        now: MonotonicTime,
+    ) {
+        self.update(group, now).counts.skipped_offsets +=
+            u64::try_from(offsets.end.0 - offsets.start.0).unwrap_or(0);
     }
 
     pub(super) fn record_ignored_settings(

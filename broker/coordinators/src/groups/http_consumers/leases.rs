@@ -37,6 +37,9 @@ pub(super) struct Lease {
     /// The worker that uses the member, unless the client has named the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) worker: Option<u64>,
+    /// The topic that the member has read, which a new one of the same name does not replace unnoticed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    topic_id: Option<TopicId>,
     /// The positions before and after the latest read, which spare the next one a query to each leader.
     #[serde(skip)]
     checked: BTreeMap<(TopicIdPartition, Offset), Epochs>,
@@ -46,6 +49,7 @@ impl Lease {
     pub(super) fn without_cache(&self) -> Self {
         Self {
             worker: self.worker,
+            topic_id: self.topic_id,
             checked: BTreeMap::new(),
         }
     }
@@ -118,6 +122,8 @@ pub struct LeasePlan {
     pub read: ReadPlan,
     /// The epochs of the positions in `read`, where any are known.
     pub epochs: BTreeMap<TopicIdPartition, Epochs>,
+    /// The topic that the member has read so far.
+    pub topic_id: Option<TopicId>,
 }
 
 /// Who receives records.
@@ -136,6 +142,7 @@ pub struct StartLease {
     pub caller: ClientIdentity,
     pub recipient: Recipient,
     pub topic: TopicName,
+    pub topic_id: TopicId,
     pub acknowledged: Option<Receipt>,
     pub lease_ms: u32,
     pub delivery: DeliveryId,
@@ -317,17 +324,24 @@ impl Shard {
             return Err(CoordinationError::NotOwner);
         }
         let member = self.touch_consumer(name)?;
+        let subscription = subscription_to(&request.topic);
+        let changes_topic =
+            member.subscription != ConsumerSubscription::Topics(subscription.clone());
+        let is_busy = member.progress.has_unfinished_records() || !member.changes.is_closed();
         let Some(lease) = &mut member.lease else {
             return Err(CoordinationError::OtherConsumerApi);
         };
-        lease.worker = match request.recipient {
+        if changes_topic && is_busy && !is_new {
+            return Err(CoordinationError::ReadsOtherTopic);
+        }
+        let worker = match request.recipient {
             Recipient::Named(_) => None,
             Recipient::Worker(worker) => Some(worker),
         };
-        let subscription = subscription_to(&request.topic);
-        if member.subscription != ConsumerSubscription::Topics(subscription.clone())
-            && let Err(error) = self.subscribe(name, subscription)
-        {
+        if std::mem::replace(&mut lease.worker, worker) != worker || changes_topic {
+            lease.topic_id = Some(request.topic_id);
+        }
+        if changes_topic && let Err(error) = self.subscribe(name, subscription) {
             if is_new {
                 self.consumers.remove(name);
             }
@@ -376,6 +390,7 @@ impl Shard {
         LeasePlan {
             name: name.clone(),
             epochs: epochs.collect(),
+            topic_id: lease.and_then(|lease| lease.topic_id),
             read,
         }
     }
@@ -441,6 +456,9 @@ impl Shard {
         caller: &ClientIdentity,
     ) -> Result<(), CoordinationError> {
         let group = &receipt.name.group;
+        if receipt.ranges.is_empty() {
+            self.accept_recreation(receipt);
+        }
         let committed = self.committed_by_id(group);
         for (id, gap) in receipt.ranges_by_id() {
             let is_before_gap = committed.get(&id).is_none_or(|commit| {
@@ -455,6 +473,8 @@ impl Shard {
                 members.find(|(_, member)| member.lease.is_some() && member.progress.holds(id));
             let Some(instance) = holder.map(|(instance, _)| instance.clone()) else {
                 self.commit_without_member(group, id, gap.end)?;
+                self.incidents
+                    .count_skip(group, &(gap.first..gap.end), self.now);
                 continue;
             };
             let name = ConsumerName {
@@ -465,6 +485,8 @@ impl Shard {
                 return Err(CoordinationError::NotOwner);
             }
             self.commit_under_lease(&name, &[(id, gap.end, None)])?;
+            self.incidents
+                .count_skip(group, &(gap.first..gap.end), self.now);
             if let Some(member) = self.consumers.get_mut(&name) {
                 member.progress.seek(id, gap.end);
                 member
@@ -476,6 +498,18 @@ impl Shard {
             self.checkpoint(&name);
         }
         Ok(())
+    }
+
+    /// Lets the member of a receipt continue in the new topic that the receipt names.
+    fn accept_recreation(&mut self, receipt: &Receipt) {
+        if let Some(lease) = self
+            .consumers
+            .get_mut(&receipt.name)
+            .and_then(|member| member.lease.as_mut())
+        {
+            lease.topic_id = Some(receipt.topic_id);
+            self.checkpoint(&receipt.name);
+        }
     }
 
     fn commit_without_member(

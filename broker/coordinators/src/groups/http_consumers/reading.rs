@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use trimaran_coordinator::{CheckpointDue, DeliveryId, DeliveryVerdict, ReadAttempt, ReadError};
+use trimaran_coordinator::{
+    CheckpointDue, DeliveryId, DeliveryVerdict, GroupId, ReadAttempt, ReadError,
+};
+use trimaran_metadata::TopicImage;
 use trimaran_types::{Offset, TopicIdPartition, TopicName, TopicPartition};
 
 use super::ConsumerName;
@@ -250,6 +253,60 @@ impl Shard {
         Ok((consumer.settings.clone(), unknown))
     }
 
+    /// Returns whether a partition was added while the group was reading its topic, and has no offset yet.
+    fn is_new_to_group(&self, group: &GroupId, id: TopicIdPartition) -> bool {
+        let growths = self.image.topics.get(id.topic_id).map(TopicImage::growths);
+        let growth =
+            growths.and_then(|mut growths| growths.find(|growth| growth.from <= id.partition.0));
+        let Some(added_at) = growth.and_then(|growth| growth.at) else {
+            return false;
+        };
+        let commits = || {
+            self.offsets_by_id(group)
+                .filter(|(other, _)| other.topic_id == id.topic_id)
+        };
+        commits().all(|(other, _)| other != id)
+            && commits().any(|(_, commit)| commit.committed_at < added_at)
+    }
+
+    /// Keeps the deleted first records of added partitions from being skipped unnoticed. A member under a lease
+    /// starts before them, and so meets a gap. For another consumer, they are counted.
+    fn account_for_added_partitions(
+        &mut self,
+        name: &ConsumerName,
+        starts: &mut [(TopicIdPartition, Offset)],
+    ) {
+        let consumer = self
+            .consumers
+            .get(name)
+            .filter(|consumer| consumer.settings.reset == OffsetReset::Earliest);
+        let Some(has_lease) = consumer.map(|consumer| consumer.lease.is_some()) else {
+            return;
+        };
+        for (id, start) in starts {
+            let is_unresolved = |consumer: &HttpConsumer| {
+                !consumer.valid_offsets.contains_key(id)
+                    && consumer
+                        .progress
+                        .read_bounds()
+                        .any(|(held, next, _)| held == *id && next.is_none())
+            };
+            if *start == Offset::ZERO
+                || !self.is_new_to_group(&name.group, *id)
+                || !self.consumers.get(name).is_some_and(is_unresolved)
+            {
+                continue;
+            }
+            match has_lease {
+                true => *start = Offset::ZERO,
+                false => {
+                    self.incidents
+                        .record_skip(&name.group, *id, Offset::ZERO..*start, self.now)
+                }
+            }
+        }
+    }
+
     /// Sets the positions that `auto.offset.reset` has resolved. A member that starts at the
     /// end also commits them: otherwise the next owner would skip the records that arrive in between.
     pub(crate) fn set_start_offsets(
@@ -257,9 +314,10 @@ impl Shard {
         name: &ConsumerName,
         starts: &[(TopicIdPartition, Offset)],
     ) -> Result<(), CoordinationError> {
+        let mut started = starts.to_vec();
+        self.account_for_added_partitions(name, &mut started);
         let consumer = self.touch_consumer(name)?;
         let commits_start = consumer.is_member() && consumer.settings.reset == OffsetReset::Latest;
-        let mut started = starts.to_vec();
         started.retain(|(id, start)| consumer.progress.resolve_start(*id, *start) && commits_start);
         consumer.notify_changed();
         let valid_offsets: BTreeMap<_, _> = starts

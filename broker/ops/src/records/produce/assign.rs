@@ -63,9 +63,8 @@ pub(super) fn assign(
     mode: DeliveryMode<'_>,
 ) -> Result<Vec<PartitionBatches>, (usize, RecordError)> {
     let mut by_partition: BTreeMap<PartitionIndex, Vec<usize>> = BTreeMap::new();
-    let count = mode.key(0).and_then(|key| key.partition_count);
-    let count = count.unwrap_or(u32::try_from(topic.partition_count()).unwrap_or(u32::MAX));
-    let unkeyed = |index| match mode {
+    let current_count = u32::try_from(topic.partition_count()).unwrap_or(u32::MAX);
+    let unkeyed = |index, count| match mode {
         DeliveryMode::Once { sticky } => Some(sticky),
         _ => mode
             .key(index)?
@@ -79,11 +78,18 @@ pub(super) fn assign(
             let checked = timestamps.check(timestamp, now);
             checked.map_err(|error| (index, error.into()))?;
         }
+        let count = mode
+            .key(index)
+            .and_then(|key| key.partition_count)
+            .unwrap_or(current_count);
         let by_key = || {
             let key = draft.key.as_deref()?;
             partition_for_key(key, count)
         };
-        let partition = draft.partition.or_else(by_key).or_else(|| unkeyed(index));
+        let partition = draft
+            .partition
+            .or_else(by_key)
+            .or_else(|| unkeyed(index, count));
         let partition = partition.unwrap_or(PartitionIndex(0));
         if topic.partition(partition).is_none() {
             let topic = topic.name.clone();

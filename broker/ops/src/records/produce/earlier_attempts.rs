@@ -73,20 +73,60 @@ impl RecordOps {
         context: &RequestContext,
         prepared: &PreparedRecords,
     ) -> OpResult<bool> {
-        let lookups = stream::iter(0..prepared.partitions.len())
-            .map(|index| self.has_first_batch(context, prepared, index));
-        let found: Vec<bool> = Box::pin(lookups.buffered(CONCURRENT_LOOKUPS).try_collect()).await?;
-        Ok(found.contains(&true))
+        let firsts = (0..prepared.partitions.len())
+            .map(|partition| (partition, 0))
+            .collect();
+        Ok(!self
+            .stored_batches(context, prepared, firsts)
+            .await?
+            .is_empty())
     }
 
-    async fn has_first_batch(
+    /// Returns the indexes of the stored records of a request in which each has a batch of its own.
+    pub(super) async fn stored_records(
         &self,
         context: &RequestContext,
         prepared: &PreparedRecords,
-        index: usize,
+    ) -> OpResult<Vec<usize>> {
+        let partitions = prepared.partitions.iter().enumerate();
+        let all = partitions
+            .flat_map(|(partition, assigned)| {
+                (0..assigned.batches.len()).map(move |batch| (partition, batch))
+            })
+            .collect();
+        let stored = self.stored_batches(context, prepared, all).await?;
+        Ok(stored
+            .into_iter()
+            .map(|(partition, batch)| prepared.partitions[partition].records[batch])
+            .collect())
+    }
+
+    /// Returns the stored ones among `places`, each of which is an index into the partitions and one into their batches.
+    async fn stored_batches(
+        &self,
+        context: &RequestContext,
+        prepared: &PreparedRecords,
+        places: Vec<(usize, usize)>,
+    ) -> OpResult<Vec<(usize, usize)>> {
+        let lookups = stream::iter(places.clone())
+            .map(|(partition, batch)| self.has_batch(context, prepared, partition, batch));
+        let found: Vec<bool> = Box::pin(lookups.buffered(CONCURRENT_LOOKUPS).try_collect()).await?;
+        Ok(places
+            .into_iter()
+            .zip(found)
+            .filter_map(|(place, is_found)| is_found.then_some(place))
+            .collect())
+    }
+
+    async fn has_batch(
+        &self,
+        context: &RequestContext,
+        prepared: &PreparedRecords,
+        partition: usize,
+        batch: usize,
     ) -> OpResult<bool> {
-        let assigned = &prepared.partitions[index];
-        let Some(lookup) = assigned.batches.first().and_then(lookup_of) else {
+        let assigned = &prepared.partitions[partition];
+        let Some(lookup) = assigned.batches.get(batch).and_then(lookup_of) else {
             return Ok(false);
         };
         let id = TopicIdPartition {

@@ -96,6 +96,8 @@ struct Attempt {
     earlier_layouts: Vec<AttemptLayout>,
     /// Whether the request leaves the choice of a partition to the broker.
     is_routed: bool,
+    /// Whether the records are several CloudEvents, of which any may have been stored before.
+    has_key_per_record: bool,
 }
 
 impl RecordOps {
@@ -158,19 +160,7 @@ impl RecordOps {
                 options,
                 body,
             });
-            let mut attempt = self.prepare_post(&post, None).await?;
-            for layout in std::mem::take(&mut attempt.earlier_layouts) {
-                let earlier = match Box::pin(self.prepare_post(&post, Some(layout))).await {
-                    Ok(earlier) => earlier,
-                    // The records of a conditional append had several partitions, so it was rejected.
-                    Err(error) if error.code == KafkaError::InvalidRequest => continue,
-                    Err(error) => return Err(error),
-                };
-                if Box::pin(self.is_stored(context, &earlier.records)).await? {
-                    attempt = earlier;
-                    break;
-                }
-            }
+            let attempt = self.prepare_attempt(&post).await?;
             let batches = attempt
                 .records
                 .partitions
@@ -202,16 +192,48 @@ impl RecordOps {
         })
     }
 
-    /// Builds the batches as a new attempt would, or as one with an `earlier` layout did.
+    /// Builds the batches, so that each record that is already stored goes to the partition that has it.
+    async fn prepare_attempt(self: &Arc<Self>, post: &Arc<Post>) -> OpResult<Attempt> {
+        let mut attempt = self.prepare_post(post, None, BTreeMap::new()).await?;
+        let mut stored_events = BTreeMap::new();
+        for layout in std::mem::take(&mut attempt.earlier_layouts) {
+            let earlier =
+                match Box::pin(self.prepare_post(post, Some(layout), BTreeMap::new())).await {
+                    Ok(earlier) => earlier,
+                    // The records of a conditional append had several partitions, so it was rejected.
+                    Err(error) if error.code == KafkaError::InvalidRequest => continue,
+                    Err(error) => return Err(error),
+                };
+            if earlier.has_key_per_record {
+                let stored = Box::pin(self.stored_records(&post.context, &earlier.records)).await?;
+                stored_events.extend(
+                    stored
+                        .into_iter()
+                        .map(|index| (index, layout.partition_count)),
+                );
+            } else if Box::pin(self.is_stored(&post.context, &earlier.records)).await? {
+                return Ok(earlier);
+            }
+        }
+        if stored_events.is_empty() {
+            return Ok(attempt);
+        }
+        Box::pin(self.prepare_post(post, None, stored_events)).await
+    }
+
+    /// Builds the batches as a new attempt would, or as one with an `earlier` layout did. `stored_events` has, by
+    /// their indexes, the number of partitions at which events were stored.
     async fn prepare_post(
         self: &Arc<Self>,
         post: &Arc<Post>,
         earlier: Option<AttemptLayout>,
+        stored_events: BTreeMap<usize, u32>,
     ) -> OpResult<Attempt> {
         let ops = Arc::clone(self);
         let shared = Arc::clone(post);
-        let build =
-            move |schemas: Option<&mut RecordSchemas>| ops.build_post(&shared, earlier, schemas);
+        let build = move |schemas: Option<&mut RecordSchemas>| {
+            ops.build_post(&shared, earlier, &stored_events, schemas)
+        };
         self.run_preparation(&post.context, post.body.len(), build)
             .await
     }
@@ -220,6 +242,7 @@ impl RecordOps {
         &self,
         post: &Post,
         earlier: Option<AttemptLayout>,
+        stored_events: &BTreeMap<usize, u32>,
         schemas: Option<&mut RecordSchemas>,
     ) -> Result<Attempt, Unprepared> {
         let Post {
@@ -247,6 +270,9 @@ impl RecordOps {
                 earlier_layouts.remove(0)
             });
             keys = self.post_keys(post, &posted, layout);
+            for (index, count) in stored_events {
+                keys[*index].partition_count = Some(*count);
+            }
         }
         let mode = match keys.as_slice() {
             [] => DeliveryMode::Once {
@@ -266,6 +292,7 @@ impl RecordOps {
                     records,
                     earlier_layouts,
                     is_routed,
+                    has_key_per_record: keys.len() > 1,
                 });
             }
             [only] if only.batches.len() > 1 => (
@@ -277,6 +304,7 @@ impl RecordOps {
                     records,
                     earlier_layouts,
                     is_routed,
+                    has_key_per_record: keys.len() > 1,
                 });
             }
             _ => (
@@ -522,9 +550,15 @@ impl Target {
     /// A leader checks the keys too, but the other partitions would store their records meanwhile.
     fn check_keys(&self, records: &[PostedRecord<'_>]) -> Result<(), Unprepared> {
         let is_compacted = std::cell::LazyCell::new(|| self.topic.is_compacted());
-        for (index, PostedRecord { draft, .. }) in records.iter().enumerate() {
+        for (
+            index,
+            PostedRecord {
+                draft, was_read, ..
+            },
+        ) in records.iter().enumerate()
+        {
             let cause = match (&draft.key, &draft.value) {
-                (None, None) => "it has no key, which a tombstone needs",
+                (None, None) if !was_read => "it has no key, which a tombstone needs",
                 (None, _) if *is_compacted => {
                     "it has no key, which a topic with cleanup.policy=compact needs"
                 }

@@ -44,8 +44,8 @@ fn topic_operations() -> Vec<Operation> {
     vec![
         Operation::new(&TOPICS, Method::GET, paths::INDEX, "The starting points of the API").response::<ApiIndex>(200),
         Operation::new(&TOPICS, Method::PUT, paths::TOPIC, "Create a topic, unless it exists")
-            .text("A new topic needs Create. An existing one needs Describe, and DescribeConfigs if the request has \
-                   settings. It is never changed: if it differs from the request, the status is 409.")
+            .text("A new topic needs Create. An existing one needs Describe, and its settings are compared only with \
+                   DescribeConfigs. It is never changed: if it differs from the request, the status is 409.")
             .body::<TopicBody>(json!({ "partitions": 3, "settings": { "retention.ms": 86_400_000 } }))
             .optional_body()
             .response::<TopicOutline>(201)

@@ -38,7 +38,11 @@ pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<
     let brokers = cluster.broker_addresses();
     let lines = format!("{}\n", json!({ "text": "x".repeat(90) })).repeat(RECORDS_PER_WRITE);
     for write in 0..RECORDS / RECORDS_PER_WRITE {
-        let url = format!("http://{}/v1/topics/{TOPIC}/records?batch=lines&partition={}", brokers[0], write % 6);
+        let url = format!(
+            "http://{}/v1/topics/{TOPIC}/records?batch=lines&partition={}",
+            brokers[0],
+            write % 6
+        );
         send::<IgnoredAny>(cluster.http().post(url).body(lines.clone())).await?;
     }
     let mut figures = Vec::new();
@@ -48,7 +52,12 @@ pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<
         for round in 0..options.rounds() {
             let (mut native, mut proxy) = (Cost::default(), Cost::default());
             for broker in &brokers {
-                let worker = Worker { cluster, broker, group: format!("backlog-{records_max}-{round}"), records_max };
+                let worker = Worker {
+                    cluster,
+                    broker,
+                    group: format!("backlog-{records_max}-{round}"),
+                    records_max,
+                };
                 native.add(cluster, worker.read_natively()).await?;
                 worker.delete_group().await?;
                 proxy.add(cluster, worker.read_with_v2()).await?;
@@ -60,8 +69,16 @@ pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<
         }
         let label = format!("backlog under /v1, {records_max} records a response");
         figures.push((label.clone(), median(&rates), "/s"));
-        figures.push((format!("{label}: speed relative to v2"), median(&speed_ratios), "%"));
-        figures.push((format!("{label}: CPU time relative to v2"), median(&cpu_ratios), "%"));
+        figures.push((
+            format!("{label}: speed relative to v2"),
+            median(&speed_ratios),
+            "%",
+        ));
+        figures.push((
+            format!("{label}: CPU time relative to v2"),
+            median(&cpu_ratios),
+            "%",
+        ));
     }
     Ok(figures)
 }
@@ -73,7 +90,11 @@ struct Cost {
 }
 
 impl Cost {
-    async fn add(&mut self, cluster: &Cluster, work: impl Future<Output = Result<()>>) -> Result<()> {
+    async fn add(
+        &mut self,
+        cluster: &Cluster,
+        work: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
         let (start, cpu_before) = (Instant::now(), cpu_seconds(cluster)?);
         work.await?;
         self.seconds += start.elapsed().as_secs_f64();
@@ -91,13 +112,19 @@ impl Worker<'_> {
         let http = self.cluster.http();
         let (mut receipt, mut count) = (String::new(), 0);
         while count < RECORDS {
-            let body = json!({ "topic": TOPIC, "acknowledge": receipt, "max_records": self.records_max });
-            let received: Received = send(http.post(self.url("v1/groups", "/receive")).json(&body)).await?;
+            let body =
+                json!({ "topic": TOPIC, "acknowledge": receipt, "max_records": self.records_max });
+            let received: Received =
+                send(http.post(self.url("v1/groups", "/receive")).json(&body)).await?;
             count += received.records.len();
             receipt = received.receipt;
         }
         let acknowledge = http.post(self.url("v1/groups", "/acknowledge"));
-        acknowledge.json(&json!({ "receipt": receipt })).send().await?.error_for_status()?;
+        acknowledge
+            .json(&json!({ "receipt": receipt }))
+            .send()
+            .await?
+            .error_for_status()?;
         Ok(())
     }
 
@@ -109,11 +136,24 @@ impl Worker<'_> {
             "isolation.level": "read_committed", "max.poll.records": self.records_max,
         });
         send::<IgnoredAny>(http.post(self.url("consumers", "")).json(&settings)).await?;
-        http.post(url("/subscription")).json(&json!({ "topics": [TOPIC] })).send().await?.error_for_status()?;
+        http.post(url("/subscription"))
+            .json(&json!({ "topics": [TOPIC] }))
+            .send()
+            .await?
+            .error_for_status()?;
         let (mut token, mut count) = ("start".to_owned(), 0);
         while count < RECORDS {
-            let response = http.get(url(&format!("/records?token={token}"))).send().await?.error_for_status()?;
-            response.headers().get("consumer-token").context("no token")?.to_str()?.clone_into(&mut token);
+            let response = http
+                .get(url(&format!("/records?token={token}")))
+                .send()
+                .await?
+                .error_for_status()?;
+            response
+                .headers()
+                .get("consumer-token")
+                .context("no token")?
+                .to_str()?
+                .clone_into(&mut token);
             count += response.json::<Vec<IgnoredAny>>().await?.len();
             send::<IgnoredAny>(http.post(url(&format!("/offsets?token={token}")))).await?;
         }
@@ -122,7 +162,12 @@ impl Worker<'_> {
     }
 
     async fn delete_group(&self) -> Result<()> {
-        self.cluster.http().delete(self.url("v1/groups", "")).send().await?.error_for_status()?;
+        self.cluster
+            .http()
+            .delete(self.url("v1/groups", ""))
+            .send()
+            .await?
+            .error_for_status()?;
         Ok(())
     }
 }
@@ -130,6 +175,10 @@ impl Worker<'_> {
 async fn send<T: DeserializeOwned>(request: RequestBuilder) -> Result<T> {
     let response = request.send().await?;
     let (status, body) = (response.status(), response.bytes().await?);
-    ensure!(status.is_success(), "HTTP {status}: {}", String::from_utf8_lossy(&body));
+    ensure!(
+        status.is_success(),
+        "HTTP {status}: {}",
+        String::from_utf8_lossy(&body)
+    );
     Ok(serde_json::from_slice(&body)?)
 }
