@@ -2,8 +2,48 @@
 
 use std::io::IsTerminal as _;
 
+use clap::ArgMatches;
+
 use crate::failure::{Failure, Result};
 use crate::output::notice;
+
+/// The commands that can destroy records, progress or access.
+const DESTRUCTIVE_COMMANDS: [&str; 27] = [
+    "acl remove",
+    "backup purge",
+    "broker remove",
+    "config set",
+    "config unset",
+    "elect",
+    "features downgrade",
+    "group delete",
+    "group reset-offsets",
+    "mirror delete",
+    "mirror failover",
+    "mirror promote",
+    "mirror reverse",
+    "queue delete",
+    "queue purge",
+    "queue seek",
+    "quorum recover",
+    "quorum remove",
+    "restore",
+    "schema delete",
+    "token revoke",
+    "topic alter",
+    "topic delete",
+    "topic delete-records",
+    "transaction abort",
+    "transaction commit",
+    "user delete",
+];
+
+/// Returns whether the command must name the cluster that it acts on.
+pub(crate) fn is_destructive(matches: &ArgMatches) -> bool {
+    let levels = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
+    let names: Vec<_> = levels.map(|(name, _)| name).collect();
+    DESTRUCTIVE_COMMANDS.contains(&names.join(" ").as_str())
+}
 
 /// Returns whether there is a terminal to ask on.
 pub(crate) fn is_interactive() -> bool {
@@ -33,5 +73,32 @@ pub(crate) fn require_confirmation(yes: bool, action: &str, effect: &str) -> Res
             Failure::usage(format!("confirmation is needed to {action}: {effect}"))
                 .try_next("the same command with --yes"),
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::help::command_line;
+
+    #[test]
+    fn destructive_commands_exist_and_are_recognised_under_their_aliases() {
+        let root = command_line();
+        for line in DESTRUCTIVE_COMMANDS {
+            let command = line
+                .split(' ')
+                .try_fold(&root, |parent, name| parent.find_subcommand(name));
+            assert!(command.is_some(), "{line}");
+        }
+        for (line, expected) in [
+            ("trimaran topic rm t", true),
+            ("trimaran topic list", false),
+        ] {
+            assert_eq!(
+                is_destructive(&command_line().get_matches_from(line.split(' '))),
+                expected,
+                "{line}"
+            );
+        }
     }
 }

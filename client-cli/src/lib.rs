@@ -67,16 +67,19 @@ use crate::arguments::{Arguments, Command};
 use crate::connection::ConnectionOptions;
 use crate::failure::{Failure, Result};
 use crate::node_program::NodeProgram;
-use crate::output::Printer;
+use crate::output::{OutputFormat, Printer};
 
 /// Runs the command that the arguments of this process name.
 pub fn main() -> ExitCode {
     if let Some(status) = scripts::run_if_called() {
         return status;
     }
-    let arguments = Arguments::from_arg_matches(&help::command_line().get_matches())
-        .unwrap_or_else(|error| error.exit());
+    let matches = help::command_line().get_matches();
+    let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let format = arguments.format();
+    // A program may parse the standard error as JSON.
+    arguments.connection.names_cluster =
+        format == OutputFormat::Table && confirmation::is_destructive(&matches);
     let result = match arguments.command {
         // This replaces the current process, so no runtime may be started first.
         Command::Dev(dev) if dev.launches_node() => dev.launch_node(),
@@ -110,7 +113,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Log(log) => Box::pin(log.run(options, printer)).await,
             Command::Import(import) => import.run(printer),
             Command::Certs(certs) => certs.run(printer),
-            Command::Profile(profile) => profile.run(options, printer),
+            Command::Profile(profile) => Box::pin(profile.run(options, printer)).await,
             Command::Completion(completion) => completion.run(printer),
             Command::Manual(manual) => manual.run(),
             Command::User(user) => user.run(options, printer).await,

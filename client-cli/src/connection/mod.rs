@@ -3,8 +3,10 @@
 //! `options` and `target` select the servers and the credentials, `servers` sends one request, and
 //! this module retries.
 
+mod binding;
 mod credentials;
 mod options;
+mod probes;
 mod request_error;
 mod server_address;
 mod servers;
@@ -23,6 +25,7 @@ use trimaran_api::client::{
 use trimaran_api::rest::{ClusterData, ResourceList};
 use trimaran_types::{ClusterId, KafkaError};
 
+pub(crate) use binding::Binding;
 pub(crate) use credentials::{Credentials, Login, Material};
 pub(crate) use options::ConnectionOptions;
 pub(crate) use request_error::{NOT_AUTHORIZED, RequestError};
@@ -69,7 +72,11 @@ impl Connection {
     /// reads the credentials, and may prompt for a password.
     pub(crate) fn to_target(target: &Target) -> Result<Self> {
         Ok(Self {
-            servers: Servers::new(http_client(target)?, target.servers.clone()),
+            servers: Servers::new(
+                http_client(target)?,
+                target.servers.clone(),
+                target.binding.clone(),
+            ),
             target: target.clone(),
             read_header: None,
         })

@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::credentials::{Credentials, Login, Material};
 use super::target::Overrides;
-use super::{Connection, ServerAddress};
+use super::{Connection, ServerAddress, Target, probes};
 use crate::dev;
 use crate::failure::{Failure, Result};
 use crate::output::notice;
@@ -20,7 +20,7 @@ use crate::profile::ProfileFile;
 #[command(next_help_heading = "Connection options")]
 pub(crate) struct ConnectionOptions {
     /// Brokers to connect to, comma-separated; one is enough to reach the whole cluster. Default:
-    /// those of --profile, of the development cluster running in this directory or of the default
+    /// those of --profile, of this directory's development cluster, which must be running, or of the default
     /// profile, otherwise http://127.0.0.1:8082.
     #[arg(
         short,
@@ -53,24 +53,27 @@ pub(crate) struct ConnectionOptions {
     /// TRIMARAN_CERT_FILE].
     #[arg(long, global = true, value_name = "FILE")]
     cert_file: Option<PathBuf>,
+    /// Whether to name the cluster before the command acts on it.
+    #[arg(skip)]
+    pub(crate) names_cluster: bool,
 }
 
 impl ConnectionOptions {
     /// Connects to the selected cluster. It may prompt for a password.
     pub(crate) fn connect(&self) -> Result<Connection> {
         let overrides = self.overrides()?;
-        let stored = match &overrides.profile {
-            Some(name) => Some(ProfileFile::load()?.target(name)?),
-            None => {
-                let mut targets = dev::running_targets(Path::new(".")).into_iter();
-                match targets.find(|target| target.covers(&overrides.servers)) {
-                    Some(target) => Some(target),
-                    None => ProfileFile::load_default_target()?
-                        .filter(|target| target.covers(&overrides.servers)),
-                }
-            }
-        };
-        let (target, warnings) = overrides.apply_to(stored);
+        let (stored, label) = stored_target(&overrides)?.unzip();
+        let label = label.filter(|_| {
+            stored
+                .as_ref()
+                .is_some_and(|stored| stored.covers(&overrides.servers))
+        });
+        let (mut target, warnings) = overrides.apply_to(stored);
+        probes::choose_https_ports(&mut target);
+        if let Some(server) = target.servers.first().filter(|_| self.names_cluster) {
+            let label = label.map(|label| format!(" ({label})")).unwrap_or_default();
+            notice(&format!("cluster: {}{label}", server.url()));
+        }
         for warning in warnings {
             notice(&format!("warning: {warning}"));
         }
@@ -121,6 +124,32 @@ impl ConnectionOptions {
             password,
         })
     }
+}
+
+/// Returns the profile or the development cluster that applies, and a name for it.
+fn stored_target(overrides: &Overrides) -> Result<Option<(Target, String)>> {
+    if let Some(name) = &overrides.profile {
+        return Ok(Some((
+            ProfileFile::load()?.target(name)?,
+            format!("profile '{name}'"),
+        )));
+    }
+    let mut running = dev::running_targets(Path::new(".")).into_iter();
+    if let Some(target) = running.find(|target| target.covers(&overrides.servers)) {
+        return Ok(Some((
+            target,
+            "the development cluster of this directory".to_owned(),
+        )));
+    }
+    if overrides.servers.is_empty() {
+        dev::reject_stopped_cluster(Path::new("."))?;
+    }
+    let default =
+        ProfileFile::load_default_target()?.filter(|target| target.covers(&overrides.servers));
+    Ok(default.map(|target| {
+        let label = target.origin.clone().unwrap_or_default();
+        (target, label)
+    }))
 }
 
 #[cfg(test)]

@@ -70,6 +70,19 @@ impl RequestError {
         Self::handshake(server, "it accepts only TLS".to_owned(), remedy)
     }
 
+    /// Creates the error for a request to a Kafka listener.
+    pub(super) fn kafka_listener(server: &ServerAddress) -> Self {
+        let remedy = format!(
+            "the broker's HTTP listener, by default: --server {}:8082",
+            server.authority().rsplit_once(':').unwrap_or_default().0
+        );
+        Self::handshake(
+            server,
+            "it serves the Kafka protocol, but this command uses HTTP".to_owned(),
+            remedy,
+        )
+    }
+
     fn handshake(server: &ServerAddress, cause: String, remedy: String) -> Self {
         let address = server.url();
         Self {

@@ -21,6 +21,8 @@ pub(crate) struct ServerAddress {
     authority: String,
     /// The path under which a proxy serves the brokers, without a trailing slash.
     prefix: String,
+    /// Whether the text was `https://host`, which may mean a broker or a load balancer.
+    has_implied_port: bool,
 }
 
 /// The error for a string that is not a valid server address.
@@ -44,6 +46,7 @@ impl ServerAddress {
             scheme: None,
             authority: authority.to_owned(),
             prefix: String::new(),
+            has_implied_port: false,
         }
     }
 
@@ -51,6 +54,26 @@ impl ServerAddress {
     pub(crate) fn with_default_scheme(mut self, scheme: Scheme) -> Self {
         self.scheme.get_or_insert(scheme);
         self
+    }
+
+    /// Returns the address with port 443, if it was `https://host`.
+    pub(crate) fn on_https_port(&self) -> Option<Self> {
+        let (host, _) = self
+            .authority
+            .rsplit_once(':')
+            .filter(|_| self.has_implied_port)?;
+        Some(Self {
+            authority: format!("{host}:443"),
+            ..self.clone().with_fixed_port()
+        })
+    }
+
+    /// Makes the current port the only one to try.
+    pub(super) fn with_fixed_port(self) -> Self {
+        Self {
+            has_implied_port: false,
+            ..self
+        }
     }
 
     /// Returns the scheme, which defaults to plaintext.
@@ -158,6 +181,9 @@ impl FromStr for ServerAddress {
                 scheme,
                 authority,
                 prefix: prefix.to_owned(),
+                has_implied_port: scheme == Some(Scheme::Https)
+                    && prefix.is_empty()
+                    && host == rest,
             })
         } else {
             Err(invalid())

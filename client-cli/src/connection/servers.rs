@@ -1,18 +1,20 @@
 //! [`Servers`]: the addresses of a cluster's brokers, and the one that the next request goes to.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Client, RequestBuilder, Response, StatusCode};
-use trimaran_api::client::{BufferedResponse, CallError, TlsFailure, buffer_response, http_client};
+use trimaran_api::client::{BufferedResponse, CallError, TlsFailure, buffer_response};
+use trimaran_api::controller::ClusterStatus;
 use trimaran_api::paths;
-use trimaran_types::KafkaError;
+use trimaran_types::{ClusterId, KafkaError};
 
-use super::{BuildRequest, RequestError, ServerAddress};
+use super::probes::{serves, serves_kafka};
+use super::{Binding, BuildRequest, CALL_TIMEOUT, RequestError, ServerAddress};
 
-/// The timeout of a request that finds out whether a server uses TLS.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest `Retry-After` that is honoured in full.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// The phrases that identify a broker's response to a client that is over its quota.
@@ -26,13 +28,22 @@ pub(super) struct Servers {
     preferred: AtomicUsize,
     /// Whether a server has responded, which shows that the scheme is right.
     has_response: AtomicBool,
+    binding: Option<Arc<Mutex<Binding>>>,
+    /// For each address, whether it has reported the bound cluster since it was last unreachable.
+    is_verified: Vec<AtomicBool>,
 }
 
 impl Servers {
     /// Creates a client for these addresses, of which there must be at least one.
-    pub(super) fn new(http: Client, addresses: Vec<ServerAddress>) -> Self {
+    pub(super) fn new(
+        http: Client,
+        addresses: Vec<ServerAddress>,
+        binding: Option<Binding>,
+    ) -> Self {
         Self {
             http,
+            binding: binding.map(|binding| Arc::new(Mutex::new(binding))),
+            is_verified: addresses.iter().map(|_| AtomicBool::new(false)).collect(),
             addresses,
             preferred: AtomicUsize::new(0),
             has_response: AtomicBool::new(false),
@@ -41,7 +52,10 @@ impl Servers {
 
     /// Returns a client with the same credentials for other addresses.
     pub(super) fn with_addresses(&self, addresses: Vec<ServerAddress>) -> Self {
-        Self::new(self.http.clone(), addresses)
+        Self {
+            binding: self.binding.clone(),
+            ..Self::new(self.http.clone(), addresses, None)
+        }
     }
 
     /// Returns the addresses of all servers.
@@ -64,7 +78,7 @@ impl Servers {
             let index = self.preferred.load(Ordering::Relaxed);
             let server = &self.addresses[index];
             let request = request(&self.http, &server.url());
-            let error = match self.send(request, server).await {
+            let error = match self.send_if_verified(request, index).await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
@@ -89,6 +103,66 @@ impl Servers {
             let next = (index + 1) % self.addresses.len();
             self.preferred.store(next, Ordering::Relaxed);
         }
+    }
+
+    async fn send_if_verified(
+        &self,
+        request: RequestBuilder,
+        index: usize,
+    ) -> Result<BufferedResponse, RequestError> {
+        let (server, is_verified) = (&self.addresses[index], &self.is_verified[index]);
+        if let Some(binding) = self
+            .binding
+            .as_deref()
+            .filter(|_| !is_verified.load(Ordering::Relaxed))
+        {
+            match Box::pin(self.fetch_cluster_id(server)).await {
+                Ok(Some(cluster_id)) => {
+                    binding.lock().check(server, cluster_id)?;
+                    is_verified.store(true, Ordering::Relaxed);
+                }
+                // This controller belongs to no cluster yet.
+                Ok(None) => {}
+                // A broker that is not ready can still report why.
+                Err(error)
+                    if error.has_status(StatusCode::SERVICE_UNAVAILABLE) && is_read(&request) => {}
+                Err(error)
+                    if matches!(error.cause, CallError::Refused(_))
+                        && !error.has_status(StatusCode::SERVICE_UNAVAILABLE) =>
+                {
+                    return Err(error);
+                }
+                Err(error) if error.is_unreachable() => return Err(error),
+                // The request itself was not sent, so another server may take it.
+                Err(error) => {
+                    return Err(CallError::Unreachable {
+                        address: server.url(),
+                        cause: error.cause.to_string(),
+                    }
+                    .into());
+                }
+            }
+        }
+        let response = self.send(request, server).await;
+        if response
+            .as_ref()
+            .is_err_and(|error| !matches!(error.cause, CallError::Refused(_)))
+        {
+            is_verified.store(false, Ordering::Relaxed);
+        }
+        response
+    }
+
+    async fn fetch_cluster_id(
+        &self,
+        server: &ServerAddress,
+    ) -> Result<Option<ClusterId>, RequestError> {
+        let request = self
+            .http
+            .get(format!("{}{}", server.url(), paths::CLUSTER))
+            .timeout(CALL_TIMEOUT);
+        let status: ClusterStatus = self.send(request, server).await?.json()?;
+        Ok(status.cluster_id)
     }
 
     async fn send(
@@ -134,22 +208,17 @@ impl Servers {
             (false, CallError::Broken { .. }) if serves(server, "https").await => {
                 RequestError::tls_required(server)
             }
+            (false, CallError::Broken { .. }) if serves_kafka(server).await => {
+                RequestError::kafka_listener(server)
+            }
             _ => cause.into(),
         }
     }
 }
 
-/// Returns whether `server` serves `scheme`. The probe carries no credentials.
-async fn serves(server: &ServerAddress, scheme: &str) -> bool {
-    let Ok(http) = http_client(PROBE_TIMEOUT) else {
-        return false;
-    };
-    let url = format!("{scheme}://{}{}", server.authority(), paths::HEALTHZ);
-    match http.get(url).timeout(PROBE_TIMEOUT).send().await {
-        Ok(response) => response.status().is_success(),
-        // The probe trusts no CA, so a server with TLS always causes a certificate error.
-        Err(error) => TlsFailure::of(&error).is_some_and(|failure| failure != TlsFailure::NotTls),
-    }
+fn is_read(request: &RequestBuilder) -> bool {
+    let copy = request.try_clone().and_then(|copy| copy.build().ok());
+    copy.is_some_and(|copy| copy.method().is_safe())
 }
 
 /// Returns whether this is the response of a broker or a proxy to plaintext at its TLS port.

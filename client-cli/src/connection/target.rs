@@ -3,6 +3,7 @@
 //! Stored credentials, those of a profile or a development cluster, are sent only to the servers
 //! that they were stored with, and never in plaintext to another machine.
 
+use super::Binding;
 use super::credentials::{Credentials, Login, Material};
 use super::server_address::{Scheme, ServerAddress};
 
@@ -19,6 +20,8 @@ pub(crate) struct Target {
     pub(crate) credentials: Credentials,
     /// Where the credentials are stored, such as "profile 'prod'"; `None` if they are not stored.
     pub(crate) origin: Option<String>,
+    /// The cluster that the servers must belong to.
+    pub(crate) binding: Option<Binding>,
 }
 
 /// What the options and the environment specify.
@@ -38,8 +41,17 @@ impl Target {
         servers.iter().all(|server| self.find(server).is_some())
     }
 
-    fn find(&self, server: &ServerAddress) -> Option<&ServerAddress> {
-        self.servers.iter().find(|own| server.matches(own))
+    /// Returns `server` with the scheme and the port of the matching server of this target.
+    fn find(&self, server: &ServerAddress) -> Option<ServerAddress> {
+        let mut candidates = std::iter::once(server.clone()).chain(server.on_https_port());
+        candidates.find_map(|candidate| {
+            let own = self.servers.iter().find(|own| candidate.matches(own))?;
+            Some(
+                candidate
+                    .with_default_scheme(own.scheme())
+                    .with_fixed_port(),
+            )
+        })
     }
 
     /// Chooses TLS for each address without a scheme if there are TLS settings, or if a login would
@@ -80,12 +92,10 @@ impl Overrides {
                 ));
             }
             target.credentials = Credentials::default();
+            target.binding = None;
             target.servers = self.servers;
         } else if !self.servers.is_empty() {
-            let servers = self.servers.iter().filter_map(|server| {
-                let scheme = target.find(server)?.scheme();
-                Some(server.clone().with_default_scheme(scheme))
-            });
+            let servers = self.servers.iter().filter_map(|server| target.find(server));
             target.servers = servers.collect();
         }
         if target.servers.is_empty() {
@@ -166,6 +176,7 @@ mod tests {
             authorities: None,
             credentials: login("admin", Some("stored")),
             origin: Some("profile 'prod'".to_owned()),
+            binding: None,
         })
     }
 
@@ -191,6 +202,17 @@ mod tests {
             assert_eq!(target.servers, servers(expected), "{requested}");
             assert_eq!(target.credentials.login.is_some(), is_sent, "{requested}");
             assert_eq!(warnings.is_empty(), is_sent, "{requested}");
+        }
+    }
+
+    #[test]
+    fn https_address_without_a_port_takes_that_of_the_profile() {
+        for stored in ["https://a:443", "https://a:8082"] {
+            let (target, _) = with_servers("https://a").apply_to(profile(stored));
+            assert_eq!(
+                (target.servers, target.credentials.user()),
+                (servers(stored), Some("admin"))
+            );
         }
     }
 

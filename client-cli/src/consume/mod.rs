@@ -20,7 +20,7 @@ use trimaran_api::rest::{OffsetsV2, TopicV2};
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
 pub(crate) use search::latest_matches;
-pub(crate) use start::{StartPosition, parse_time};
+pub(crate) use start::{StartPosition, parse_time, reject_time_as_offset};
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
@@ -188,6 +188,7 @@ impl ConsumeArguments {
                 .decode
                 .then(|| RecordDecoder::new(connection, &self.topic, is_json, !self.avro_json)),
             has_reported_mismatch: false,
+            has_reported_gaps: false,
             remaining: self.count.unwrap_or(u64::MAX),
         }
     }
@@ -199,7 +200,7 @@ impl ConsumeArguments {
         partitions: &[PartitionIndex],
         sink: &mut Sink,
     ) -> Result {
-        let (mut out_of_range, mut any_in_range) = (None, false);
+        let (mut out_of_range, mut any_in_range, mut skipped) = (None, false, 0);
         for partitions in partitions.chunks(CONCURRENT_OFFSET_REQUESTS) {
             let resolve_start = |partition: &PartitionIndex| {
                 let isolation = self.isolation.into();
@@ -214,6 +215,7 @@ impl ConsumeArguments {
                 let (bounds, from) = start?;
                 let end = bounds.end_offset;
                 if from > end {
+                    skipped += 1;
                     out_of_range.get_or_insert_with(|| {
                         offset_out_of_range(&self.topic, *partition, from, &bounds)
                     });
@@ -226,7 +228,15 @@ impl ConsumeArguments {
         }
         // Fail if the offset is out of range in every partition, because empty output would look
         // like success.
-        out_of_range.filter(|_| !any_in_range).map_or(Ok(()), Err)
+        match out_of_range {
+            Some(failure) if !any_in_range => return Err(failure),
+            Some(failure) => notice(&format!(
+                "warning: {skipped} of the partitions end before that offset; {}",
+                failure.message()
+            )),
+            None => {}
+        }
+        Ok(())
     }
 
     fn start(&self) -> StartPosition {
@@ -258,7 +268,7 @@ impl ConsumeArguments {
     ) -> Result {
         let mut reader = PartitionReader::new(connection, &self.topic, partition, from)
             .with_isolation(self.isolation.into());
-        let mut empty_reads = 0;
+        let (mut empty_reads, mut record_count) = (0, 0);
         while reader.position() < end && sink.remaining > 0 {
             // Do not wait for records after the end offset.
             let wait = if empty_reads == 0 {
@@ -283,6 +293,19 @@ impl ConsumeArguments {
             records.retain(|record| record.offset < end);
             sink.decode(&mut records).await?;
             sink.write(&records)?;
+            record_count += records.len() as u64;
+        }
+        // The markers of transactions leave gaps in the offsets, and so does compaction.
+        let has_gaps = record_count < reader.position().min(end).0.abs_diff(from.0);
+        let is_uncommitted_export =
+            sink.format == RecordFormat::Json && self.isolation == IsolationLevel::ReadUncommitted;
+        if has_gaps
+            && is_uncommitted_export
+            && !std::mem::replace(&mut sink.has_reported_gaps, true)
+        {
+            notice(
+                "warning: if the topic has transactions, the export includes the aborted records; to omit them, add --isolation read_committed",
+            );
         }
         Ok(())
     }
@@ -328,6 +351,7 @@ struct Sink<W: Write = BufWriter<Stdout>> {
     data_formats: DataFormats,
     decoder: Option<RecordDecoder>,
     has_reported_mismatch: bool,
+    has_reported_gaps: bool,
     remaining: u64,
 }
 

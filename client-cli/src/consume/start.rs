@@ -9,8 +9,11 @@ use trimaran_api::time_text;
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
 use crate::connection::Connection;
-use crate::failure::Result;
+use crate::failure::{Failure, Result};
 use crate::partition_reader::{offsets, offsets_at_time};
+
+/// The seconds from 1970 until September 2001.
+const TIME_LIKE_MIN: i64 = 1_000_000_000;
 
 /// A start position from the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,6 +75,12 @@ impl FromStr for StartPosition {
         if let Some(Ok(count)) = text.strip_prefix('-').map(str::parse) {
             return Ok(Self::BeforeEnd(count));
         }
+        if text.starts_with('+') {
+            return Err(
+                "an offset has no sign; to move a group forward, use 'group seek --shift'"
+                    .to_owned(),
+            );
+        }
         if let Ok(offset) = text.parse() {
             return Ok(Self::At(Offset(offset)));
         }
@@ -90,7 +99,33 @@ pub(crate) fn parse_time(text: &str) -> Result<Timestamp, String> {
         .map_err(|cause| format!("{cause}; or use a relative time, such as -1h or -90s"))
 }
 
+/// Recognises the numbers that would otherwise pass for a time in early 1970.
+fn likely_other_meaning(text: &str) -> Option<&'static str> {
+    match text.parse::<i64>().ok()? {
+        19_700_101..=21_001_231 => Some("a date, so write it as in 2026-11-21"),
+        TIME_LIKE_MIN..10_000_000_000 => Some("seconds, so append 000"),
+        _ => None,
+    }
+}
+
+/// Rejects an offset beyond `end` that is probably a time. Moving to the end instead would skip the backlog.
+pub(crate) fn reject_time_as_offset(offset: Offset, end: Offset, remedy: &str) -> Result {
+    if offset > end && offset.0 >= TIME_LIKE_MIN {
+        let message = format!(
+            "{offset} is beyond the end offset {end}, and looks like a time; nothing was changed"
+        );
+        return Err(Failure::usage(message)
+            .try_next(format!("for a time, {remedy}; for the end, --to latest")));
+    }
+    Ok(())
+}
+
 fn parse_time_at(text: &str, now: Duration) -> Result<Timestamp, String> {
+    if let Some(meaning) = likely_other_meaning(text.trim()) {
+        return Err(format!(
+            "a number counts milliseconds since 1970, but this looks like {meaning}"
+        ));
+    }
     let ago = text
         .strip_prefix('-')
         .and_then(|ago| humantime::parse_duration(ago).ok());
@@ -135,7 +170,7 @@ mod tests {
             Ok(StartPosition::Since(Timestamp(1_795_255_200_000)))
         );
         assert!(matches!(at("-1h"), Ok(StartPosition::Since(_))));
-        for text in ["", "-", "--1", "-1.5", "1.5", "middle", "--dry-run"] {
+        for text in ["", "-", "--1", "-1.5", "1.5", "middle", "--dry-run", "+5"] {
             assert!(text.parse::<StartPosition>().is_err(), "{text}");
         }
     }
@@ -166,6 +201,8 @@ mod tests {
             "--1h",
             "1h",
             "soon",
+            "1795252558",
+            "20261121",
             "2026-13-01",
             "1969-12-31T23:59:59Z",
             "18446744073709551615",

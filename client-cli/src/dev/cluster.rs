@@ -34,6 +34,9 @@ impl Cluster {
             node.role.program().command()?;
         }
         let lock = lock(layout.directory())?;
+        for node in layout.nodes() {
+            layout.check_ports(node)?;
+        }
         let http = probe_client(&layout)?;
         let started = Instant::now();
         let nodes = Supervisor::spawn(layout.clone(), broker_settings, http);
@@ -152,7 +155,7 @@ fn startup_timeout_error(views: &[NodeView]) -> Failure {
     .try_next(format!("tail {}/*.log", logs.display()))
 }
 
-fn lock(directory: &Path) -> Result<File> {
+pub(super) fn lock(directory: &Path) -> Result<File> {
     let path = directory.join("dev.lock");
     let failed =
         |error: std::io::Error| Failure::failed(format!("cannot lock {}: {error}", path.display()));

@@ -12,6 +12,7 @@ use super::layout::Layout;
 use super::node_name::{DevNodeName, DevNodeRole};
 use super::node_view::NodeView;
 use crate::connection::Target;
+use crate::failure::{Failure, Result};
 
 /// Maximum size of one line, in bytes.
 pub(super) const LINE_BYTES_MAX: u64 = 256 * 1024;
@@ -67,9 +68,7 @@ pub(super) fn open_socket<T>(
 ///
 /// A stopped cluster is ignored, because another program may now use its ports.
 pub(crate) fn running_targets(directory: &Path) -> Vec<Target> {
-    ["", super::DEFAULT_DIRECTORY, crate::demo::DEFAULT_DIRECTORY]
-        .iter()
-        .map(|candidate| directory.join(candidate))
+    candidate_directories(directory)
         .filter(|candidate| open_socket(candidate, UnixStream::connect).is_ok())
         .find_map(|candidate| Layout::open(&candidate).ok().flatten())
         .map(|layout| {
@@ -79,6 +78,28 @@ pub(crate) fn running_targets(directory: &Path) -> Vec<Target> {
             ]
         })
         .unwrap_or_default()
+}
+
+/// Fails if `directory` has a development cluster, none of which is running. A command would otherwise reach another cluster.
+pub(crate) fn reject_stopped_cluster(directory: &Path) -> Result {
+    let is_cluster = |candidate: &PathBuf| matches!(Layout::open(candidate), Ok(Some(_)));
+    let Some(stopped) = candidate_directories(directory).find(is_cluster) else {
+        return Ok(());
+    };
+    let stopped = stopped
+        .strip_prefix(".")
+        .ok()
+        .filter(|path| *path != Path::new(""))
+        .unwrap_or(&stopped)
+        .display();
+    Err(Failure::failed(format!("the development cluster in {stopped} is not running")).try_next(format!(
+        "start it: trimaran dev --data {stopped}; name another cluster with --server or --profile; or delete it: trimaran dev reset --data {stopped}"
+    )))
+}
+
+fn candidate_directories(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    let names = ["", super::DEFAULT_DIRECTORY, crate::demo::DEFAULT_DIRECTORY];
+    names.into_iter().map(|name| directory.join(name))
 }
 
 #[cfg(test)]

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use trimaran_api::describe_json_error;
+use trimaran_types::ClusterId;
 
 use super::node_name::{DevNodeName, DevNodeRole};
 use super::security::SecurityFiles;
 use super::{node_config, ports};
-use crate::connection::{Material, Scheme, ServerAddress, Target};
+use crate::connection::{Binding, Material, Scheme, ServerAddress, Target};
 use crate::failure::{Failure, Result};
 
 /// The version of the layout file format.
@@ -455,6 +456,7 @@ impl Layout {
         let nodes = self.nodes().into_iter().filter(|node| node.role == role);
         let mut target = Target {
             servers: nodes.map(|node| self.server(node)).collect(),
+            binding: self.cluster_id().map(Binding::Dev),
             ..Target::default()
         };
         if let Some(security) = self.security() {
@@ -463,6 +465,61 @@ impl Layout {
             target.authorities = Some(Material::File(security.ca_file));
         }
         target
+    }
+
+    /// Returns the id that the nodes have stored, once the cluster has started.
+    fn cluster_id(&self) -> Option<ClusterId> {
+        self.nodes().into_iter().find_map(|node| {
+            let text = fs::read_to_string(self.data_path(node).join("meta.properties")).ok()?;
+            text.lines()
+                .find_map(|line| line.strip_prefix("cluster.id=")?.parse().ok())
+        })
+    }
+
+    /// Fails if another program has a port of `node`. That program would otherwise respond to its probes.
+    pub(super) fn check_ports(&self, node: DevNodeName) -> Result {
+        let controllers = self
+            .file
+            .controllers
+            .iter()
+            .filter(|entry| node == DevNodeName::controller(entry.id));
+        let brokers = self
+            .file
+            .brokers
+            .iter()
+            .filter(|entry| node == DevNodeName::broker(entry.id));
+        let of_brokers = brokers.flat_map(|entry| {
+            [entry.client_port, entry.inter_node_port]
+                .into_iter()
+                .chain(entry.kafka_port)
+        });
+        let mut own_ports = controllers.map(|entry| entry.port).chain(of_brokers);
+        let Some(port) = own_ports.find(|port| ports::probe_range(*port, 1).is_err()) else {
+            return Ok(());
+        };
+        Err(Failure::failed(format!("port {port} of {node} is in use, perhaps by the development cluster of another directory")).try_next(format!(
+            "stop that program; or delete this cluster, so that the next start chooses free ports: trimaran dev reset --data {}",
+            self.directory.display()
+        )))
+    }
+
+    /// Returns the files and directories that hold the cluster's state. The layout file is the last.
+    pub(super) fn own_paths(&self) -> Vec<PathBuf> {
+        let of_node = |node| {
+            [
+                self.data_path(node),
+                self.config_path(node),
+                self.log_path(node),
+                self.audit_log_path(node),
+            ]
+        };
+        let bucket = self.file.tiered.then(|| self.directory.join("bucket"));
+        self.nodes()
+            .into_iter()
+            .flat_map(of_node)
+            .chain(bucket)
+            .chain([self.directory.join(FILE_NAME)])
+            .collect()
     }
 
     /// Returns the brokers, with the administrator's credentials.

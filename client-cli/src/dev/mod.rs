@@ -17,6 +17,7 @@ mod node_view;
 mod ports;
 mod progress;
 mod readiness;
+mod reset;
 mod security;
 mod signals;
 mod supervisor;
@@ -29,7 +30,7 @@ use clap::{Args, Subcommand};
 
 pub(crate) use banner::curl_command;
 pub(crate) use cluster::Cluster;
-pub(crate) use control::running_targets;
+pub(crate) use control::{reject_stopped_cluster, running_targets};
 pub(crate) use layout::{Layout, LayoutOptions};
 pub(crate) use node_name::DevNodeName;
 pub(crate) use signals::Signals;
@@ -114,6 +115,15 @@ enum DevCommand {
         #[arg(long, value_name = "DIR", env = DIRECTORY_VARIABLE, default_value = DEFAULT_DIRECTORY)]
         data: PathBuf,
     },
+    /// Delete a stopped cluster with all its topics. The next start creates an empty one.
+    Reset {
+        /// The cluster's directory.
+        #[arg(long, value_name = "DIR", env = DIRECTORY_VARIABLE, default_value = DEFAULT_DIRECTORY)]
+        data: PathBuf,
+        /// Skip the confirmation prompt on a terminal.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Run a node that exits with its parent. Used internally by `dev`.
     #[command(hide = true)]
     Node {
@@ -194,6 +204,7 @@ impl DevArguments {
             Some(DevCommand::Start(NodeArguments { node, data })) => {
                 (data, Request::Start { node })
             }
+            Some(DevCommand::Reset { data, yes }) => return reset::run(&data, yes, printer),
             Some(DevCommand::AddBroker { data }) => return add_broker::run(&data, printer).await,
             Some(DevCommand::Status { data }) => (data, Request::Status),
             Some(DevCommand::Node { .. }) => return Err(Failure::usage("no node to launch here")),

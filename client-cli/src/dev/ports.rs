@@ -145,7 +145,7 @@ fn first_free(
 
 /// Returns the `count` ports starting at `base` if all are free. Otherwise returns the first
 /// unavailable port as the error.
-fn probe_range(base: u16, count: u16) -> Result<Vec<u16>, u16> {
+pub(super) fn probe_range(base: u16, count: u16) -> Result<Vec<u16>, u16> {
     // Keep every port bound until all have been checked.
     let mut listeners = Vec::with_capacity(usize::from(count));
     let mut ports = Vec::with_capacity(usize::from(count));

@@ -218,6 +218,9 @@ impl Supervisor {
     }
 
     fn start(&mut self, node: DevNodeName) -> Result<(), String> {
+        self.layout
+            .check_ports(node)
+            .map_err(|failure| failure.message().to_owned())?;
         self.run_count += 1;
         let run = NodeRun {
             node,

@@ -6,7 +6,7 @@ use trimaran_api::rest::groups::GroupStatus;
 use trimaran_api::rest::{GroupData, GroupMemberData, LagData, ResourceList};
 
 use super::group_path;
-use super::lag::{HEADER, NO_OFFSETS_MESSAGE, lag_cells};
+use super::lag::{HEADER, NO_OFFSETS_MESSAGE, format_total, lag_cells};
 use super::list::format_enum;
 use crate::connection::Connection;
 use crate::failure::Result;
@@ -54,10 +54,14 @@ pub(super) fn format_description(description: &GroupDescription) -> String {
         expired_leases,
         skipped_offsets,
     } = description;
-    let total: i64 = lags.iter().filter_map(|lag| lag.lag).sum();
-    let noun = if total == 1 { "record" } else { "records" };
+    let total = format_total(lags, |count| {
+        format!(
+            "{count} {}",
+            if count == "1" { "record" } else { "records" }
+        )
+    });
     let mut head = format!(
-        "Group: {}  State: {}  Members: {}  Lag: {total} {noun}",
+        "Group: {}  State: {}  Members: {}  Lag: {total}",
         group.consumer_group_id,
         format_enum(&group.state),
         members.len(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use trimaran_api::paths;
 use trimaran_api::rest::{LagData, ResourceList};
-use trimaran_diagnosis::{LagFilter, LagReport};
+use trimaran_diagnosis::{LagFilter, LagReport, is_lag_incomplete};
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
 use super::group_path;
@@ -151,10 +151,23 @@ fn format_report(report: &LagReport) -> String {
         none(),
         none(),
         none(),
-        report.total_lag.to_string(),
-        format_time_lag(report.max_lag_seconds),
+        format_total(&report.lags, str::to_owned),
+        match report.lags.iter().any(|lag| lag.lag.is_some()) {
+            true => format_time_lag(report.max_lag_seconds),
+            false => "-".to_owned(),
+        },
     ]);
     table(&HEADER, rows)
+}
+
+/// Formats the total of `lags`, and marks it if it omits a partition. `with_unit` completes a number.
+pub(super) fn format_total(lags: &[LagData], with_unit: impl Fn(&str) -> String) -> String {
+    let total: i64 = lags.iter().filter_map(|lag| lag.lag).sum();
+    match (!is_lag_incomplete(lags), total) {
+        (true, _) => with_unit(&total.to_string()),
+        (false, 0) => "unknown".to_owned(),
+        (false, _) => format!("at least {}", with_unit(&total.to_string())),
+    }
 }
 
 /// The message for a group without assignments or committed offsets.
@@ -207,6 +220,7 @@ mod tests {
             lag(2, Some(4), Some(0.4)),
         ];
         let report = LagReport {
+            is_incomplete: true,
             group: "g".to_owned(),
             measured_at: Timestamp(0),
             total_lag: 8,
@@ -222,6 +236,6 @@ mod tests {
         assert_eq!(rows[1], ["t", "0", "2", "7", "5", "1m", "1s"]);
         assert_eq!(rows[2], ["t", "1", "-", "7", "-", "-"]);
         assert_eq!(rows[3], ["t", "2", "4", "7", "3", "0s"]);
-        assert_eq!(rows[4], ["TOTAL", "8", "1m", "1s"]);
+        assert_eq!(rows[4], ["TOTAL", "at", "least", "8", "1m", "1s"]);
     }
 }

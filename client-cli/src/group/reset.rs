@@ -12,9 +12,11 @@ use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::group_path;
 use crate::connection::Connection;
-use crate::consume::{CONCURRENT_OFFSET_REQUESTS, StartPosition, parse_time};
+use crate::consume::{
+    CONCURRENT_OFFSET_REQUESTS, StartPosition, parse_time, reject_time_as_offset,
+};
 use crate::failure::{Failure, Result};
-use crate::output::table;
+use crate::output::{notice, table};
 
 /// Arguments of `trimaran group reset-offsets`.
 #[derive(Debug, Args)]
@@ -28,8 +30,8 @@ pub(crate) struct ResetArguments {
     #[arg(short, long)]
     partition: Option<u32>,
     /// The next record to read: earliest, latest, an offset, -10 for ten records before the end, or a time
-    /// as for --to-time.
-    #[arg(long, required_unless_present = "to_time", allow_hyphen_values = true)]
+    /// such as 2026-11-21T10:00:00Z or -1h. An offset outside the log becomes its start or its end, with a warning.
+    #[arg(long, required_unless_present_any = ["to_time", "shift"], allow_hyphen_values = true)]
     to: Option<StartPosition>,
     /// Reset to the first record at or after this time: ISO 8601, milliseconds since 1970, or a
     /// relative time such as -1h or -90s.
@@ -41,6 +43,9 @@ pub(crate) struct ResetArguments {
         conflicts_with = "to"
     )]
     to_time: Option<Timestamp>,
+    /// Move each committed offset by this many records: forward, or back if the number is negative.
+    #[arg(long, alias = "shift-by", value_name = "N", allow_negative_numbers = true, conflicts_with_all = ["to", "to_time"])]
+    shift: Option<i64>,
     /// Show the new offsets without committing them.
     #[arg(long)]
     dry_run: bool,
@@ -79,7 +84,7 @@ impl ResetArguments {
             .map(StartPosition::Since)
             .or(self.to)
             .unwrap_or(StartPosition::Latest);
-        let mut offsets = Vec::new();
+        let (mut offsets, mut warnings) = (Vec::new(), Vec::new());
         for partitions in self
             .partitions(connection)
             .await?
@@ -93,14 +98,26 @@ impl ResetArguments {
                 let is_this_partition = |entry: &&GroupOffsetData| {
                     entry.topic_name == self.topic && entry.partition_id == *partition
                 };
+                let before = committed
+                    .iter()
+                    .find(is_this_partition)
+                    .map(|entry| entry.next_offset);
+                let requested = match self.shift {
+                    Some(distance) => self.shifted(*partition, before, distance)?,
+                    None => {
+                        reject_time_as_offset(after, bounds.end_offset, "--to-time")?;
+                        after
+                    }
+                };
+                // Like Kafka's tool, clamp an out-of-range offset to the bounds of the log.
+                let after = requested.clamp(bounds.beginning_offset, bounds.end_offset);
+                if after != requested {
+                    warnings.push(format!("warning: offset {requested} is outside {}-{partition}, so the group continues at {after}", self.topic));
+                }
                 offsets.push(OffsetChange {
                     partition: *partition,
-                    before: committed
-                        .iter()
-                        .find(is_this_partition)
-                        .map(|entry| entry.next_offset),
-                    // Like Kafka's tool, clamp an out-of-range offset to the bounds of the log.
-                    after: after.clamp(bounds.beginning_offset, bounds.end_offset),
+                    before,
+                    after,
                 });
             }
         }
@@ -118,12 +135,31 @@ impl ResetArguments {
             set.await
                 .map_err(|failure| with_members_hint(failure, &self.group))?;
         }
+        for warning in warnings {
+            notice(&warning);
+        }
         Ok(ResetResult {
             group: self.group,
             topic: self.topic,
             dry_run: self.dry_run,
             offsets,
         })
+    }
+
+    fn shifted(
+        &self,
+        partition: PartitionIndex,
+        before: Option<Offset>,
+        distance: i64,
+    ) -> Result<Offset> {
+        let before = before.ok_or_else(|| {
+            Failure::failed(format!(
+                "group '{}' has no offset to shift in {}-{partition}; nothing was changed",
+                self.group, self.topic
+            ))
+            .try_next("the same command with --partition, or with --to instead of --shift")
+        })?;
+        Ok(Offset(before.0.saturating_add(distance)))
     }
 
     async fn partitions(&self, connection: &Connection) -> Result<Vec<PartitionIndex>> {

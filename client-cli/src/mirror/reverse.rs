@@ -172,6 +172,7 @@ fn http_target(server: ServerAddress, SourceConfig(settings): &SourceConfig) -> 
         authorities: get("ssl.truststore.certificates").map(Material::inline),
         credentials: Credentials { login, certificate },
         origin: Some("--source-config".to_owned()),
+        binding: None,
     }
 }
 

@@ -1,6 +1,6 @@
 //! [`ProduceArguments`]: the arguments of `trimaran produce` and their conversion to [`InputOptions`].
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use encoding_rs::Encoding;
@@ -20,7 +20,7 @@ use crate::failure::{Failure, Result};
     trimaran produce orders export.json --encoding windows-1252\n  \
     echo 'k1:some text' | trimaran produce notes --format text --key-separator :\n  \
     trimaran produce orders --tombstone --key 42 --key-format json-string\n  \
-    trimaran consume orders --format json | trimaran produce copy-of-orders")]
+    trimaran consume orders --format json --isolation read_committed | trimaran produce copy-of-orders")]
 pub(crate) struct ProduceArguments {
     /// The topic.
     pub(crate) topic: TopicName,
@@ -30,8 +30,11 @@ pub(crate) struct ProduceArguments {
     /// to the same partition.
     #[arg(short, long, value_name = "FIELD", conflicts_with_all = ["key", "key_separator"])]
     pub(crate) key_field: Option<String>,
-    /// The input format. Default: inferred from the file extension (csv, tsv, txt), otherwise json.
-    /// The output of `trimaran consume --format json` is detected automatically.
+    /// The partition for every record. Default: that of its key.
+    #[arg(short, long)]
+    pub(crate) partition: Option<u32>,
+    /// The input format. Default: inferred from the file extension (csv, tsv, txt, jsonl), otherwise json.
+    /// The exports of `trimaran consume --format json`, the HTTP API and the console are detected automatically.
     #[arg(long, value_enum)]
     pub(crate) format: Option<InputFormat>,
     /// The input encoding, if there is no byte-order mark: utf-8, windows-1252, latin1, utf-16le,
@@ -64,6 +67,12 @@ pub(crate) struct ProduceArguments {
     /// The number of lines to skip before a table's header line.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) skip_lines: u64,
+    /// Remove the whitespace around a table's fields, and skip the rows whose fields are all empty.
+    #[arg(long)]
+    pub(crate) trim: bool,
+    /// Treat the quotes in a table as ordinary characters, as many TSV files do.
+    #[arg(long)]
+    pub(crate) no_quotes: bool,
     /// A property of Kafka's console producer: parse.key, key.separator, parse.headers,
     /// headers.delimiter, headers.separator, headers.key.separator, null.marker. Implies text input
     /// unless --format is set.
@@ -96,11 +105,13 @@ impl ProduceArguments {
             return Err(Failure::usage("--key-field needs JSON lines")
                 .try_next("the same command without --format text"));
         }
-        if !is_table && (self.delimiter.is_some() || self.skip_lines > 0) {
-            return Err(
-                Failure::usage("--delimiter and --skip-lines apply only to tabular input")
-                    .try_next("the same command with --format csv"),
-            );
+        if !is_table
+            && (self.delimiter.is_some() || self.skip_lines > 0 || self.trim || self.no_quotes)
+        {
+            return Err(Failure::usage(
+                "--delimiter, --skip-lines, --trim and --no-quotes apply only to tabular input",
+            )
+            .try_next("the same command with --format csv"));
         }
         if is_text
             && self
@@ -124,12 +135,16 @@ impl ProduceArguments {
             format,
             encoding: self.encoding,
             is_file: self.is_file(),
+            has_value_on_each_line: format.is_none()
+                && self.file.as_deref().is_some_and(is_json_lines),
             keys: self.keys(parts.key_format)?,
             headers: self.headers.clone(),
             parts,
             table: TableOptions {
                 delimiter: self.delimiter,
                 skip_lines: self.skip_lines,
+                trims: self.trim,
+                ignores_quotes: self.no_quotes,
             },
             ..InputOptions::default()
         })
@@ -189,6 +204,14 @@ impl ProduceArguments {
                 }),
         }
     }
+}
+
+fn is_json_lines(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| {
+        ["jsonl", "ndjson"]
+            .iter()
+            .any(|name| extension.eq_ignore_ascii_case(name))
+    })
 }
 
 fn parse_encoding(label: &str) -> Result<&'static Encoding, String> {
@@ -262,6 +285,28 @@ mod tests {
             ),
         ] {
             assert_eq!(format(line), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn file_of_json_lines_has_one_record_on_each_line() {
+        let mut options = parse("a.JSONL").unwrap().input_options().unwrap();
+        options.is_file = true;
+        let read = |text: &str| {
+            let mut values = Vec::new();
+            let result = options.read(text.as_bytes(), &mut |_, record| {
+                values.push(record.value.to_owned());
+                Ok(())
+            });
+            (values, result.is_ok())
+        };
+        assert_eq!(read("[{},2]\n"), (vec!["[{},2]".to_owned()], true));
+        for merged in ["{\"a\":\n1}", "[1,\n2]", "{}{}"] {
+            assert_eq!(
+                read(&format!("1\n{merged}\n")),
+                (vec!["1".to_owned()], false),
+                "{merged}"
+            );
         }
     }
 

@@ -33,8 +33,8 @@ pub(crate) enum BadLine {
     /// A JSON array was expected but not found.
     #[error("line {line} has no JSON array: '{text}'")]
     NoArray { line: u64, text: String },
-    /// The line is not in the output format of `trimaran consume --format json`.
-    #[error("line {line} is not a record as 'trimaran consume --format json' writes it: {cause}")]
+    /// The line is not in the format of the export.
+    #[error("line {line} is not an exported record: {cause}")]
     InvalidConsumedRecord { line: u64, cause: String },
     /// The input is the output of `trimaran consume --format json`, which has its own notation for null.
     #[error("--null-marker does not apply to the output of 'trimaran consume --format json'")]

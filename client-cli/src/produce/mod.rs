@@ -32,6 +32,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use trimaran_api::rest::{PartitionV2, TopicV2};
+use trimaran_types::{PartitionIndex, Timestamp};
 
 pub(crate) use arguments::ProduceArguments;
 pub(crate) use bad_line::BadLine;
@@ -43,8 +44,9 @@ pub(crate) use sender::Sender;
 
 use crate::connection::Connection;
 use crate::dev::Signals;
+use crate::diagnosis::now;
 use crate::failure::{Failure, Result};
-use crate::output::Printer;
+use crate::output::{Printer, notice};
 use crate::record_json::DataFormat;
 use crate::schema::Registry;
 use batches::Batches;
@@ -126,10 +128,18 @@ impl ProduceArguments {
             self.schemas
                 .encoder(registry, &self.topic, self.has_text_keys()),
         );
+        let partition = self.checked_partition(connection).await?;
         if self.tombstone {
             let (record, encoder) = (self.tombstone()?, encoder.await?);
             return Batches::start(None, move |on_record| {
-                encoder.emit(1, record.borrowed(), on_record)
+                encoder.emit(
+                    1,
+                    RecordRef {
+                        partition,
+                        ..record.borrowed()
+                    },
+                    on_record,
+                )
             });
         }
         let mut options = self.input_options()?;
@@ -145,12 +155,28 @@ impl ProduceArguments {
         };
         let topic = self.look_up_topic(connection).await;
         options.limit = RecordLimit::for_topic(topic.as_ref());
+        let mut expiry = topic.as_ref().and_then(expiry_of);
         let partitions = topic.map(|topic| partition_count(&topic.partitions));
         Batches::start(partitions, move |on_record| {
-            options.read(input, &mut |line, record| {
+            options.read(input, &mut |line, mut record| {
+                record.partition = partition.or(record.partition);
+                if expiry.take_if(|expiry| record.timestamp.is_some_and(|time| time < *expiry)).is_some() {
+                    notice(&format!("warning: line {line} keeps a timestamp that is older than the topic's retention.ms, so retention will soon delete such records"));
+                }
                 encoder.emit(line, record, on_record)
             })
         })
+    }
+
+    /// Returns the partition of `--partition`, which must exist.
+    async fn checked_partition(&self, connection: &Connection) -> Result<Option<PartitionIndex>> {
+        let Some(partition) = self.partition else {
+            return Ok(None);
+        };
+        let path = format!("topics/{}/partitions/{partition}", self.topic);
+        Ok(Some(
+            connection.get::<PartitionV2>(&path, &[]).await?.partition,
+        ))
     }
 
     /// Fetches the topic without retrying. If that fails, the first produce request reports the
@@ -167,6 +193,16 @@ impl ProduceArguments {
         let path = format!("topics/{}/partitions", self.topic);
         connection.get(&path, &[]).await
     }
+}
+
+/// Returns the time before which the topic's records are due for deletion.
+fn expiry_of(topic: &TopicV2) -> Option<Timestamp> {
+    let setting = |name: &str| topic.configs.get(name)?.as_deref();
+    let is_deleted_by_age = setting("cleanup.policy")
+        .is_none_or(|policy| policy.contains("delete"))
+        && setting("message.timestamp.type") != Some("LogAppendTime");
+    let retention_ms: u64 = setting("retention.ms")?.parse().ok()?;
+    is_deleted_by_age.then(|| Timestamp(now().0.saturating_sub_unsigned(retention_ms)))
 }
 
 fn partition_count(partitions: &[PartitionV2]) -> u32 {

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use trimaran_security::Secret;
+use trimaran_types::ClusterId;
 
-use crate::connection::{Credentials, Login, Material, ServerAddress, Target};
+use crate::connection::{Binding, Credentials, Login, Material, ServerAddress, Target};
 use crate::failure::{Failure, Result};
 use crate::files::{self, Readers};
 
@@ -25,6 +26,11 @@ pub(crate) struct ProfileFile {
 #[serde(deny_unknown_fields)]
 pub(super) struct Profile {
     servers: Vec<String>,
+    /// The cluster that the servers must belong to. The profiles of earlier releases have none.
+    pub(super) cluster_id: Option<ClusterId>,
+    /// Whether the first server that responds determines `cluster_id`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) binds_at_first_use: bool,
     ca_file: Option<PathBuf>,
     ca: Option<Secret>,
     cert_file: Option<PathBuf>,
@@ -95,6 +101,22 @@ impl ProfileFile {
         files::replace(path, &text, Readers::Owner)
     }
 
+    /// Stores the cluster of the profile `name`.
+    pub(crate) fn bind(name: &str, cluster_id: ClusterId) -> Result {
+        let mut file = Self::load()?;
+        file.set_cluster_id(name, cluster_id)?;
+        file.save_to(&Self::path()?)
+    }
+
+    pub(super) fn set_cluster_id(&mut self, name: &str, cluster_id: ClusterId) -> Result {
+        self.profile(name)?;
+        self.profiles.entry(name.to_owned()).and_modify(|profile| {
+            profile.cluster_id = Some(cluster_id);
+            profile.binds_at_first_use = false;
+        });
+        Ok(())
+    }
+
     /// Returns the profile `name`.
     pub(super) fn profile(&self, name: &str) -> Result<&Profile> {
         self.profiles.get(name).ok_or_else(|| {
@@ -135,6 +157,12 @@ impl ProfileFile {
                 certificate: join(&profile.cert_file, &profile.cert),
             },
             origin: Some(format!("profile '{name}'")),
+            binding: (profile.cluster_id.is_some() || profile.binds_at_first_use).then(|| {
+                Binding::Profile {
+                    name: name.to_owned(),
+                    cluster_id: profile.cluster_id,
+                }
+            }),
         };
         target.choose_schemes();
         Ok(target)
@@ -192,6 +220,7 @@ mod tests {
                 certificate: Some(Material::inline("line 1\nline 2")),
             },
             origin: Some("profile 'a.b'".to_owned()),
+            binding: None,
         };
         let mut file = ProfileFile::default();
         let profile = Profile::from_target(target.clone()).unwrap();

@@ -5,18 +5,27 @@ mod import;
 
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::json;
+use trimaran_api::controller::ClusterStatus;
+use trimaran_api::paths;
+use trimaran_types::ClusterId;
 
 pub(crate) use file::ProfileFile;
 
-use crate::connection::{self, ConnectionOptions, Login, Material, Overrides, ServerAddress};
+use crate::connection::{
+    self, Connection, ConnectionOptions, Login, Material, Overrides, ServerAddress, Target,
+};
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, table};
 use crate::password;
 use file::Profile;
+
+/// How long `profile add` waits for the cluster's id. Without it, the profile is bound at its first use.
+const BIND_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Arguments of `trimaran profile`.
 #[derive(Debug, Args)]
@@ -26,8 +35,9 @@ use file::Profile;
   trimaran topic list --profile prod
   trimaran profile use prod
 
-Options take precedence, then environment variables, --profile, the development cluster running in
+Options take precedence, then environment variables, --profile, the development cluster of
 this directory, and the default profile. A profile's credentials are sent only to its own servers.
+A new profile is bound to the first cluster that responds, and https://HOST means port 443.
 Profiles are stored in $XDG_CONFIG_HOME/trimaran/profiles.toml (default: ~/.config).")]
 pub(crate) struct ProfileArguments {
     #[command(subcommand)]
@@ -47,6 +57,11 @@ enum ProfileCommand {
         /// Replace an existing profile.
         #[arg(long)]
         force: bool,
+    },
+    /// Bind a profile to the cluster that its servers belong to now. Its commands then reject any other cluster.
+    Bind {
+        /// The profile's name.
+        name: String,
     },
     /// List the profiles.
     #[command(visible_alias = "ls")]
@@ -74,10 +89,18 @@ enum ProfileCommand {
 }
 
 impl ProfileArguments {
-    pub(crate) fn run(self, options: &ConnectionOptions, mut printer: Printer) -> Result {
+    pub(crate) async fn run(self, options: &ConnectionOptions, mut printer: Printer) -> Result {
         let mut file = ProfileFile::load()?;
         let (result, text) = match self.command {
             ProfileCommand::List => return list(&file, &mut printer),
+            ProfileCommand::Bind { name } => {
+                let cluster_id = fetch_cluster_id(file.target(&name)?).await?;
+                ProfileFile::bind(&name, cluster_id)?;
+                let result = json!({ "name": name, "cluster_id": cluster_id });
+                return printer.result(&result, |_| {
+                    format!("profile '{name}' is bound to the cluster {cluster_id}")
+                });
+            }
             ProfileCommand::Show { name } => {
                 let name = name.or_else(|| file.default.clone()).ok_or_else(|| {
                     Failure::failed("there is no default profile").try_next("trimaran profile list")
@@ -93,8 +116,12 @@ impl ProfileArguments {
                     return Err(Failure::failed(format!("profile '{name}' already exists"))
                         .try_next("the same command with --force, to replace it"));
                 }
-                let profile = new_profile(options.overrides()?, import.as_deref())?;
+                let mut profile = new_profile(options.overrides()?, import.as_deref())?;
+                profile.binds_at_first_use = true;
                 file.profiles.insert(name.clone(), profile);
+                if let Some(cluster_id) = try_cluster_id(file.target(&name)?).await {
+                    file.set_cluster_id(&name, cluster_id)?;
+                }
                 let view = ProfileView::new(&file, &name)?;
                 let text = format!(
                     "{}\n\nTo test it: trimaran whoami --profile {name}\nTo make it the default: \
@@ -137,6 +164,11 @@ fn new_profile(mut overrides: Overrides, import: Option<&Path>) -> Result<Profil
         return Err(Failure::usage("a profile needs at least one server")
             .try_next("the same command with --server https://HOST:8082"));
     }
+    for server in &mut overrides.servers {
+        if let Some(standard) = server.on_https_port() {
+            *server = standard;
+        }
+    }
     let (mut target, _) = overrides.apply_to(None);
     if let Some(server) = target.exposed_server() {
         return Err(Failure::usage(format!(
@@ -163,6 +195,30 @@ fn new_profile(mut overrides: Overrides, import: Option<&Path>) -> Result<Profil
     Profile::from_target(target)
 }
 
+/// Fetches the cluster's id, if that is quick and needs no prompt for a password.
+async fn try_cluster_id(target: Target) -> Option<ClusterId> {
+    if matches!(
+        target.credentials.login,
+        Some(Login::Password { password: None, .. })
+    ) {
+        return None;
+    }
+    tokio::time::timeout(BIND_TIMEOUT, fetch_cluster_id(target))
+        .await
+        .ok()?
+        .ok()
+}
+
+async fn fetch_cluster_id(mut target: Target) -> Result<ClusterId> {
+    target.binding = None;
+    let status: ClusterStatus = Connection::to_target(&target)?
+        .get(paths::CLUSTER, &[])
+        .await?;
+    status
+        .cluster_id
+        .ok_or_else(|| Failure::failed("the server has not joined a cluster yet"))
+}
+
 fn list(file: &ProfileFile, printer: &mut Printer) -> Result {
     let views = file
         .profiles
@@ -184,6 +240,7 @@ struct ProfileView {
     name: String,
     default: bool,
     servers: Vec<String>,
+    cluster_id: Option<ClusterId>,
     ca: Option<String>,
     user: Option<String>,
     password: Option<String>,
@@ -203,6 +260,7 @@ impl ProfileView {
             name: name.to_owned(),
             default: file.default.as_deref() == Some(name),
             servers: target.servers.iter().map(ServerAddress::url).collect(),
+            cluster_id: file.profile(name)?.cluster_id,
             ca: target.authorities.as_ref().map(Material::location),
             user: target.credentials.user().map(str::to_owned),
             password: password.map(Material::location),
@@ -240,6 +298,10 @@ impl ProfileView {
         let fields = [
             ("Profile:", Some(name)),
             ("Servers:", Some(self.servers.join(","))),
+            (
+                "Cluster:",
+                self.cluster_id.as_ref().map(ClusterId::to_string),
+            ),
             ("CA:", self.ca.clone()),
             ("User:", self.user.clone()),
             ("Password:", self.password.clone()),

@@ -3,7 +3,8 @@
 use clap::Args;
 use reqwest::Method;
 use trimaran_api::controller::ConfigEntry;
-use trimaran_api::rest::{CreateTopicBody, TopicData};
+use trimaran_api::rest::{CreateTopicBody, TopicData, TopicV2};
+use trimaran_metadata::settings::topic_setting;
 use trimaran_types::TopicName;
 
 use crate::config::config_entry;
@@ -43,6 +44,38 @@ impl CreateArguments {
         connection
             .send_mutation(Method::POST, &path, Some(&body))
             .await
+    }
+
+    /// Describes how the existing topic differs from the options.
+    pub(super) async fn differences(&self, connection: &Connection) -> Result<Vec<String>> {
+        let existing: TopicV2 = connection
+            .get(&format!("topics/{}", self.topic), &[])
+            .await?;
+        let replicas = existing
+            .partitions
+            .first()
+            .map_or(0, |partition| partition.replicas.len());
+        let counts = [
+            ("partitions", self.partitions, existing.partitions.len()),
+            ("replicas", self.replication_factor, replicas),
+        ];
+        let counts = counts.into_iter().filter_map(|(name, requested, actual)| {
+            let requested =
+                requested.filter(|requested| usize::try_from(*requested) != Ok(actual))?;
+            Some(format!("{actual} {name} instead of {requested}"))
+        });
+        let settings = self.configs.iter().filter_map(|entry| {
+            let (requested, actual) = (
+                entry.value.as_deref()?,
+                existing.configs.get(&entry.name)?.as_ref()?,
+            );
+            let stored = topic_setting(&entry.name)?
+                .values
+                .normalise(requested)
+                .ok()?;
+            (stored != *actual).then(|| format!("{}={actual} instead of {requested}", entry.name))
+        });
+        Ok(counts.chain(settings).collect())
     }
 }
 

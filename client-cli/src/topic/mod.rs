@@ -9,7 +9,7 @@ mod list;
 mod undelete;
 
 use clap::Subcommand;
-use trimaran_types::TopicName;
+use trimaran_types::{KafkaError, TopicName};
 
 pub(crate) use alter::AlterArguments;
 pub(crate) use create::CreateArguments;
@@ -27,7 +27,13 @@ use crate::output::{OutputFormat, Printer, notice};
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicCommand {
     /// Create a topic and wait until its partitions have leaders.
-    Create(CreateArguments),
+    Create {
+        #[command(flatten)]
+        arguments: CreateArguments,
+        /// Succeed if the topic exists. It is not changed, and a warning lists each difference from the options.
+        #[arg(long)]
+        if_not_exists: bool,
+    },
     /// List all topics.
     #[command(visible_alias = "ls")]
     List {
@@ -66,9 +72,10 @@ pub(crate) enum TopicCommand {
 impl TopicCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         match self {
-            Self::Create(arguments) => {
-                create_and_describe(&arguments, connection, &mut printer).await
-            }
+            Self::Create {
+                arguments,
+                if_not_exists,
+            } => create_and_describe(&arguments, if_not_exists, connection, &mut printer).await,
             Self::List { deleted: true } => printer.result(
                 &undelete::fetch_deleted(connection).await?,
                 undelete::format_deleted,
@@ -119,11 +126,31 @@ impl TopicCommand {
 /// Creates a topic, and describes it as far as the caller's permissions allow.
 async fn create_and_describe(
     arguments: &CreateArguments,
+    if_not_exists: bool,
     connection: &Connection,
     printer: &mut Printer,
 ) -> Result {
     let topic = &arguments.topic;
-    let data = arguments.create(connection).await?;
+    let data = match arguments.create(connection).await {
+        Err(failure)
+            if if_not_exists && failure.has_kafka_error(KafkaError::TopicAlreadyExists) =>
+        {
+            for difference in arguments.differences(connection).await? {
+                notice(&format!(
+                    "warning: topic '{topic}' exists with {difference}; nothing was changed"
+                ));
+            }
+            let existing = describe_created(connection, topic).await?;
+            return describe::print(
+                connection,
+                &existing,
+                describe::shows_all_by_default(&existing),
+                printer,
+            )
+            .await;
+        }
+        data => data?,
+    };
     if let Some(warning) = create::min_isr_warning(&arguments.configs, &data) {
         notice(&warning);
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use trimaran_api::rest::LagData;
-use trimaran_types::{PartitionIndex, Timestamp, TopicName};
+use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
 /// Selects the partitions of a [`LagReport`]. The default selects all of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,6 +32,9 @@ pub struct LagReport {
     pub measured_at: Timestamp,
     /// The total lag of the listed partitions, in records.
     pub total_lag: i64,
+    /// Whether the totals omit a partition whose lag is unknown, or there is none to measure.
+    #[serde(default)]
+    pub is_incomplete: bool,
     /// The age of the oldest unconsumed record, in seconds.
     pub max_lag_seconds: f64,
     /// The lag in each partition that is assigned to a member or has a committed offset.
@@ -53,10 +56,19 @@ impl LagReport {
             group,
             measured_at,
             total_lag: lags.iter().filter_map(|lag| lag.lag).sum(),
+            is_incomplete: is_lag_incomplete(&lags),
             max_lag_seconds: seconds.fold(0.0, f64::max),
             lags,
         }
     }
+}
+
+/// Returns whether a total of `lags` would pass an unknown lag off as zero. An empty partition has none, even without a commit.
+pub fn is_lag_incomplete(lags: &[LagData]) -> bool {
+    lags.is_empty()
+        || lags
+            .iter()
+            .any(|lag| lag.lag.is_none() && lag.log_end_offset != Some(Offset::ZERO))
 }
 
 #[cfg(test)]
@@ -96,6 +108,7 @@ mod tests {
                 (report.lags.len(), report.total_lag, report.max_lag_seconds),
                 expected
             );
+            assert_eq!(report.is_incomplete, partition.is_none());
         }
     }
 }

@@ -25,7 +25,7 @@ mod verdict;
 pub use certificates::certificate_problems;
 pub use explanation::{Diagnosis, Explanation, Subject, UnknownSubject, explain};
 pub use facts::{ClusterFacts, ProcessManager};
-pub use lag::{LagFilter, LagReport};
+pub use lag::{LagFilter, LagReport, is_lag_incomplete};
 pub use losses::add_possible_losses;
 pub use problems::{DiskReport, LogDirReport};
 pub use quorum::QuorumHealth;

@@ -71,7 +71,7 @@ impl Dev {
     }
 
     /// Runs `trimaran dev`, waits until the cluster is ready, and stores its addresses.
-    async fn launch(&mut self, arguments: &[&str]) -> Result<()> {
+    pub async fn launch(&mut self, arguments: &[&str]) -> Result<()> {
         let [report, log] = ["dev-out.json", "dev.log"].map(|name| self.dir.path().join(name));
         std::fs::write(&report, "")?;
         let mut command = bound_command(&find_binary("trimaran")?);

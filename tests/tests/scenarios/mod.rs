@@ -10,6 +10,7 @@ mod brokers_added_and_removed;
 mod browser_requests;
 mod checkpoints;
 mod client_limits;
+mod command_targets;
 mod compacted_topic;
 mod compressed_topics;
 mod consumer_groups;

@@ -5,12 +5,13 @@ use std::io::BufRead;
 
 use serde_json::value::RawValue;
 
+use super::exports::ExportForm;
 use super::json_source::{Rest, elements, value};
 use super::text_lines::TextLines;
 use super::{BadLine, InputFormat, InputOptions, KeySource, RecordCallback, StopReason};
 use crate::produce::bad_line::excerpt;
 use crate::produce::{Datum, ProduceRecord};
-use crate::record_json::{self, CopiedRecord};
+use crate::record_json::CopiedRecord;
 
 /// Reads values to the end of the input.
 pub(super) fn read<B: BufRead>(
@@ -21,7 +22,7 @@ pub(super) fn read<B: BufRead>(
     let mut values = RecordEmitter {
         plan,
         on_record,
-        is_export: (plan.format == Some(InputFormat::Record)).then_some(true),
+        export: None,
     };
     let mut rest: Rest = String::new();
     loop {
@@ -52,6 +53,9 @@ pub(super) fn read<B: BufRead>(
                 values.emit(line, whole)?;
                 Rest::new()
             }
+            Err(error) if plan.has_value_on_each_line => {
+                return Err(BadLine::json(line, text, &error).into());
+            }
             Err(error) if error.is_eof() && text.starts_with('[') => {
                 let on_element = &mut |line, element| values.emit(line, element);
                 elements(text.to_owned(), &mut lines, on_element)?
@@ -69,9 +73,8 @@ pub(super) fn read<B: BufRead>(
 struct RecordEmitter<'a, 't> {
     plan: &'a InputOptions,
     on_record: &'a mut RecordCallback<'t>,
-    /// Whether the values are records exported by `trimaran consume`. `None` until the first value
-    /// is read.
-    is_export: Option<bool>,
+    /// The form of the values, if they are exported records. The outer `None` lasts until the first value is read.
+    export: Option<Option<ExportForm>>,
 }
 
 impl RecordEmitter<'_, '_> {
@@ -88,7 +91,7 @@ impl RecordEmitter<'_, '_> {
             let text = excerpt(value.get());
             return Err(BadLine::NoArray { line, text });
         }
-        if !is_array || self.plan.format.is_some() {
+        if !is_array || self.plan.format.is_some() || self.plan.has_value_on_each_line {
             return Ok(is_array && self.plan.format == Some(InputFormat::JsonArray));
         }
         if matches!(self.plan.keys, KeySource::Field(_)) {
@@ -109,7 +112,7 @@ impl RecordEmitter<'_, '_> {
     /// Emits `text` without copying it if it is one plain object, as most lines are. Returns false
     /// for any other line, including an invalid one.
     fn emit_object_line(&mut self, line: u64, text: &str) -> Result<bool, StopReason> {
-        if self.is_export != Some(false) || self.plan.format == Some(InputFormat::JsonArray) {
+        if self.export != Some(None) || self.plan.format == Some(InputFormat::JsonArray) {
             return Ok(false);
         }
         let Some(record) = self.plan.borrow_object(text.trim_ascii()) else {
@@ -119,12 +122,22 @@ impl RecordEmitter<'_, '_> {
     }
 
     fn emit(&mut self, line: u64, value: Box<RawValue>) -> Result<(), StopReason> {
-        let is_export = *self.is_export.get_or_insert_with(|| {
-            self.plan.format.is_none() && record_json::is_exported_record(value.get())
+        let export = *self.export.get_or_insert_with(|| match self.plan.format {
+            None => ExportForm::detect(value.get()),
+            Some(InputFormat::Record) => {
+                ExportForm::detect(value.get()).or(Some(ExportForm::Command))
+            }
+            Some(_) => None,
         });
-        if is_export {
-            let record = self.parse_exported_record(line, value.get())?;
-            return (self.on_record)(line, record.borrowed());
+        if let Some(form) = export {
+            for copied in form
+                .parse(value.get())
+                .map_err(|cause| BadLine::InvalidConsumedRecord { line, cause })?
+            {
+                let record = self.restore(line, copied)?;
+                (self.on_record)(line, record.borrowed())?;
+            }
+            return Ok(());
         }
         if value.get().len() > self.plan.limit.record_bytes() {
             return Err(BadLine::TooLong { line }.into());
@@ -132,15 +145,14 @@ impl RecordEmitter<'_, '_> {
         (self.on_record)(line, self.plan.record(line, value)?.borrowed())
     }
 
-    fn parse_exported_record(&self, line: u64, text: &str) -> Result<ProduceRecord, BadLine> {
+    fn restore(&self, line: u64, copied: CopiedRecord) -> Result<ProduceRecord, BadLine> {
         let CopiedRecord {
             partition,
             key,
             value,
             headers,
             timestamp,
-        } = record_json::parse_record(text)
-            .map_err(|cause| BadLine::InvalidConsumedRecord { line, cause })?;
+        } = copied;
         let record = match &self.plan.keys {
             KeySource::None => ProduceRecord::new(key, value).with_source_partition(partition),
             KeySource::Constant(key) => match value.map(Datum::into_json) {

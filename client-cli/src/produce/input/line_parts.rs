@@ -2,13 +2,13 @@
 
 use std::io::BufRead;
 
+use super::exports::ExportForm;
 use super::text_lines::TextLines;
 use super::{BadLine, InputOptions, KeySource, RecordCallback, StopReason};
 use crate::produce::bad_line::excerpt;
 use crate::produce::key_field::find_field;
 use crate::produce::property::Property;
 use crate::produce::{Datum, Header, ProduceRecord};
-use crate::record_json::is_exported_record;
 
 /// The syntax of the headers, key and null marker on a line.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -141,7 +141,7 @@ fn parse_record(
 ) -> Result<ProduceRecord, BadLine> {
     let parts = &options.parts;
     let is_detected = line == 1 && options.format.is_none() && !parts.has_keys_or_headers();
-    if is_detected && is_exported_record(text) {
+    if is_detected && ExportForm::detect(text).is_some() {
         return Err(BadLine::NullMarkerForExport);
     }
     let (mut headers, mut rest) = (Vec::new(), text);

@@ -1,10 +1,12 @@
 //! Decodes the input of `trimaran produce` and parses it into records.
 
 mod decoded;
+mod exports;
 mod header_line;
 mod json_source;
 mod json_values;
 mod line_parts;
+mod quotes;
 mod table;
 mod text_lines;
 
@@ -38,7 +40,7 @@ pub(crate) enum InputFormat {
     Csv,
     /// Like csv, but separated by tabs.
     Tsv,
-    /// The output of `trimaran consume --format json`. Copies the key, value, headers and
+    /// An export of `trimaran consume --format json`, the HTTP API or the console. Copies the key, value, headers and
     /// timestamp. Keyless records stay grouped by their source partition.
     Record,
 }
@@ -51,6 +53,8 @@ pub(super) struct InputOptions {
     pub(super) encoding: Option<&'static Encoding>,
     /// Whether the input is a file, and therefore a single document.
     pub(super) is_file: bool,
+    /// Whether the file's name promises exactly one JSON value on each line.
+    pub(super) has_value_on_each_line: bool,
     pub(super) keys: KeySource,
     /// Headers added to every record.
     pub(super) headers: Vec<Header>,

@@ -1,6 +1,6 @@
 //! Reads CSV and TSV tables with a header line. Each row becomes a JSON object.
 //!
-//! Every field becomes a JSON string, trimmed but otherwise unchanged. Values such as `007`,
+//! Every field becomes a JSON string, unchanged. Values such as `007`,
 //! `1.234` and `01/02/2026` depend on the locale, so the consumer must interpret them.
 
 use std::cell::Cell;
@@ -12,6 +12,7 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use super::decoded::unreadable;
 use super::header_line::{HeaderLine, LineEnd};
+use super::quotes::{QUOTES_FIX, StrictQuotes};
 use super::{BadLine, InputOptions, KeySource, RecordCallback, StopReason};
 use crate::produce::bad_line::excerpt;
 
@@ -29,9 +30,13 @@ pub(crate) struct TableOptions {
     pub(crate) delimiter: Option<u8>,
     /// The number of lines to skip before the header.
     pub(crate) skip_lines: u64,
+    /// Whether to remove the whitespace around fields, and to skip the rows that have nothing else.
+    pub(crate) trims: bool,
+    /// Whether quotes are ordinary characters.
+    pub(crate) ignores_quotes: bool,
 }
 
-/// Reads one record per row and skips empty rows. `format_delimiter` is the delimiter implied by
+/// Reads one record per row and skips blank lines. `format_delimiter` is the delimiter implied by
 /// the input format.
 pub(super) fn read<B: BufRead>(
     mut input: B,
@@ -42,6 +47,8 @@ pub(super) fn read<B: BufRead>(
     let TableOptions {
         delimiter,
         skip_lines,
+        trims,
+        ignores_quotes,
     } = options.table;
     let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, format_delimiter)?
     else {
@@ -50,6 +57,21 @@ pub(super) fn read<B: BufRead>(
     let remaining_bytes = Rc::new(Cell::new(options.limit.line_bytes()));
     let end = format!("\n{END_SENTINEL}\n");
     let input = Cursor::new(header.text).chain(input).chain(end.as_bytes());
+    let line_end = if matches!(header.end, LineEnd::Cr) {
+        b'\r'
+    } else {
+        b'\n'
+    };
+    let input: Box<dyn Read + '_> = match ignores_quotes {
+        true => Box::new(input),
+        false => Box::new(StrictQuotes::new(
+            input,
+            header.line,
+            header.delimiter,
+            line_end,
+            trims,
+        )),
+    };
     let input = BoundedReader {
         input,
         remaining_bytes: Rc::clone(&remaining_bytes),
@@ -58,6 +80,7 @@ pub(super) fn read<B: BufRead>(
         rows: ReaderBuilder::new()
             .has_headers(false)
             .flexible(true)
+            .quoting(!ignores_quotes)
             .delimiter(header.delimiter)
             .from_reader(input),
         fields: StringRecord::new(),
@@ -75,7 +98,11 @@ pub(super) fn read<B: BufRead>(
         check_key_column(&rows.fields, field, line)?;
     }
     while let Some(line) = rows.next()? {
-        if rows.fields.iter().any(|field| !field.trim().is_empty()) {
+        if format_delimiter == Some(header.delimiter) {
+            check_not_merged(&rows.fields, columns.len(), char::from(line_end), line)?;
+        }
+        let is_blank = rows.fields.iter().all(|field| field.trim().is_empty());
+        if !is_blank || (!trims && rows.fields.len() >= columns.len()) {
             let object = row_to_json(&columns, &rows.fields, line, options)?;
             if object.get().len() > options.limit.record_bytes() {
                 return Err(BadLine::TooLong { line }.into());
@@ -84,6 +111,30 @@ pub(super) fn read<B: BufRead>(
         }
     }
     Ok(())
+}
+
+/// Rejects a row of a TSV file that spans lines of which each would also be a complete row.
+fn check_not_merged(
+    fields: &StringRecord,
+    column_count: usize,
+    line_end: char,
+    line: u64,
+) -> Result<(), BadLine> {
+    if column_count < 2 || !fields.as_slice().contains(line_end) {
+        return Ok(());
+    }
+    let text = Vec::from_iter(fields).join("\t");
+    if !text
+        .split(line_end)
+        .all(|part| part.split('\t').count() == column_count)
+    {
+        return Ok(());
+    }
+    Err(BadLine::Table {
+        line,
+        cause: "a quoted field spans several lines, each of which could be a row".to_owned(),
+        fix: "if they are rows, use --no-quotes; if they are one field, use --format csv",
+    })
 }
 
 struct Rows<R> {
@@ -107,7 +158,9 @@ impl<R: Read> Rows<R> {
             csv::ErrorKind::Io(error) if error.kind() == ErrorKind::FileTooLarge => {
                 unclosed_quote_error(start_line)
             }
-            csv::ErrorKind::Io(error) => unreadable(start_line, &error),
+            csv::ErrorKind::Io(error) => error
+                .downcast()
+                .unwrap_or_else(|error| unreadable(start_line, &error)),
             other => BadLine::Unreadable {
                 line: start_line,
                 cause: format!("{other:?}"),
@@ -136,7 +189,7 @@ fn unclosed_quote_error(line: u64) -> BadLine {
     BadLine::Table {
         line,
         cause: "a quote is opened in this row and never closed".to_owned(),
-        fix: "close it; a quote within a quoted field is written twice",
+        fix: QUOTES_FIX,
     }
 }
 
@@ -196,9 +249,13 @@ fn row_to_json(
     }
     let mut object = String::from("{");
     for (index, field) in fields.iter().enumerate() {
-        let text = field.trim();
+        let text = if options.table.trims {
+            field.trim()
+        } else {
+            field
+        };
         let Some(Some(name)) = columns.get(index) else {
-            if text.is_empty() {
+            if text.trim().is_empty() {
                 continue;
             }
             return Err(BadLine::Table {
@@ -208,13 +265,6 @@ fn row_to_json(
                      --skip-lines N; if the field contains the delimiter, put it in quotes",
             });
         };
-        if text.starts_with('"') && field.starts_with([' ', '\t']) {
-            return Err(BadLine::Table {
-                line,
-                cause: format!("there is a space before the quote of '{}'", excerpt(text)),
-                fix: "remove the space so that the field is parsed as quoted",
-            });
-        }
         if object.len() > 1 {
             object.push(',');
         }
@@ -282,9 +332,9 @@ mod tests {
         assert_eq!(rows(&TABLE.replace('\n', "\r\n")), expected);
         assert_eq!(rows(&TABLE.replace('\n', "\r")), expected);
         assert_eq!(rows(TABLE.trim_end()), expected);
-        assert_eq!(rows(&format!("{TABLE}\n,,\n  \n")), expected);
+        assert_eq!(rows(&format!("{TABLE}\n,\n  \n")), expected);
         let changed = TABLE
-            .replace(",2", ", 2,")
+            .replace(",2", ",2,")
             .replace("50", "50,")
             .replace("price", "price ,");
         assert_eq!(rows(&changed), expected);
@@ -292,6 +342,76 @@ mod tests {
             let other = TABLE.replace(',', &delimiter.to_string());
             let other = other.replace(&format!("a{delimiter}"), "a,");
             assert_eq!(rows(&other), expected, "{delimiter:?}");
+        }
+    }
+
+    #[test]
+    fn whitespace_and_empty_rows_are_kept_unless_trimming_is_requested() {
+        let table = "a,b\n 1 ,\" \"\"x\"\"\n\"\n,\n";
+        let mut options = InputOptions::with_format(Some(InputFormat::Csv));
+        let row = |line, json: &str| (line, format!("{{\"value\":{json}}}"));
+        assert_eq!(
+            options.parse_valid(table),
+            [
+                row(2, r#"{"a":" 1 ","b":" \"x\"\n"}"#),
+                row(4, r#"{"a":"","b":""}"#)
+            ]
+        );
+        options.table.trims = true;
+        assert_eq!(
+            options.parse_valid(table),
+            [row(2, r#"{"a":"1","b":"\"x\""}"#)]
+        );
+    }
+
+    #[test]
+    fn stray_quotes_never_merge_or_change_rows() {
+        for rows in [
+            "2\t\"Open\n3\t12\" mix\n",
+            "2\t\"Open\n3\t12\"\n",
+            "2\t\"Quoted\" and more\n3\tb\n",
+        ] {
+            for end in ["\n", "\r\n", "\r"] {
+                let table = format!("id\ttitle\n1\ta\n{rows}").replace('\n', end);
+                let mut options = InputOptions::with_format(Some(InputFormat::Tsv));
+                let (records, error) = options.records(&table);
+                let error = error.expect(&table);
+                assert!(
+                    records.len() == 1 && error.to_string().starts_with("line 3: "),
+                    "{table:?}: {error}"
+                );
+                assert!(error.fix().contains("--no-quotes"));
+                options.table.ignores_quotes = true;
+                assert_eq!(options.parse_valid(&table).len(), 3);
+            }
+        }
+    }
+
+    #[test]
+    fn random_tables_arrive_unchanged() {
+        use rand::seq::IndexedRandom as _;
+        use rand::{RngExt as _, SeedableRng as _};
+        let mut rng = rand::rngs::StdRng::seed_from_u64(97);
+        let characters = ['a', 'é', ' ', '"', ',', ';', '\t', '\n', '\r'];
+        for _ in 0..500 {
+            let mut field = || {
+                String::from_iter(
+                    (0..rng.random_range(0..5)).filter_map(|_| characters.choose(&mut rng)),
+                )
+            };
+            let written = [(); 3].map(|()| [field(), field()]);
+            let mut writer = csv::Writer::from_writer(b"a,b\n".to_vec());
+            for row in &written {
+                writer.write_record(row).unwrap();
+            }
+            let table = String::from_utf8(writer.into_inner().unwrap()).unwrap();
+            let expected = written
+                .map(|[a, b]| serde_json::json!({ "value": { "a": a, "b": b } }).to_string());
+            assert_eq!(
+                Vec::from_iter(rows(&table).into_iter().map(|(_, record)| record)),
+                expected,
+                "{table:?}"
+            );
         }
     }
 

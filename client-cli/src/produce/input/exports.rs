@@ -1,0 +1,240 @@
+//! Recognises and parses the forms in which Trimaran exports records.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+use trimaran_types::{PartitionIndex, Timestamp};
+
+use crate::produce::{Datum, Header};
+use crate::record_json::{self, CopiedRecord};
+
+/// The shortest cursor that a broker issues is longer.
+const CURSOR_CHARACTERS_MIN: usize = 12;
+
+/// The origin of an export.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ExportForm {
+    /// `trimaran consume --format json`.
+    Command,
+    /// The pages, the streams and the records of the HTTP API, and the console's downloads.
+    Web,
+}
+
+/// A response with records, or a line of a stream that has only a cursor.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Page<'a> {
+    #[serde(borrow)]
+    records: Option<Vec<&'a RawValue>>,
+    cursor: Option<String>,
+    caught_up: Option<bool>,
+    receipt: Option<IgnoredAny>,
+    lease_ms: Option<IgnoredAny>,
+    #[serde(rename = "next_offset")]
+    _next_offset: Option<IgnoredAny>,
+    #[serde(rename = "unavailable_partitions")]
+    _unavailable_partitions: Option<IgnoredAny>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WebRecord<'a> {
+    partition: PartitionIndex,
+    #[serde(rename = "offset")]
+    _offset: u64,
+    timestamp: Timestamp,
+    #[serde(borrow)]
+    key: &'a RawValue,
+    #[serde(alias = "key_encoding")]
+    key_format: Option<Encoding>,
+    #[serde(borrow)]
+    value: &'a RawValue,
+    #[serde(alias = "value_encoding")]
+    format: Option<Encoding>,
+    #[serde(borrow, default)]
+    headers: Vec<WebHeader<'a>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WebHeader<'a> {
+    name: String,
+    #[serde(borrow)]
+    value: &'a RawValue,
+    #[serde(alias = "encoding")]
+    format: Option<Encoding>,
+}
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Encoding {
+    Json,
+    #[serde(alias = "utf-8")]
+    Text,
+    #[serde(alias = "base64")]
+    Binary,
+    Schema,
+}
+
+impl ExportForm {
+    /// Returns the form of an export whose first JSON value is `text`.
+    pub(super) fn detect(text: &str) -> Option<Self> {
+        if record_json::is_exported_record(text) {
+            return Some(Self::Command);
+        }
+        let has_formats = |record: WebRecord<'_>| {
+            [
+                (record.key, record.key_format),
+                (record.value, record.format),
+            ]
+            .into_iter()
+            .all(|(field, format)| format.is_some() || field.get() == "null")
+        };
+        (parse_page(text).is_some() || serde_json::from_str(text).is_ok_and(has_formats))
+            .then_some(Self::Web)
+    }
+
+    /// Returns the records in one JSON value of an export.
+    pub(super) fn parse(self, text: &str) -> Result<Vec<CopiedRecord>, String> {
+        if self == Self::Command {
+            return Ok(vec![record_json::parse_record(text)?]);
+        }
+        match parse_page(text) {
+            Some(records) => records
+                .into_iter()
+                .map(|record| parse_web_record(record.get()))
+                .collect(),
+            None => Ok(vec![parse_web_record(text)?]),
+        }
+    }
+}
+
+fn parse_page(text: &str) -> Option<Vec<&RawValue>> {
+    let page: Page<'_> = serde_json::from_str(text)
+        .ok()
+        .filter(|_| text.starts_with('{'))?;
+    let is_cursor = |text: &str| {
+        text.len() >= CURSOR_CHARACTERS_MIN
+            && text
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    let has_cursor = page.cursor.as_deref().is_some_and(is_cursor);
+    let is_ours = match page.records {
+        Some(_) => {
+            (has_cursor && page.caught_up.is_some())
+                || (page.receipt.is_some() && page.lease_ms.is_some())
+        }
+        None => has_cursor,
+    };
+    is_ours.then(|| page.records.unwrap_or_default())
+}
+
+fn parse_web_record(text: &str) -> Result<CopiedRecord, String> {
+    let record: WebRecord<'_> = serde_json::from_str(text).map_err(|error| {
+        let reported = serde_json::from_str::<serde_json::Value>(text).unwrap_or_default();
+        match reported.get("error") {
+            Some(cause) => format!("the export has an error in its place: {cause}"),
+            None => error.to_string(),
+        }
+    })?;
+    let headers = record.headers.into_iter().map(|header| {
+        let value = decode(
+            "a header",
+            header.value,
+            header
+                .format
+                .or((header.value.get() != "null").then_some(Encoding::Text)),
+        )?;
+        Ok(Header::new(header.name, value.as_deref()))
+    });
+    Ok(CopiedRecord {
+        partition: Some(record.partition),
+        key: decode("the key", record.key, record.key_format)?.map(Datum::Bytes),
+        value: decode("the value", record.value, record.format)?.map(Datum::Bytes),
+        headers: headers.collect::<Result<_, String>>()?,
+        timestamp: Some(record.timestamp).filter(|time| time.0 >= 0),
+    })
+}
+
+fn decode(
+    part: &str,
+    field: &RawValue,
+    encoding: Option<Encoding>,
+) -> Result<Option<Vec<u8>>, String> {
+    let text = || {
+        serde_json::from_str::<String>(field.get()).map_err(|_| format!("{part} is not a string"))
+    };
+    Ok(Some(match encoding {
+        None if field.get() == "null" => return Ok(None),
+        None => return Err(format!("{part} has no format")),
+        Some(Encoding::Json) => field.get().as_bytes().to_vec(),
+        Some(Encoding::Text) => text()?.into_bytes(),
+        Some(Encoding::Binary) => STANDARD
+            .decode(text()?)
+            .map_err(|error| format!("{part} is not base64: {error}"))?,
+        Some(Encoding::Schema) => {
+            return Err(format!(
+                "{part} was decoded with its schema, so export it in the format binary"
+            ));
+        }
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::produce::input::InputOptions;
+
+    const CURSOR: &str = r#"{"cursor":"AQAAAAAAAAAAAAAA-_"}"#;
+
+    #[test]
+    fn every_form_restores_the_same_record() {
+        let command = r#"{"partition":1,"offset":0,"timestamp":5,"key":"7","value":{"base64":"/w=="},"key_type":"STRING","value_type":"BINARY","headers":[{"key":"a","value":"b"},{"key":"n","value":null}]}"#;
+        let http = r#"{"partition":1,"offset":0,"timestamp":5,"key":"7","key_format":"text","value":"/w==","format":"binary","headers":[{"name":"a","value":"b"},{"name":"n","value":null}]}"#;
+        let console = r#"{"partition":1,"offset":0,"timestamp":5,"key":"7","key_encoding":"utf-8","value":"/w==","value_encoding":"base64","headers":[{"name":"a","value":"b","encoding":"utf-8"},{"name":"n","value":null,"encoding":null}]}"#;
+        let records = |text: &str| {
+            Vec::from_iter(
+                InputOptions::default()
+                    .parse_valid(text)
+                    .into_iter()
+                    .map(|(_, record)| record),
+            )
+        };
+        let expected = records(command);
+        assert_eq!(expected.len(), 1);
+        for text in [
+            http.to_owned(),
+            console.to_owned(),
+            format!("{CURSOR}\n{http}\n\n{CURSOR}\n"),
+            format!(
+                r#"{{"records":[{http}],"cursor":"AQAAAAAAAAAAAAAA","caught_up":true,"next_offset":1}}"#
+            ),
+        ] {
+            assert_eq!(records(&text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn similar_values_are_no_export_and_a_failed_export_is_an_error() {
+        for text in [
+            "[]",
+            "{}",
+            r#"{"cursor":"next"}"#,
+            r#"{"records":[1],"cursor":"AQAAAAAAAAAAAAAA"}"#,
+            r#"{"partition":0,"offset":0,"timestamp":5,"key":"a","value":1}"#,
+        ] {
+            assert_eq!(ExportForm::detect(text), None, "{text}");
+        }
+        let (_, error) = InputOptions::default().records(&format!(
+            "{CURSOR}\n{{\"error\":{{\"message\":\"gap\"}}}}\n"
+        ));
+        let message = error.unwrap().to_string();
+        assert!(
+            message.starts_with("line 2") && message.contains("gap"),
+            "{message}"
+        );
+    }
+}

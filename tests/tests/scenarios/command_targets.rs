@@ -1,0 +1,113 @@
+//! A command reaches only the cluster that its profile or its directory belongs to, and guesses no position.
+
+use anyhow::{Result, ensure};
+use rustix::process::Signal;
+use trimaran_tests::cluster::Dev;
+
+/// Runs a command that must fail, and checks that its error contains `expected`.
+fn expect_error(dev: &Dev, command: &str, expected: &str) -> Result<()> {
+    let output = dev.shell(command)?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        !output.status.success() && error.contains(expected),
+        "{command}: {error}"
+    );
+    Ok(())
+}
+
+/// Runs a command that must succeed, and checks that one of its outputs contains `expected`.
+fn expect_output(dev: &Dev, command: &str, expected: &str) -> Result<()> {
+    let output = dev.run(&format!("({command}) 2>&1"))?;
+    ensure!(output.contains(expected), "{command}: {output}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn stopped_or_replaced_cluster_is_an_error() -> Result<()> {
+    let mut dev = Dev::start(1, 1, &[]).await?;
+    dev.run("trimaran topic create orders; trimaran profile add bound --server localhost:8082; trimaran profile use bound")?;
+    expect_error(
+        &dev,
+        "trimaran --server localhost:9092 topic list",
+        "serves the Kafka protocol",
+    )?;
+    expect_error(&dev, "trimaran dev reset", "already running")?;
+    expect_output(
+        &dev,
+        "trimaran --profile bound topic delete orders",
+        "(profile 'bound')",
+    )?;
+    dev.stop(Signal::INT).await?;
+    expect_error(
+        &dev,
+        "trimaran topic delete orders --purge",
+        "is not running",
+    )?;
+    dev.run("trimaran profile add later --server localhost:8082")?;
+    {
+        let _other_program = std::net::TcpListener::bind(("127.0.0.1", dev.base_port()))?;
+        expect_error(&dev, "trimaran dev", "of broker-1 is in use")?;
+    }
+    dev.resume().await?;
+    dev.run("trimaran --profile later topic create orders")?;
+
+    dev.stop(Signal::INT).await?;
+    dev.run("touch .trimaran-dev/logs/notes.txt; trimaran dev reset; test -e .trimaran-dev/logs/notes.txt")?;
+    dev.launch(&[&format!("--base-port={}", dev.base_port())])
+        .await?;
+    dev.run("trimaran topic create orders")?;
+    for profile in ["bound", "later"] {
+        let command = format!("trimaran --profile {profile} topic delete orders --purge");
+        expect_error(&dev, &command, &format!("trimaran profile bind {profile}"))?;
+    }
+    dev.run("trimaran profile bind bound; trimaran --profile bound topic describe orders")?;
+    // A profile of an earlier release has no id, and does not get one.
+    dev.run("sed -i /cluster_id/d .config/trimaran/profiles.toml; trimaran --profile later topic describe orders")?;
+    dev.run("! grep cluster_id .config/trimaran/profiles.toml")?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn positions_and_copies_are_exact_or_reported() -> Result<()> {
+    let dev = Dev::start(1, 1, &[]).await?;
+    dev.run(
+        "trimaran topic create t -p 2 --if-not-exists; seq 10 | trimaran produce t --partition 1",
+    )?;
+    expect_output(
+        &dev,
+        "trimaran topic create t -p 3 --if-not-exists",
+        "2 partitions instead of 3",
+    )?;
+    expect_error(
+        &dev,
+        "echo 1 | trimaran produce t --partition 2",
+        "topic describe",
+    )?;
+    expect_output(
+        &dev,
+        "trimaran consume t --from 9",
+        "1 of the partitions end before that offset",
+    )?;
+
+    let seek = |options: &str| format!("trimaran group seek g -t t -p 1 {options}");
+    expect_error(&dev, &seek("--shift 1"), "no offset to shift")?;
+    expect_error(&dev, &seek("--to 1795252558605"), "looks like a time")?;
+    expect_output(&dev, &seek("--to 11"), "so the group continues at 10")?;
+    expect_output(
+        &dev,
+        &seek("--shift -3 --json | jq -c '[.offsets[].after]'"),
+        "[7]",
+    )?;
+    expect_error(
+        &dev,
+        "trimaran queue seek q -t t --to 1795252558605 --yes",
+        "looks like a time",
+    )?;
+
+    dev.run("trimaran topic create copy -p 2 -c retention.ms=3600000")?;
+    dev.run("curl -fsS 'localhost:8082/v1/topics/t/records?max_records=10' -H 'Accept: application/x-ndjson' | trimaran produce copy")?;
+    let export = |topic| dev.run(&format!("trimaran consume {topic} --format json"));
+    ensure!(export("copy")? == export("t")?);
+    let old = r#"echo '{"value": 1, "timestamp": 5}' | trimaran produce copy --format record"#;
+    expect_output(&dev, old, "retention will soon delete")
+}
