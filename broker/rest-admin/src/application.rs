@@ -108,8 +108,8 @@ async fn declare_topic(
 ) -> HttpResult {
     reject_modifiers(&uri, &headers)?;
     let (outline, is_new) = ops
-        .topics
-        .declare_topic(&context, &ops.settings, &topic_name(&path.topic)?, body)
+        .settings
+        .declare_topic(&context, &topic_name(&path.topic)?, body)
         .await?;
     Ok(json_with_status(
         if is_new {
@@ -130,8 +130,8 @@ async fn change_topic(
 ) -> HttpResult {
     reject_modifiers(&uri, &headers)?;
     json_response(
-        &ops.topics
-            .change_topic(&context, &ops.settings, &topic_name(&path.topic)?, body)
+        &ops.settings
+            .change_topic(&context, &topic_name(&path.topic)?, body)
             .await?,
     )
 }
@@ -216,8 +216,8 @@ async fn seek_group(
 ) -> HttpResult {
     reject_modifiers(&uri, &headers)?;
     json_response(
-        &ops.groups
-            .seek_group(&context, &ops.records, &group_id(&path.group)?, body)
+        &ops.consumers
+            .seek_group(&context, &ops.groups, &group_id(&path.group)?, body)
             .await?,
     )
 }

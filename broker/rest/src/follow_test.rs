@@ -39,7 +39,15 @@ impl Stream {
         let request = request.body(Body::empty()).unwrap();
         let response = broker.client_routes().oneshot(request).await.unwrap();
         assert_eq!(response.status(), StatusCode::OK);
-        assert_eq!(response.headers()["content-type"], accept);
+        let charset = if accept == EVENTS {
+            "; charset=utf-8"
+        } else {
+            ""
+        };
+        assert_eq!(
+            response.headers()["content-type"],
+            format!("{accept}{charset}")
+        );
         Self {
             body: response.into_body().into_data_stream(),
             text: String::new(),

@@ -80,10 +80,13 @@ pub(crate) fn running_targets(directory: &Path) -> Vec<Target> {
         .unwrap_or_default()
 }
 
-/// Fails if `directory` has a development cluster, none of which is running. A command would otherwise reach another cluster.
+/// Fails if `directory` has a development cluster. The caller has found none running, and would otherwise reach another cluster.
 pub(crate) fn reject_stopped_cluster(directory: &Path) -> Result {
     let is_cluster = |candidate: &PathBuf| matches!(Layout::open(candidate), Ok(Some(_)));
-    let Some(stopped) = candidate_directories(directory).find(is_cluster) else {
+    // The demo's directory is only left behind for inspection.
+    let mut candidates = candidate_directories(directory)
+        .filter(|candidate| !candidate.ends_with(crate::demo::DEFAULT_DIRECTORY));
+    let Some(stopped) = candidates.find(is_cluster) else {
         return Ok(());
     };
     let stopped = stopped

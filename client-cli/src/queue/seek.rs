@@ -9,9 +9,9 @@ use super::describe::or_dash;
 use super::require_confirmation;
 use super::values::Group;
 use crate::connection::{Connection, MUTATION_TIMEOUT};
-use crate::consume::{parse_time, reject_time_as_offset};
+use crate::consume::parse_time;
 use crate::failure::Result;
-use crate::output::{Printer, notice, table};
+use crate::output::{Printer, table};
 
 /// The partitions in which a queue is moved.
 #[derive(Debug, Args)]
@@ -63,29 +63,13 @@ impl SeekArguments {
             };
             require_confirmation("Move", "moving", "moved", &self.group, effect)?;
         }
-        let mut body = QueueSeekBody {
+        let body = QueueSeekBody {
             to,
             topic: self.topic,
             partition: self.partition.map(PartitionIndex),
             dry_run: self.dry_run,
         };
         let path = self.group.path(paths::QUEUE_SEEK);
-        if let QueuePosition::Offset(offset) = to {
-            body.dry_run = true;
-            let planned: QueueMoves = connection.read_with_body(&path, &body).await?;
-            for step in planned
-                .partitions
-                .iter()
-                .filter(|step| step.after != offset)
-            {
-                reject_time_as_offset(offset, step.after, "write it as in 2026-11-21T10:00:00Z")?;
-                notice(&format!(
-                    "warning: offset {offset} is outside {}-{}, so the queue continues at {}",
-                    step.topic, step.partition, step.after
-                ));
-            }
-            body.dry_run = self.dry_run;
-        }
         let moves: QueueMoves = connection
             .post_at_most_once(&path, &body, MUTATION_TIMEOUT)
             .await?;

@@ -20,3 +20,17 @@ pub struct CommittedOffset {
     /// re-created under the same name.
     pub topic_id: Option<TopicId>,
 }
+
+impl CommittedOffset {
+    /// The metadata of an offset that a request under `/v1/groups` has committed.
+    pub const LEASE_METADATA: &str = "http-lease";
+    /// The metadata of an offset that an HTTP transaction has committed. It has a leader epoch if that had a receipt.
+    pub const TRANSACTION_METADATA: &str = "http-transaction";
+
+    /// Returns whether the offset belongs to a group under `/v1`. Its leader epoch is then certain to be that of the
+    /// preceding record, and it does not expire.
+    pub fn is_native(&self) -> bool {
+        self.metadata == Self::LEASE_METADATA
+            || (self.metadata == Self::TRANSACTION_METADATA && self.leader_epoch.is_some())
+    }
+}

@@ -262,6 +262,15 @@ impl World {
             leader_epoch: None,
             metadata: String::new(),
         };
+        self.commit_offset(committer, partition, offset)
+    }
+
+    pub(crate) fn commit_offset(
+        &mut self,
+        committer: Committer,
+        partition: TopicPartition,
+        offset: OffsetToCommit,
+    ) -> Result<Vec<RejectedOffset>, GroupError> {
         let request = OffsetCommit {
             group: group("g"),
             committer,

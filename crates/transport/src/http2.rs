@@ -8,7 +8,7 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use axum::response::Response;
@@ -289,7 +289,9 @@ impl Stream {
         for name in CONNECTION_HEADERS {
             head.headers.remove(name);
         }
-        if let Ok(now) = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now())) {
+        if let Ok(now) =
+            HeaderValue::try_from(httpdate::fmt_http_date(trimaran_runtime::wall_clock()))
+        {
             head.headers.entry(header::DATE).or_insert(now);
         }
         if let Some(length) = body.size_hint().exact().filter(|length| *length > 0) {

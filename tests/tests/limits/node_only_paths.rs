@@ -48,7 +48,7 @@ pub(crate) fn cases() -> Vec<Case> {
     for (method, path) in [
         ("POST", "/v1/brokers"),
         ("POST", "/v1/topics"),
-        ("DELETE", "/v1/topics/table"),
+        ("POST", "/v1/topics/table"),
     ] {
         let request = Request::raw(format!(
             "{method} {path} HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\n\

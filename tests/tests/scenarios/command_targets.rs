@@ -98,11 +98,6 @@ async fn positions_and_copies_are_exact_or_reported() -> Result<()> {
         &seek("--shift -3 --json | jq -c '[.offsets[].after]'"),
         "[7]",
     )?;
-    expect_error(
-        &dev,
-        "trimaran queue seek q -t t --to 1795252558605 --yes",
-        "looks like a time",
-    )?;
 
     dev.run("trimaran topic create copy -p 2 -c retention.ms=3600000")?;
     dev.run("curl -fsS 'localhost:8082/v1/topics/t/records?max_records=10' -H 'Accept: application/x-ndjson' | trimaran produce copy")?;

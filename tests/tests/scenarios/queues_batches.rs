@@ -113,7 +113,11 @@ pub(super) async fn transactions_follow_the_isolation_level(
     produce(admin, TRANSACTIONS, &["8"]).await?;
 
     let all = [0, 1, 3, 4, 5, 7, 8].map(|offset| (offset, 1));
-    receive(&worker(admin, "uncommitted", TRANSACTIONS), &all).await?;
+    let uncommitted = worker(admin, "uncommitted", TRANSACTIONS);
+    uncommitted
+        .configure(json!({ "share.isolation.level": "read_uncommitted" }))
+        .await?;
+    receive(&uncommitted, &all).await?;
     let records = receive(&committed, &[(0, 1), (1, 1)]).await?;
     committed.acknowledge(&records).await?;
     let records = committed.receive(json!({ "wait_ms": 0 })).await?;

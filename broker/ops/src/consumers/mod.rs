@@ -13,6 +13,7 @@ mod leases;
 mod poll;
 mod positions;
 mod receipt_text;
+mod seek;
 mod stream;
 mod verdicts;
 

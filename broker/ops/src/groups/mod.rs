@@ -16,7 +16,6 @@ mod list;
 mod metrics;
 mod offsets;
 mod partitions;
-mod seek;
 mod streams;
 mod unread;
 

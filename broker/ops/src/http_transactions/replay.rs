@@ -42,7 +42,10 @@ impl HttpTransactionOps {
         producer: (ProducerId, ProducerEpoch),
     ) -> OpResult<bool> {
         let Ok(id) = self.metadata.partition_id(name) else {
-            return Ok(false);
+            // Only a topic that was created again can lack the partition.
+            return Ok(self
+                .metadata
+                .with_image(|image| image.topics.by_name(&name.topic).is_some()));
         };
         let router = &self.records.router;
         let log = router.history(id).await?.offsets;

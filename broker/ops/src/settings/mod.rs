@@ -1,6 +1,7 @@
 //! Operations on the settings of topics, brokers, groups and the cluster: describe and change.
 
 mod alter;
+mod declared_topics;
 mod describe;
 mod values;
 

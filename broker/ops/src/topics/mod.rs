@@ -1,7 +1,6 @@
 //! Operations on topics and their partitions: look up, describe, create, grow and delete.
 
 mod create;
-mod declare;
 mod delete;
 mod describe;
 mod lookup;

@@ -424,7 +424,7 @@ mod tests {
         assert!(
             bad.unwrap()
                 .to_string()
-                .starts_with("line 2 is not a record")
+                .starts_with("line 2 is not an exported record")
         );
         for plan in [InputOptions::with_format(Some(InputFormat::Json)), plan] {
             let text = if plan.format.is_some() {

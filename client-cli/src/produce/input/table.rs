@@ -97,12 +97,15 @@ pub(super) fn read<B: BufRead>(
     if let KeySource::Field(field) = &options.keys {
         check_key_column(&rows.fields, field, line)?;
     }
+    // Under a title such as `Report,,`, a blank row must not become a record before the real header causes an error.
+    let mut keeps_blank_rows = columns.iter().all(Option::is_some);
     while let Some(line) = rows.next()? {
         if format_delimiter == Some(header.delimiter) {
             check_not_merged(&rows.fields, columns.len(), char::from(line_end), line)?;
         }
         let is_blank = rows.fields.iter().all(|field| field.trim().is_empty());
-        if !is_blank || (!trims && rows.fields.len() >= columns.len()) {
+        if !is_blank || (keeps_blank_rows && !trims && rows.fields.len() >= columns.len()) {
+            keeps_blank_rows = true;
             let object = row_to_json(&columns, &rows.fields, line, options)?;
             if object.get().len() > options.limit.record_bytes() {
                 return Err(BadLine::TooLong { line }.into());

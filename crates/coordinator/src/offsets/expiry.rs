@@ -66,7 +66,11 @@ fn has_expired(
     offset: &CommittedOffset,
     wall_time: Timestamp,
 ) -> bool {
-    if group.is_subscribed_to(&partition.topic) || partition.topic.parked_id().is_some() {
+    // Without a native offset, its group would pass a gap unnoticed, or process its topic again.
+    if offset.is_native()
+        || group.is_subscribed_to(&partition.topic)
+        || partition.topic.parked_id().is_some()
+    {
         return false;
     }
     if let Some(expires_at) = offset.expires_at {

@@ -1,9 +1,11 @@
 //! Tests of offset commit validation, retention and deletion.
 
-use trimaran_types::{KafkaError, Timestamp};
+use trimaran_types::{KafkaError, Offset, Timestamp};
 
 use crate::test_world::{World, group, member, partition};
-use crate::{Committer, GroupError, GroupKind, Leave, MemberEpoch};
+use crate::{
+    CommittedOffset, Committer, GroupError, GroupKind, Leave, MemberEpoch, OffsetToCommit,
+};
 
 pub(super) const DAY: u64 = 24 * 60 * 60 * 1_000;
 
@@ -129,6 +131,32 @@ fn offsets_do_not_expire_after_the_expiry_limit() {
         world.coordinator.limit_expiry(Timestamp(limit));
         world.advance_time(8 * DAY);
         assert_eq!(world.committed(&hotels), expected);
+    }
+}
+
+#[test]
+fn offsets_of_native_groups_do_not_expire() {
+    for (metadata, leader_epoch, expected) in [
+        (CommittedOffset::LEASE_METADATA, None, Some(3)),
+        (CommittedOffset::TRANSACTION_METADATA, Some(0), Some(3)),
+        (CommittedOffset::TRANSACTION_METADATA, None, None),
+    ] {
+        let mut world = World::new(&[("hotels", 1)]);
+        let hotels = partition("hotels", 0);
+        let offset = OffsetToCommit {
+            next_offset: Offset(3),
+            leader_epoch,
+            metadata: metadata.to_owned(),
+        };
+        world
+            .commit_offset(Committer::Standalone, hotels.clone(), offset)
+            .unwrap();
+        world.advance_time(8 * DAY);
+        assert_eq!(
+            world.committed(&hotels),
+            expected,
+            "{metadata} {leader_epoch:?}"
+        );
     }
 }
 

@@ -359,6 +359,7 @@ mod tests {
         let defaults = GROUP_SETTINGS.iter().map(|it| (it.name, it.default));
         let expected = ShareGroupSettings {
             offset_reset: Some(ShareOffsetReset::Latest),
+            is_read_committed: Some(false),
             ..ShareGroupSettings::default()
         };
         assert_eq!(ShareGroupSettings::from_values(defaults), expected);

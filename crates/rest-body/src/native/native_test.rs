@@ -105,7 +105,7 @@ fn cloud_events_are_identified_by_source_and_id() {
     ];
     assert_eq!(
         records("", &binary, "x").unwrap(),
-        ["k|x|ce_specversion=1.0|ce_source=/a b|ce_id=1|ce_partitionkey=k"]
+        ["k|x|ce_id=1|ce_partitionkey=k|ce_source=/a b|ce_specversion=1.0"]
     );
     let key = |headers: Headers<'_>, body: &str| {
         options("", headers)

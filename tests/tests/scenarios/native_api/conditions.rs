@@ -106,7 +106,23 @@ fn expected_cursor_never_holds_on_another_log() {
         let first = expect(keyed(), 200).await?;
         expect_replay(keyed(), &first).await?;
         expect_mismatch(&api, &empty, "changed").await?;
-        let second = expect(append_after(&api, &first), 200).await?;
+        let event = |previous| {
+            append_after(&api, previous)
+                .header("ce-specversion", "1.0")
+                .header("ce-source", "s")
+                .header("ce-id", "1")
+        };
+        let second = expect(event(&first), 200).await?;
+        // Another writer has stored this event, after a record that the cursor has not passed.
+        expect(event(&empty), 412).await?;
+        let twice = json!([{ "source": "s", "id": "2" }, { "source": "s", "id": "2" }]).to_string();
+        expect(
+            api.post("t?expected_offset=2")
+                .header("content-type", "application/cloudevents-batch+json")
+                .body(twice),
+            400,
+        )
+        .await?;
 
         expect(
             api.request(Method::PATCH, "/v1/topics/t")

@@ -197,7 +197,10 @@ async fn check_events(cluster: &Cluster, api: &Api) -> Result<()> {
             event.len()
         );
         let field = |name| event.lines().find_map(|line| line.strip_prefix(name));
-        let (Some(cursor), Some(data)) = (field("id: "), field("data: ")) else {
+        let (Some(cursor), Some(data)) = (
+            field("id: "),
+            field("data: ").filter(|data| data.starts_with('[')),
+        ) else {
             continue;
         };
         received += serde_json::from_str::<Vec<Value>>(data)?.len();

@@ -310,10 +310,10 @@ async fn check_changed_topic(cluster: &Cluster, worker: &Worker<'_>) -> Result<(
         409,
     )
     .await?;
-    worker.change("acknowledge", &receipt, 204).await?;
 
     let topic = |method| worker.api.request(method, "/v1/topics/grown");
     expect(topic(Method::PATCH).json(&json!({ "partitions": 2 })), 200).await?;
+    worker.change("acknowledge", &receipt, 204).await?;
     worker
         .api
         .write("grown?partition=1", json!([1, 2, 3]))
@@ -432,6 +432,14 @@ async fn check_unclean_election(cluster: &mut Cluster) -> Result<()> {
     let receipt = worker.receive(json!({}), json!(["lost", "lost"])).await?;
     worker.change("acknowledge", &receipt, 204).await?;
     worker.leave(&receipt).await?;
+    expect(
+        api.post_json(
+            "/v1/groups/sought/seek",
+            &json!({ "topic": "t", "to": "latest" }),
+        ),
+        200,
+    )
+    .await?;
     cluster.kill(NodeName::Broker(old_leader))?;
     cluster.restart(NodeName::Broker(new_leader)).await?;
     // The log grows past the group's offset, so that only the leader epoch shows the loss.
@@ -442,9 +450,17 @@ async fn check_unclean_election(cluster: &mut Cluster) -> Result<()> {
     let gap = worker
         .expect_gap(json!({ "member": "a" }), "truncated")
         .await?;
+    let of_seek = api.post_json("/v1/groups/sought/receive", &json!({ "topic": "t" }));
+    ensure!(wait_for_status(of_seek, 410).await?["details"]["cause"] == "truncated");
+    // If the lost records had a leader epoch of their own, the logs may differ anywhere in the preceding one.
+    let expected = if gap["partitions"][0]["next_offset"] == 0 {
+        json!([4, 5, 6, 7])
+    } else {
+        json!([5, 6, 7])
+    };
     let receipt = gap.get("receipt").context("no receipt")?;
     worker
-        .receive(json!({ "acknowledge": receipt }), json!([5, 6, 7]))
+        .receive(json!({ "acknowledge": receipt }), expected)
         .await
         .map(drop)
 }

@@ -30,6 +30,15 @@ fn offline_partition_stops_neither_a_new_reader_nor_its_neighbours() {
         admin
             .wait_for_full_isr("__consumer_offsets", TIMEOUT)
             .await?;
+        cluster
+            .trimaran(&[
+                "topic",
+                "alter",
+                "__consumer_offsets",
+                "--config",
+                "min.insync.replicas=1",
+            ])
+            .await?;
         cluster.kill(NodeName::Broker(lost))?;
         until("an offline partition", TIMEOUT, async || {
             Ok(admin

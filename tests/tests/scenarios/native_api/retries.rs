@@ -62,9 +62,16 @@ async fn check_added_partitions(cluster: &mut Cluster, api: &Api) -> Result<()> 
 }
 
 async fn check_deleted_topic(cluster: &Cluster, api: &Api) -> Result<()> {
-    create_topic(cluster, "gone", 1, &[]).await?;
-    let body =
-        json!({ "records": [{ "topic": "hooks", "value": 1 }, { "topic": "gone", "value": 2 }] });
+    create_topic(cluster, "gone", 2, &[]).await?;
+    let in_second_partition = || {
+        api.post_json(
+            paths::TRANSACTIONS,
+            &json!({ "records": [{ "topic": "gone", "partition": 1, "value": 1 }] }),
+        )
+        .header("idempotency-key", "wide")
+    };
+    wait_for_status(in_second_partition(), 200).await?;
+    let body = json!({ "records": [{ "topic": "hooks", "value": 1 }, { "topic": "gone", "partition": 0, "value": 2 }] });
     let transaction = |key: &str| {
         api.post_json(paths::TRANSACTIONS, &body)
             .header("idempotency-key", key)
@@ -79,6 +86,7 @@ async fn check_deleted_topic(cluster: &Cluster, api: &Api) -> Result<()> {
     // The offset is first beyond the log's end, and then holds another record.
     create_topic(cluster, "gone", 1, &[]).await?;
     expect(transaction("first"), 410).await?;
+    expect(in_second_partition(), 410).await?;
     wait_for_status(transaction("second"), 200).await?;
     expect(transaction("first"), 410).await?;
     Ok(())

@@ -22,14 +22,11 @@ use trimaran_types::{
 
 use super::consumer::{ConsumerSubscription, HttpConsumer};
 use super::requests::ConsumerAction;
-use super::{ConsumerName, ConsumerSettings, OffsetReset, ReadPlan, transactions};
+use super::{ConsumerName, ConsumerSettings, OffsetReset, ReadPlan};
 use crate::groups::ClientIdentity;
 use crate::groups::inspection::ensure_none_rejected;
 use crate::groups::shard::Shard;
 use crate::runtime::{CoordinationError, Request};
-
-/// The metadata of these members' offsets. Only their leader epochs are certain to be those of the preceding record.
-const OFFSET_METADATA: &str = "http-lease";
 
 /// What a consumer has in addition if it is a member under a lease.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -627,7 +624,7 @@ impl Shard {
         let offset = OffsetToCommit {
             next_offset,
             leader_epoch: record_epoch.map(|epoch| epoch.0),
-            metadata: OFFSET_METADATA.to_owned(),
+            metadata: CommittedOffset::LEASE_METADATA.to_owned(),
         };
         Ok((partition, offset))
     }
@@ -663,9 +660,10 @@ impl Shard {
 
 /// Returns the leader epoch of the record before an offset. Some Kafka clients commit the current leader's instead.
 fn record_epoch(commit: &CommittedOffset) -> Option<LeaderEpoch> {
-    let is_own =
-        [OFFSET_METADATA, transactions::OFFSET_METADATA].contains(&commit.metadata.as_str());
-    commit.leader_epoch.filter(|_| is_own).map(LeaderEpoch)
+    commit
+        .leader_epoch
+        .filter(|_| commit.is_native())
+        .map(LeaderEpoch)
 }
 
 fn subscription_to(topic: &TopicName) -> Subscription {

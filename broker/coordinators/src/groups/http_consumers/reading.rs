@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use trimaran_coordinator::{
-    CheckpointDue, DeliveryId, DeliveryVerdict, GroupId, ReadAttempt, ReadError,
+    CheckpointDue, CommittedOffset, DeliveryId, DeliveryVerdict, GroupId, ReadAttempt, ReadError,
 };
 use trimaran_metadata::TopicImage;
 use trimaran_types::{Offset, TopicIdPartition, TopicName, TopicPartition};
@@ -265,8 +265,12 @@ impl Shard {
             self.offsets_by_id(group)
                 .filter(|(other, _)| other.topic_id == id.topic_id)
         };
+        // A group under `/v1` commits the start of every partition before it finishes a record.
+        let has_finished_records =
+            |commit: &CommittedOffset| commit.is_native() && commit.leader_epoch.is_some();
         commits().all(|(other, _)| other != id)
-            && commits().any(|(_, commit)| commit.committed_at < added_at)
+            && commits()
+                .any(|(_, commit)| commit.committed_at < added_at || has_finished_records(commit))
     }
 
     /// Keeps the deleted first records of added partitions from being skipped unnoticed. A member under a lease

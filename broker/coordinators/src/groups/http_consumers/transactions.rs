@@ -19,7 +19,7 @@ use crate::groups::transactional::{CommitInTransaction, TransactionalCommit};
 use crate::runtime::{CoordinationError, Request as _};
 
 /// The metadata of the staged offsets. The offsets of a Kafka client's transaction move no HTTP consumer.
-pub(super) const OFFSET_METADATA: &str = "http-transaction";
+const OFFSET_METADATA: &str = trimaran_coordinator::CommittedOffset::TRANSACTION_METADATA;
 
 /// Adds the offsets after a poll to a transaction.
 #[derive(Debug)]

@@ -88,6 +88,15 @@ impl RecordOps {
                     .for_each(|details| details["end_offset"] = end.clone().unwrap_or_default());
             }
         }
+        let position = cursor
+            .positions
+            .iter()
+            .find(|position| position.partition == partition);
+        check_stored_at(
+            &topic.topic().name,
+            position.and_then(|position| position.offset),
+            &results,
+        )?;
         let Some(Some(RecordResult {
             result: Ok(Some(last)),
             is_duplicate,
@@ -171,6 +180,23 @@ impl RecordOps {
     }
 }
 
+/// Fails if the records were stored earlier at another offset than `expected`, as a CloudEvent of another writer can
+/// be. A success would let this writer continue after records that it has not read.
+pub(super) fn check_stored_at(
+    topic: &TopicName,
+    expected: Option<Offset>,
+    results: &[Option<RecordResult>],
+) -> OpResult<()> {
+    match results.first() {
+        Some(Some(RecordResult {
+            result: Ok(first),
+            is_duplicate: true,
+            ..
+        })) if *first != expected => Err(condition_error(topic, Mismatch::Changed)),
+        _ => Ok(()),
+    }
+}
+
 /// Why a cursor is not at the end of the log to which the records would go.
 #[derive(Debug, Clone, Copy, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -193,7 +219,7 @@ fn condition_error(topic: &TopicName, cause: Mismatch) -> OpError {
         Mismatch::Truncated => "an unclean election may have replaced records that were read",
     };
     let message = format!(
-        "expected_cursor does not match {topic}: {text}; nothing was written, so read again and decide anew"
+        "the condition does not match {topic}: {text}; nothing was written, so read again and decide anew"
     );
     OpError::new(KafkaError::InvalidRequest, message)
         .with_reason(Reason::UnexpectedEnd)

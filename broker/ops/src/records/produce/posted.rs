@@ -22,6 +22,7 @@ use trimaran_types::{KafkaError, PartitionIndex, Timestamp, TopicIdPartition, To
 
 use super::assign::DeliveryMode;
 use super::compression::compress;
+use super::condition::check_stored_at;
 use super::earlier_attempts::AttemptLayout;
 use super::request_key::is_divided;
 use super::{PreparedRecords, RecordError, RecordResult, RequestKey};
@@ -175,6 +176,9 @@ impl RecordOps {
                 let results = self
                     .append_records(context, attempt.records, RequiredAcks::All)
                     .await;
+                if post.options.expected_offset.is_some() {
+                    check_stored_at(topic, post.options.expected_offset, &results)?;
+                }
                 return Ok(PostOutcome {
                     results,
                     cursor: None,
@@ -262,6 +266,11 @@ impl RecordOps {
             .records
             .iter()
             .any(|record| record.draft.partition.is_none());
+        let events = &posted.event_identities;
+        if options.is_conditional() && BTreeSet::from_iter(events).len() < events.len() {
+            let message = "a conditional batch cannot have two events with the same source and id";
+            return Err(OpError::new(KafkaError::InvalidRequest, message).into());
+        }
         let mut earlier_layouts = Vec::new();
         let mut keys = Vec::new();
         if posted.idempotency_key.is_some() {

@@ -4,16 +4,21 @@ use std::collections::BTreeMap;
 
 use trimaran_api::replica::{Isolation, TimestampQuery};
 use trimaran_api::rest::groups::{GroupMove, GroupMoves, GroupPosition, GroupSeekBody};
-use trimaran_coordinator::{GroupId, OffsetToCommit};
+use trimaran_coordinator::{CommittedOffset, GroupId, OffsetToCommit};
+use trimaran_rest_body::native::Position;
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition, TopicPartition};
+use trimaran_types::{
+    KafkaError, LeaderEpoch, Offset, Timestamp, TopicIdPartition, TopicPartition,
+};
 
-use super::GroupOps;
+use super::ConsumerOps;
 use crate::fan_out::join_bounded;
-use crate::records::{ReadStart, RecordOps};
+use crate::groups::GroupOps;
+use crate::records::ReadStart;
+use crate::records::follow::confirm;
 use crate::{OpError, OpResult, RequestContext};
 
-impl GroupOps {
+impl ConsumerOps {
     /// Sets a group's offsets, and creates the group if necessary. It needs Read on the group and on the topic.
     ///
     /// # Errors
@@ -21,7 +26,7 @@ impl GroupOps {
     pub async fn seek_group(
         &self,
         context: &RequestContext,
-        records: &RecordOps,
+        groups: &GroupOps,
         group: &GroupId,
         request: GroupSeekBody,
     ) -> OpResult<GroupMoves> {
@@ -39,20 +44,17 @@ impl GroupOps {
             .into_iter()
             .map(|index| topic.partition(index))
             .collect::<OpResult<Vec<_>>>()?;
-        let earlier: BTreeMap<_, _> = match Box::pin(self.list_group_offsets(context, group)).await
-        {
-            Err(error) if error.code == KafkaError::GroupIdNotFound => BTreeMap::new(),
-            offsets => offsets?.into_iter().collect(),
-        };
-        let targets = join_bounded(
-            ids.iter()
-                .map(|id| self.resolve_position(records, *id, request.to)),
-        )
-        .await;
+        let earlier: BTreeMap<_, _> =
+            match Box::pin(groups.list_group_offsets(context, group)).await {
+                Err(error) if error.code == KafkaError::GroupIdNotFound => BTreeMap::new(),
+                offsets => offsets?.into_iter().collect(),
+            };
+        let targets =
+            join_bounded(ids.iter().map(|id| self.resolve_position(*id, request.to))).await;
         let mut offsets = Vec::with_capacity(ids.len());
         let mut partitions = Vec::with_capacity(ids.len());
         for (id, target) in ids.iter().zip(targets) {
-            let after = target?;
+            let (after, record_epoch) = target?;
             let partition = TopicPartition {
                 topic: request.topic.clone(),
                 partition: id.partition,
@@ -67,28 +69,31 @@ impl GroupOps {
                 partition,
                 OffsetToCommit {
                     next_offset: after,
-                    leader_epoch: None,
-                    metadata: String::new(),
+                    leader_epoch: record_epoch.map(|epoch| epoch.0),
+                    metadata: CommittedOffset::LEASE_METADATA.to_owned(),
                 },
             ));
         }
         if !request.dry_run {
-            Box::pin(self.set_offsets(context, group, offsets)).await?;
+            Box::pin(groups.set_offsets(context, group, offsets)).await?;
         }
         Ok(GroupMoves { partitions })
     }
 
+    /// Returns an offset, and the leader epoch of the record before it, which reveals a later truncation.
     async fn resolve_position(
         &self,
-        records: &RecordOps,
         id: TopicIdPartition,
         position: GroupPosition,
-    ) -> OpResult<Offset> {
+    ) -> OpResult<(Offset, Option<LeaderEpoch>)> {
         let start = match position {
             GroupPosition::Earliest => ReadStart::Earliest,
             GroupPosition::Latest => ReadStart::Latest,
-            GroupPosition::Timestamp(Timestamp(1_000_000_000..10_000_000_000)) => {
-                let message = "the timestamp appears to be in seconds; send milliseconds";
+            GroupPosition::Timestamp(Timestamp(
+                1_000_000_000..10_000_000_000 | 1_000_000_000_000_000..,
+            )) => {
+                let message =
+                    "the timestamp appears to be in seconds or microseconds; send milliseconds";
                 return Err(OpError::new(KafkaError::InvalidRequest, message));
             }
             GroupPosition::Timestamp(time) => {
@@ -106,6 +111,20 @@ impl GroupOps {
                 ReadStart::At(offset)
             }
         };
-        Box::pin(records.resolve_start(id, start, Isolation::ReadCommitted)).await
+        let offset = Box::pin(
+            self.records
+                .resolve_start(id, start, Isolation::ReadCommitted),
+        )
+        .await?;
+        let history = self.router.history(id).await?;
+        let confirmed = confirm(
+            Position::unconfirmed(id.partition, Some(offset)),
+            &history,
+            false,
+        );
+        Ok((
+            offset,
+            confirmed.ok().and_then(|position| position.record_epoch),
+        ))
     }
 }

@@ -10,21 +10,19 @@ use trimaran_metadata::settings::{removed_setting, topic_setting};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicName};
 
-use super::TopicOps;
-use crate::settings::{InheritedFrom, SettingsOps, SettingsResource};
+use super::{InheritedFrom, SettingsOps, SettingsResource};
 use crate::{OpError, OpResult, Reason, RequestContext};
 
-impl TopicOps {
+impl SettingsOps {
     /// Creates a topic, or checks that the existing one has the requested values. Returns whether it is new.
     ///
     /// A creation needs Create. A check needs Describe, and covers the settings only with DescribeConfigs.
     ///
     /// # Errors
-    /// Fails if the existing topic differs, or like [`TopicOps::create_topic`].
+    /// Fails if the existing topic differs, or like `TopicOps::create_topic`.
     pub async fn declare_topic(
         &self,
         context: &RequestContext,
-        settings: &SettingsOps,
         name: &TopicName,
         body: TopicBody,
     ) -> OpResult<(TopicOutline, bool)> {
@@ -40,7 +38,7 @@ impl TopicOps {
                 || access.is_granted(Operation::Create, Resource::CLUSTER)
         };
         if may_learn_existence {
-            self.catch_up_on_name(name).await?;
+            self.topics.catch_up_on_name(name).await?;
         }
         if !may_learn_existence
             || self
@@ -55,7 +53,7 @@ impl TopicOps {
                 configs: configs.clone(),
                 validate_only: false,
             };
-            match Box::pin(self.create_topic(context, request)).await {
+            match Box::pin(self.topics.create_topic(context, request)).await {
                 Ok(created) => {
                     let partitions = &created.topic.partitions;
                     let replication_factor = partitions
@@ -75,7 +73,7 @@ impl TopicOps {
                 Err(error) => return Err(error),
             }
         }
-        let mut outline = outline(&self.describe_topic(context, name).await?);
+        let mut outline = outline(&self.topics.describe_topic(context, name).await?);
         let mut differences = BTreeMap::new();
         let counts = [
             (
@@ -101,7 +99,7 @@ impl TopicOps {
         if !may_read_settings {
             outline.unchecked_settings = configs.into_iter().map(|entry| entry.name).collect();
         } else if !configs.is_empty() {
-            let current = settings
+            let current = self
                 .describe_topic_settings(context, name, InheritedFrom::Cluster)
                 .await?;
             for entry in configs {
@@ -141,12 +139,11 @@ impl TopicOps {
     pub async fn change_topic(
         &self,
         context: &RequestContext,
-        settings: &SettingsOps,
         name: &TopicName,
         body: TopicChangeBody,
     ) -> OpResult<TopicOutline> {
         let configs = config_entries(&body.settings)?;
-        let mut outline = outline(&self.describe_topic(context, name).await?);
+        let mut outline = outline(&self.topics.describe_topic(context, name).await?);
         let partitions = body
             .partitions
             .filter(|count| *count as usize != outline.partitions);
@@ -157,17 +154,24 @@ impl TopicOps {
         };
         if !configs.is_empty() {
             if let Some(count) = partitions {
-                Box::pin(self.add_partitions(context, name, &growth(count, true))).await?;
+                Box::pin(
+                    self.topics
+                        .add_partitions(context, name, &growth(count, true)),
+                )
+                .await?;
             }
             let resource = SettingsResource::Topic(name.clone());
-            Box::pin(settings.alter_settings(context, &resource, configs, false)).await?;
+            Box::pin(self.alter_settings(context, &resource, configs, false)).await?;
         }
         if let Some(count) = partitions {
-            outline.partitions =
-                Box::pin(self.add_partitions(context, name, &growth(count, false)))
-                    .await?
-                    .partitions
-                    .len();
+            outline.partitions = Box::pin(self.topics.add_partitions(
+                context,
+                name,
+                &growth(count, false),
+            ))
+            .await?
+            .partitions
+            .len();
         }
         Ok(outline)
     }
