@@ -73,6 +73,21 @@ impl SettingsOps {
                 Err(error) => return Err(error),
             }
         }
+        Ok((
+            self.check_declared_topic(context, name, &body, configs)
+                .await?,
+            false,
+        ))
+    }
+
+    /// Describes an existing topic, and fails if it differs from the request.
+    async fn check_declared_topic(
+        &self,
+        context: &RequestContext,
+        name: &TopicName,
+        body: &TopicBody,
+        configs: Vec<ConfigEntry>,
+    ) -> OpResult<TopicOutline> {
         let mut outline = outline(&self.topics.describe_topic(context, name).await?);
         let mut differences = BTreeMap::new();
         let counts = [
@@ -119,7 +134,7 @@ impl SettingsOps {
             }
         }
         if differences.is_empty() {
-            return Ok((outline, false));
+            return Ok(outline);
         }
         let actual = json!(differences);
         let message = format!(
