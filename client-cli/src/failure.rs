@@ -29,6 +29,8 @@ struct Inner {
     exit_code: Option<u8>,
     /// Whether the user must change the TLS options, the login or the permissions.
     is_permanent: bool,
+    /// Whether the same request may succeed later, without any change by the user.
+    is_transient: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,12 +85,25 @@ impl Failure {
             note: None,
             exit_code: None,
             is_permanent: false,
+            is_transient: false,
         }))
     }
 
     /// Adds a suggested command for the user to try next.
     pub(crate) fn try_next(mut self, command: impl Into<String>) -> Self {
         self.0.try_next = Some(command.into());
+        self
+    }
+
+    /// Puts `context` before the message.
+    pub(crate) fn with_context(mut self, context: &str) -> Self {
+        self.0.message = format!("{context}: {}", self.0.message);
+        self
+    }
+
+    /// Marks a failure that may end without any change by the user.
+    pub(crate) fn transient(mut self) -> Self {
+        self.0.is_transient = true;
         self
     }
 
@@ -120,7 +135,9 @@ impl Failure {
     pub(crate) fn from_read_error(error: &RequestError) -> Self {
         match &error.cause {
             CallError::TimedOut { .. } | CallError::Broken { .. } => {
-                Self::failed(error.cause.to_string()).try_next("trimaran health")
+                Self::failed(error.cause.to_string())
+                    .try_next("trimaran health")
+                    .transient()
             }
             _ => error.clone().into(),
         }
@@ -148,6 +165,11 @@ impl Failure {
     /// Returns whether TLS, the login or a permission is the cause, so that waiting cannot help.
     pub(crate) fn is_permanent(&self) -> bool {
         self.0.is_permanent
+    }
+
+    /// Returns whether the same request may succeed later, without any change by the user.
+    pub(crate) fn is_transient(&self) -> bool {
+        self.0.is_transient
     }
 
     /// Returns whether the caller lacks a permission.
@@ -233,6 +255,7 @@ impl Failure {
 impl From<RequestError> for Failure {
     fn from(error: RequestError) -> Self {
         let mut failure = Self::from_call_error(&error.cause);
+        failure.0.is_transient = error.is_transient();
         failure.0.is_permanent = error.remedy.is_some();
         failure.0.try_next = error.remedy.or(failure.0.try_next.take());
         failure

@@ -6,8 +6,8 @@ use std::time::Duration;
 use reqwest::Method;
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{
-    CommitBody, ConsumerOffset, ConsumerPartitions, CreateConsumerBody, CreatedConsumer,
-    FetchedRecord, SubscriptionBody,
+    CommitBody, CommittedOffsets, ConsumerOffset, ConsumerPartitions, CreateConsumerBody,
+    CreatedConsumer, FetchedRecord, SubscriptionBody,
 };
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
@@ -16,7 +16,7 @@ use crate::failure::Result;
 use crate::partition_reader::{BINARY, ReadRecord, decode};
 
 /// A group member that reads its assigned partitions of a topic and commits manually.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct GroupMember<'a> {
     connection: &'a Connection,
     topic: &'a TopicName,
@@ -118,11 +118,27 @@ impl<'a> GroupMember<'a> {
         }
     }
 
-    /// Returns the number of assigned partitions.
-    pub(crate) async fn partition_count(&self) -> Result<usize> {
+    /// Returns the assigned partitions.
+    pub(crate) async fn partitions(&self) -> Result<Vec<PartitionIndex>> {
         let path = format!("{}/assignments", self.path);
         let assignment: ConsumerPartitions = self.connection.get(&path, &[]).await?;
-        Ok(assignment.partitions.len())
+        Ok(assignment
+            .partitions
+            .iter()
+            .map(|entry| entry.partition)
+            .collect())
+    }
+
+    /// Returns the offsets that the group has committed in the topic.
+    pub(crate) async fn committed(&self) -> Result<BTreeMap<PartitionIndex, Offset>> {
+        let path = format!("{}/offsets", self.path);
+        let committed: CommittedOffsets = self.connection.get(&path, &[]).await?;
+        let offsets = committed.offsets.iter();
+        let offsets =
+            offsets.filter(|entry| entry.topic == *self.topic && entry.offset >= Offset::ZERO);
+        Ok(offsets
+            .map(|entry| (entry.partition, entry.offset))
+            .collect())
     }
 
     /// Leaves the group, so that its partitions are reassigned without waiting for the session

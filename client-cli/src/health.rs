@@ -27,7 +27,7 @@ const EXIT_CODE_UNKNOWN: u8 = 3;
 pub(crate) struct HealthArguments {
     /// Wait up to this long for the cluster to become healthy [default: 60s].
     #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = WAIT_DEFAULT,
-          value_parser = humantime::parse_duration)]
+          value_parser = crate::units::parse_duration)]
     wait: Option<Duration>,
 }
 

@@ -3,6 +3,10 @@
 use clap::{Command, CommandFactory as _};
 
 use crate::arguments::Arguments;
+use crate::output::{fit, terminal_width};
+
+/// The column at which the description of a command starts.
+const ABOUT_COLUMN: usize = 18;
 
 /// Each heading, with its commands.
 const TASKS: [(&str, &[&str]); 7] = [
@@ -59,12 +63,17 @@ pub(crate) fn command_line() -> Command {
         template += &format!("\n{header}Commands to {task}:{header:#}\n");
         for name in names {
             let about = root.find_subcommand(name).and_then(Command::get_about);
-            let about = about.cloned().unwrap_or_default();
+            let about = fit(
+                &about.map(ToString::to_string).unwrap_or_default(),
+                ABOUT_COLUMN,
+            );
             template += &format!("  {literal}{name:<14}{literal:#}  {about}\n");
         }
     }
     template += &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+    // A width of 0 turns wrapping off.
     root.help_template(template)
+        .term_width(terminal_width().unwrap_or(0))
 }
 
 #[cfg(test)]

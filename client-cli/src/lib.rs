@@ -56,6 +56,7 @@ mod token;
 mod top;
 mod topic;
 mod transaction;
+mod units;
 mod user;
 mod whoami;
 
@@ -114,7 +115,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Import(import) => import.run(printer),
             Command::Certs(certs) => certs.run(printer),
             Command::Profile(profile) => Box::pin(profile.run(options, printer)).await,
-            Command::Completion(completion) => completion.run(printer),
+            Command::Completion(completion) => Box::pin(completion.run(printer)).await,
             Command::Manual(manual) => manual.run(),
             Command::User(user) => user.run(options, printer).await,
             Command::Acl(acl) => acl.run(options, printer).await,

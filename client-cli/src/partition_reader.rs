@@ -7,10 +7,10 @@ use base64::engine::general_purpose::STANDARD;
 use reqwest::header::HeaderMap;
 use serde_json::Value;
 use trimaran_api::client::CallError;
-use trimaran_api::headers::NEXT_OFFSET;
+use trimaran_api::headers::{LEADER_EPOCH, NEXT_OFFSET};
 use trimaran_api::replica::Isolation;
-use trimaran_api::rest::{FetchedRecord, OffsetsAtTimeV2, OffsetsV2};
-use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicName};
+use trimaran_api::rest::{FetchedRecord, OffsetsAtTimeV2, OffsetsOfEpochV2, OffsetsV2};
+use trimaran_types::{KafkaError, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName};
 
 use crate::connection::{Connection, RequestError};
 use crate::failure::{Failure, Result};
@@ -61,6 +61,18 @@ pub(crate) async fn offsets_at_time(
     connection.get(&path, &query).await
 }
 
+/// Fetches the start and end offsets of a partition, and the end of `epoch` if the broker can tell.
+pub(crate) async fn offsets_of_epoch(
+    connection: &Connection,
+    topic: &TopicName,
+    partition: PartitionIndex,
+    epoch: Option<LeaderEpoch>,
+) -> Result<OffsetsOfEpochV2> {
+    let path = format!("topics/{topic}/partitions/{partition}/offsets");
+    let query = Vec::from_iter(epoch.map(|epoch| ("leader_epoch", epoch.to_string())));
+    connection.get(&path, &query).await
+}
+
 /// Reads one partition and tracks the position in it.
 #[derive(Debug)]
 pub(crate) struct PartitionReader<'a> {
@@ -69,6 +81,7 @@ pub(crate) struct PartitionReader<'a> {
     partition: PartitionIndex,
     next_offset: Offset,
     isolation: Isolation,
+    leader_epoch: Option<LeaderEpoch>,
 }
 
 impl<'a> PartitionReader<'a> {
@@ -85,6 +98,7 @@ impl<'a> PartitionReader<'a> {
             partition,
             next_offset,
             isolation: Isolation::ReadUncommitted,
+            leader_epoch: None,
         }
     }
 
@@ -96,6 +110,11 @@ impl<'a> PartitionReader<'a> {
     /// Returns the next offset to read.
     pub(crate) fn position(&self) -> Offset {
         self.next_offset
+    }
+
+    /// Returns the epoch of the leader that served the last read. Brokers of earlier releases do not report it.
+    pub(crate) fn leader_epoch(&self) -> Option<LeaderEpoch> {
+        self.leader_epoch
     }
 
     /// Returns the next records, or none if none arrive within `wait`.
@@ -135,6 +154,9 @@ impl<'a> PartitionReader<'a> {
         self.next_offset = reported_offset.map_or(self.next_offset, |reported_offset| {
             self.next_offset.max(Offset(reported_offset))
         });
+        let epoch = response_headers.get(LEADER_EPOCH);
+        self.leader_epoch =
+            epoch.and_then(|header| header.to_str().ok()?.parse().ok().map(LeaderEpoch));
         Ok(records)
     }
 

@@ -293,6 +293,7 @@ pub(crate) fn parse_byte_rate(text: &str) -> Result<f64, &'static str> {
     let text = text.strip_suffix("/s").unwrap_or(text);
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
     let unit = if unit.is_empty() { "B" } else { unit };
+    crate::units::warn_about_bits(unit);
     let unit = UNITS
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case(unit));

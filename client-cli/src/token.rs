@@ -63,7 +63,7 @@ struct CreateArguments {
     #[arg(long)]
     key: Option<String>,
     /// The token's lifetime, such as 15m or 90d, and at most 10 years.
-    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = crate::units::parse_duration)]
     expires_in: Duration,
 }
 

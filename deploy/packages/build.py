@@ -17,6 +17,7 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 LICENCES = ["LICENSE", "LICENSES-OF-LIBRARIES"]
+NODE_PROGRAMS = ["trimaran-server", "trimaran-broker", "trimaran-controller"]
 SUMMARY = "A Kafka-compatible cluster for development and tests"
 NPM_PROCESSORS = {"x86_64": "x64", "aarch64": "arm64"}
 COMPRESSION_LEVEL = int(os.environ.get("PACKAGE_GZIP_LEVEL", "9"))
@@ -57,9 +58,10 @@ def build_wheel(release: Path, version: str, processor: str, output: Path) -> No
     information = f"trimaran-{version}.dist-info"
     descriptions = {
         "METADATA": f"Metadata-Version: 2.1\nName: trimaran\nVersion: {version}\nSummary: {SUMMARY}\n"
-        "License: Apache-2.0\nRequires-Python: >=3.11\n",
+        "License: Apache-2.0\nRequires-Python: >=3.10\n",
         "WHEEL": f"Wheel-Version: 1.0\nGenerator: trimaran\nRoot-Is-Purelib: false\nTag: {tag}\n",
-        "entry_points.txt": "[pytest11]\ntrimaran = trimaran.pytest_plugin\n",
+        "entry_points.txt": "[pytest11]\ntrimaran = trimaran.pytest_plugin\n\n[console_scripts]\n"
+        + "".join(f"{name} = trimaran._programs:run_node\n" for name in NODE_PROGRAMS),
     }
     files = {f"trimaran/{path.name}": path.read_bytes() for path in sorted(HERE.glob("python/trimaran/*.py"))}
     files["trimaran/py.typed"] = b""
@@ -78,6 +80,8 @@ def build_wheel(release: Path, version: str, processor: str, output: Path) -> No
 def build_npm_package(release: Path, version: str, processor: str, output: Path) -> None:
     manifest = json.loads((HERE / "npm/package.json").read_text())
     manifest |= {"version": version, "description": SUMMARY, "os": ["linux"], "cpu": [processor], "libc": ["glibc"]}
+    # The program takes its role from the name of the link.
+    manifest["bin"] |= dict.fromkeys(NODE_PROGRAMS, "bin/trimaran")
     files = {"package.json": json.dumps(manifest, indent=2).encode(), "bin/trimaran": (release / "trimaran").read_bytes()}
     files |= {path.name: path.read_bytes() for path in sorted(HERE.glob("npm/index.*"))}
     files |= {name: (release / name).read_bytes() for name in LICENCES}

@@ -29,7 +29,7 @@ export const test = base.extend({
 });
 
 /**
- * Checks the current view with axe-core in both themes, once it has loaded. With `SCREENSHOTS=DIR`, also saves it
+ * Checks the current view with axe-core in both themes and on a phone, once it has loaded. With `SCREENSHOTS=DIR`, also saves it
  * under `name`.
  */
 export async function review(page, name) {
@@ -46,6 +46,22 @@ export async function review(page, name) {
     if (process.env.SCREENSHOTS)
       await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${colorScheme}.png` });
   }
+  await checkOnPhone(page, name);
+}
+
+/** Checks that the page needs no horizontal scrolling on a phone, and that its navigation is in view. Tables may scroll. */
+async function checkOnPhone(page, name) {
+  const desktop = page.viewportSize();
+  await page.setViewportSize({ width: 375, height: 740 });
+  const findOverflow = () => {
+    const parts = document.querySelectorAll("dialog[open], .sidebar nav a, main > *");
+    const outside = [...parts].filter((part) => part.getBoundingClientRect().right > innerWidth + 1);
+    const isWide = document.documentElement.scrollWidth > innerWidth;
+    return [...(isWide ? ["the page"] : []), ...outside.map((part) => part.outerHTML.slice(0, 80))];
+  };
+  await expect.poll(() => page.evaluate(findOverflow), { message: `${name} on a phone` }).toEqual([]);
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-phone.png` });
+  await page.setViewportSize(desktop);
 }
 
 export const button = (scope, name) => scope.getByRole("button", { name, exact: true });

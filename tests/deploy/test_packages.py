@@ -67,6 +67,12 @@ def test_three_steps_of_the_readme(installation: str, request: pytest.FixtureReq
     run_three_steps(request.getfixturevalue(installation), tmp_path)
 
 
+@pytest.mark.parametrize("installation", ["unpacked", "wheel_programs", "npm_programs"])
+@pytest.mark.parametrize("name", ["trimaran-server", "trimaran-broker", "trimaran-controller"])
+def test_node_programs_are_installed(installation: str, name: str, request: pytest.FixtureRequest) -> None:
+    assert f"Usage: {name}" in run(request.getfixturevalue(installation) / name, "--help")
+
+
 @pytest.mark.skipif(not RELEASE, reason="only `make dist` links the libraries statically")
 def test_release_needs_only_the_c_library(packages: Path, unpacked: Path) -> None:
     assert not re.search("libssl|libcrypto|libstdc", run("ldd", unpacked / "trimaran"))

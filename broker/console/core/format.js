@@ -15,6 +15,16 @@ export function integer(value) {
 }
 
 /**
+ * Formats a total that may omit unknown parts, which must not pass for zero.
+ * @param {Figure} value
+ * @param {boolean | undefined} isIncomplete
+ */
+export function partialTotal(value, isIncomplete) {
+  if (!isIncomplete) return integer(value);
+  return value ? `at least ${integer(value)}` : UNKNOWN;
+}
+
+/**
  * Formats a count with its noun, such as "1 topic" or "2 topics".
  * @param {import("./types.js").Int} value
  * @param {string} noun

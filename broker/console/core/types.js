@@ -57,14 +57,14 @@
  *   errors: {partition: number, message: string}[]}} SearchResponse
  *
  * @typedef {{id: string, state: string, type: string, members: number, topics: string[],
- *   total_lag: Int | null}} GroupSummary
+ *   total_lag: Int | null, is_incomplete?: boolean}} GroupSummary
  * @typedef {{measured_at: number, groups: GroupSummary[], unreachable_brokers: number[]}} GroupsSummary
  * @typedef {{state: string, type: string, partition_assignor: string, members_count: number}} Group
  * @typedef {{consumer_id: string, instance_id: string | null, client_id: string, host: string, protocol: string,
  *   partitions: Record<string, number[]>}} Member
  * @typedef {{topic_name: string, partition_id: number, current_offset: Int | null, log_end_offset: Int | null,
  *   lag: Int | null, lag_seconds: number | null, client_id: string}} PartitionLag
- * @typedef {{measured_at: number, total_lag: Int, max_lag_seconds: number, lags: PartitionLag[]}} GroupLag
+ * @typedef {{measured_at: number, total_lag: Int, is_incomplete?: boolean, max_lag_seconds: number, lags: PartitionLag[]}} GroupLag
  *
  * @typedef {{backlog: Int | null, in_flight: Int, delayed: Int, dead_letters_pending: Int,
  *   oldest_age_seconds: number | null, acknowledged: Int, redelivered: Int, dead_lettered: Int, discarded: Int,

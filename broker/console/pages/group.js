@@ -1,7 +1,7 @@
 /** One consumer group: its lag, offsets and members. */
 
 import { path, request } from "../core/api.js";
-import { duration, integer, words } from "../core/format.js";
+import { duration, integer, partialTotal, words } from "../core/format.js";
 import { History } from "../core/history.js";
 import { html } from "../core/html.js";
 import { usePoll } from "../core/poll.js";
@@ -110,11 +110,13 @@ function GroupDetails({ name, group, lag }) {
   const members = usePoll(v3`/consumer-groups/${name}/consumers`);
   // The totals omit the partitions whose leaders do not respond, so they would fall during an outage.
   const isKnown = lag.data?.lags.every((row) => row.current_offset === null || row.lag !== null);
-  const { measured_at = 0, total_lag = null, max_lag_seconds = null } = (isKnown && lag.data) || {};
+  const isIncomplete = lag.data?.is_incomplete;
+  const isMeasured = isKnown && !(isIncomplete && !lag.data?.total_lag);
+  const { measured_at = 0, total_lag = null, max_lag_seconds = null } = (isMeasured && lag.data) || {};
   const records = recordsHistory.record(name, measured_at, total_lag);
   const seconds = secondsHistory.record(name, measured_at, max_lag_seconds);
   const stats = [
-    ["Lag", integer(total_lag)],
+    ["Lag", partialTotal(total_lag, isIncomplete)],
     ["Lag in time", duration(max_lag_seconds)],
     ["Trend", trend(records)],
     ["Members", integer(group.members_count)],

@@ -1,6 +1,6 @@
 /** The list of consumer groups. */
 
-import { integer, rate, sum, words } from "../core/format.js";
+import { integer, partialTotal, rate, sum, words } from "../core/format.js";
 import { History, ratePerSecond } from "../core/history.js";
 import { html } from "../core/html.js";
 import { usePoll } from "../core/poll.js";
@@ -58,7 +58,7 @@ const COLUMNS = [
   { label: "State", sort: (group) => group.state, cell: (group) => html`<${GroupBadge} state=${group.state} />` },
   { label: "Topics", kind: "wrap muted", cell: topicNames },
   figures("Members", (group) => group.members, integer),
-  figures("Lag", (group) => group.total_lag, integer),
+  { label: "Lag", kind: "number", sort: (group) => group.total_lag, cell: (group) => partialTotal(group.total_lag, group.is_incomplete) },
   {
     label: "Trend",
     kind: "trend",
@@ -69,11 +69,12 @@ const COLUMNS = [
 
 /** @param {import("../core/types.js").GroupSummary[]} groups */
 function totals(groups) {
+  const isIncomplete = groups.some((group) => group.is_incomplete && group.topics.length > 0);
   return [
     ["Groups", integer(groups.length)],
     ["With members", integer(groups.filter((group) => group.members > 0).length)],
     ["Members", integer(sum(groups.map((group) => group.members)))],
-    ["Total lag", integer(sum(groups.map((group) => group.total_lag)))],
+    ["Total lag", partialTotal(sum(groups.map((group) => group.total_lag)), isIncomplete)],
   ];
 }
 

@@ -53,14 +53,15 @@ function encodeRecord({ partition, offset, timestamp, ...record }) {
 
 /**
  * Quotes a CSV cell. An apostrophe precedes text that a spreadsheet would evaluate as a formula. That includes text
- * after a semicolon, a tab or a line break, where a spreadsheet with another separator starts a new cell.
+ * after a semicolon, a tab or a line break, where a spreadsheet with another separator starts a new cell. Text that has
+ * such an apostrophe gets another, so that `trimaran produce` can restore it.
  * @param {unknown} value
  */
 function csvCell(value) {
   if (value === null) return "";
   if (typeof value === "number" || typeof value === "bigint") return String(value);
   const text = typeof value === "string" ? value : toJson(value);
-  const safe = /^-\d+(\.\d+)?$/.test(text) ? text : text.replace(/(^|[;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, "$1'");
+  const safe = /^-\d+(\.\d+)?$/.test(text) ? text : text.replace(/(^|[;\t\r\n])(?='*[ "]*[=+\-@＝＋－＠])/g, "$1'");
   return `"${safe.replaceAll('"', '""')}"`;
 }
 

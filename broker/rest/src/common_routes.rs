@@ -115,6 +115,10 @@ async fn readyz(
     if probe == Probe::Stop {
         report.reasons = app.readiness.stop_reasons().await;
     }
+    report.reasons.extend(Probe::cluster_mismatch(
+        &query,
+        app.ops().map(|ops| ops.metadata.cluster_id()),
+    ));
     let status = if report.is_ready() {
         StatusCode::OK
     } else {

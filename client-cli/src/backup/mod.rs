@@ -72,7 +72,7 @@ pub(crate) enum BackupCommand {
     /// Write a checkpoint now, and wait for it. Exits with 1 unless it is consistent.
     Checkpoint {
         /// How long to wait.
-        #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
+        #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = crate::units::parse_duration)]
         wait: Duration,
     },
     /// Rebuild manifests, and upload again what the brokers still have. Exits with 1 if damage remains.

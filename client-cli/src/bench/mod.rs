@@ -330,7 +330,7 @@ fn parse_record_size(text: &str) -> Result<usize, &'static str> {
 }
 
 fn parse_duration(text: &str) -> Result<Duration, &'static str> {
-    let duration = humantime::parse_duration(text).ok();
+    let duration = crate::units::parse_duration(text).ok();
     duration
         .filter(|duration| *duration <= DURATION_MAX)
         .ok_or("expected at most 7 days, such as 30s or 5m")

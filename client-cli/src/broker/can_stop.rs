@@ -42,7 +42,7 @@ pub(crate) struct CanStopArguments {
     wait: bool,
     /// The longest time to wait.
     #[arg(long, value_name = "DURATION", default_value = "10m", requires = "wait",
-          value_parser = humantime::parse_duration)]
+          value_parser = crate::units::parse_duration)]
     timeout: Duration,
 }
 

@@ -61,6 +61,22 @@ pub(crate) struct ConnectionOptions {
 impl ConnectionOptions {
     /// Connects to the selected cluster. It may prompt for a password.
     pub(crate) fn connect(&self) -> Result<Connection> {
+        Connection::to_target(&self.selected_target()?)
+    }
+
+    /// Connects to the selected cluster, unless that needs a prompt for a password.
+    pub(crate) fn connect_without_prompt(&self) -> Result<Option<Connection>> {
+        let target = self.selected_target()?;
+        let needs_prompt = matches!(
+            target.credentials.login,
+            Some(Login::Password { password: None, .. })
+        );
+        (!needs_prompt)
+            .then(|| Connection::to_target(&target))
+            .transpose()
+    }
+
+    fn selected_target(&self) -> Result<Target> {
         let overrides = self.overrides()?;
         let (stored, label) = stored_target(&overrides)?.unzip();
         let label = label.filter(|_| {
@@ -77,7 +93,7 @@ impl ConnectionOptions {
         for warning in warnings {
             notice(&format!("warning: {warning}"));
         }
-        Connection::to_target(&target)
+        Ok(target)
     }
 
     /// Combines the options with the environment variables.

@@ -1,124 +1,274 @@
-//! `trimaran consume --group`: reads as a member of a consumer group and commits the records that
-//! it prints.
+//! [`Membership`]: what `trimaran consume --group` adds to the reader: joining, committing, and the group's progress.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
+use trimaran_types::{KafkaError, Offset, PartitionIndex};
 
-use super::{ConsumeArguments, Sink, StartPosition};
+use super::positions::Position;
+use super::{ConsumeArguments, StartPosition};
 use crate::connection::Connection;
-use crate::dev::Signals;
 use crate::failure::{Failure, Result};
 use crate::group_member::{GroupMember, end_offsets};
-use crate::output::write_in_background;
+use crate::output::{notice, write_in_background};
+use crate::partition_reader::ReadRecord;
 
-/// The wait of one read. Without `--follow`, an empty read ends the command.
-const READ_WAIT: Duration = Duration::from_secs(1);
-/// The session timeout of this member, which is much longer than the interval between its reads.
+/// The wait of one poll.
+pub(super) const POLL_WAIT: Duration = Duration::from_secs(1);
+/// The session timeout of this member, which is much longer than the interval between its polls.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval of the requests that keep this member alive while its output is blocked.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long to wait for a partition without `--follow`. A killed instance of this command expires before that.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
-const ASSIGNMENT_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The REST error code for a consumer that has expired.
+const UNKNOWN_CONSUMER: u32 = 40403;
 
-/// Prints records until the requested count is reached or none are left. With `--follow`, waits for
-/// more until interrupted.
-pub(super) async fn run(
-    connection: &Connection,
-    arguments: &ConsumeArguments,
-    group: &str,
-    sink: &mut Sink<Vec<u8>>,
-) -> Result {
-    let (topic, isolation) = (&arguments.topic, arguments.isolation.into());
-    let reset = match arguments.from {
-        StartPosition::Earliest => "earliest",
-        StartPosition::Latest => "latest",
-        StartPosition::At(_) | StartPosition::BeforeEnd(_) | StartPosition::Since(_) => {
-            let message = "a group resumes from its committed offsets: with --group, --from must be \
-                 earliest or latest and applies only to partitions without one";
-            return Err(Failure::usage(message).try_next(format!(
-                "trimaran group seek {group} --topic {topic} --to OFFSET"
-            )));
-        }
-    };
-    if !arguments.follow {
-        // A subscription would wait for a missing topic.
-        arguments.partitions(connection).await?;
-    }
-    let joining = GroupMember::join(connection, group, topic, reset, isolation, SESSION_TIMEOUT);
-    let mut member = joining.await?;
-    let mut signals = Signals::install()?;
-    let result = tokio::select! {
-        result = read(&mut member, group, arguments.follow, sink) => result,
-        () = signals.next() => Err(Failure::interrupted("interrupted")),
-    };
-    // By then the member has expired, even if it could not leave.
-    let leave_result = timeout(SESSION_TIMEOUT, member.leave())
-        .await
-        .unwrap_or(Ok(()));
-    result.and(leave_result)
+type Offsets = BTreeMap<PartitionIndex, Offset>;
+
+/// This process as a member of a group. It commits only records that were printed.
+#[derive(Debug)]
+pub(super) struct Membership<'a> {
+    connection: &'a Connection,
+    arguments: &'a ConsumeArguments,
+    group: &'a str,
+    member: Option<GroupMember<'a>>,
+    /// The offsets to commit next.
+    uncommitted: Offsets,
+    /// The ends of printed records whose commit was rejected. They are not printed again if they return to this member.
+    rejected: Offsets,
+    /// Whether the member may have passed offsets without records, such as transaction markers, since its last commit.
+    may_have_passed_offsets: bool,
+    /// Whether the last poll returned no records.
+    is_idle: bool,
+    /// The assigned partitions. Only a command without `--follow` learns these and the committed offsets.
+    pub(super) assigned: BTreeSet<PartitionIndex>,
+    committed: Offsets,
+    assigned_at: Instant,
+    /// The offset after the last polled record of each partition.
+    polled: Offsets,
 }
 
-async fn read(
-    member: &mut GroupMember<'_>,
-    group: &str,
-    follow: bool,
-    sink: &mut Sink<Vec<u8>>,
-) -> Result {
-    if !follow {
-        wait_for_assignment(member, group).await?;
-    }
-    let mut has_read = false;
-    while sink.remaining > 0 {
-        let mut records = member.read(READ_WAIT).await?;
-        if records.is_empty() {
-            if std::mem::take(&mut has_read) {
-                // Also commit past trailing offsets that have no visible record, such as
-                // transaction markers.
-                member.commit_all().await?;
-            }
-            if follow {
-                continue;
-            }
-            return Ok(());
+impl<'a> Membership<'a> {
+    pub(super) fn new(
+        connection: &'a Connection,
+        arguments: &'a ConsumeArguments,
+        group: &'a str,
+    ) -> Self {
+        Self {
+            connection,
+            arguments,
+            group,
+            member: None,
+            uncommitted: Offsets::new(),
+            rejected: Offsets::new(),
+            may_have_passed_offsets: false,
+            is_idle: false,
+            assigned: BTreeSet::new(),
+            committed: Offsets::new(),
+            assigned_at: Instant::now(),
+            polled: Offsets::new(),
         }
-        sink.decode(&mut records).await?;
-        let limit = usize::try_from(sink.remaining).unwrap_or(usize::MAX);
-        let written = records.get(..limit.min(records.len())).unwrap_or_default();
-        sink.write(written)?;
-        print(member, sink.printer.take_output()).await?;
-        member.commit(end_offsets(written)).await?;
-        has_read = true;
     }
-    Ok(())
-}
 
-/// Waits until the member has a partition. Before that, an empty read does not mean that no records are left.
-async fn wait_for_assignment(member: &GroupMember<'_>, group: &str) -> Result {
-    let deadline = Instant::now() + ASSIGNMENT_TIMEOUT;
-    while member.partition_count().await? == 0 {
-        if Instant::now() >= deadline {
+    /// Joins if necessary, commits the printed records and learns the group's progress. Returns the member for the next poll.
+    pub(super) async fn prepare_poll(&mut self) -> Result<GroupMember<'a>> {
+        let member = self.join().await?;
+        self.commit().await?;
+        if self.is_idle && (self.may_have_passed_offsets || !self.arguments.follow) {
+            member.commit_all().await?;
+            self.may_have_passed_offsets = false;
+        }
+        if !self.arguments.follow {
+            self.committed = member.committed().await?;
+            self.assigned = member.partitions().await?.into_iter().collect();
+            self.check_assignment()?;
+        }
+        Ok(member)
+    }
+
+    async fn join(&mut self) -> Result<GroupMember<'a>> {
+        if let Some(member) = &self.member {
+            return Ok(member.clone());
+        }
+        let reset = match self.arguments.from {
+            StartPosition::Latest => "latest",
+            _ => "earliest",
+        };
+        let (topic, isolation) = (&self.arguments.topic, self.arguments.isolation.into());
+        let joining = GroupMember::join(
+            self.connection,
+            self.group,
+            topic,
+            reset,
+            isolation,
+            SESSION_TIMEOUT,
+        );
+        let member = self.member.insert(joining.await?);
+        self.assigned_at = Instant::now();
+        Ok(member.clone())
+    }
+
+    fn check_assignment(&mut self) -> Result {
+        if !self.assigned.is_empty() {
+            self.assigned_at = Instant::now();
+        } else if self.assigned_at.elapsed() >= ASSIGNMENT_TIMEOUT {
+            let (group, amount) = (
+                self.group,
+                if self.polled.is_empty() {
+                    "nothing"
+                } else {
+                    "nothing more"
+                },
+            );
             let message = format!(
-                "nothing was read, because other members of group '{group}' have all partitions"
+                "{amount} was read, because other members of group '{group}' have all partitions"
             );
             let next =
                 format!("trimaran group members {group}; to wait for a partition, add --follow");
             return Err(Failure::failed(message).try_next(next));
         }
-        tokio::time::sleep(ASSIGNMENT_POLL_INTERVAL).await;
+        Ok(())
     }
-    Ok(())
+
+    /// Commits the printed records. A commit that the group rejects is not an error yet, because the partition may return.
+    pub(super) async fn commit(&mut self) -> Result {
+        let Some(member) = self
+            .member
+            .as_ref()
+            .filter(|_| !self.uncommitted.is_empty())
+        else {
+            return Ok(());
+        };
+        match member.commit(self.uncommitted.clone()).await {
+            Ok(()) => {
+                let committed = std::mem::take(&mut self.uncommitted);
+                self.rejected
+                    .retain(|partition, end| committed.get(partition) < Some(end));
+            }
+            Err(failure) if is_lost_partition(&failure) => {
+                notice(&format!(
+                    "warning: the group may get the last records again: {}",
+                    failure.message()
+                ));
+                self.reject_uncommitted();
+            }
+            Err(failure) => return Err(failure),
+        }
+        Ok(())
+    }
+
+    fn reject_uncommitted(&mut self) {
+        for (partition, end) in std::mem::take(&mut self.uncommitted) {
+            let known = self.rejected.entry(partition).or_insert(end);
+            *known = end.max(*known);
+        }
+    }
+
+    pub(super) fn has_uncommitted(&self) -> bool {
+        !self.uncommitted.is_empty()
+    }
+
+    /// Prepares to join again if `failure` shows that the member has expired.
+    pub(super) fn classify(&mut self, failure: Failure) -> Failure {
+        if failure.error_code() != Some(UNKNOWN_CONSUMER) {
+            return failure;
+        }
+        self.member = None;
+        self.assigned.clear();
+        self.reject_uncommitted();
+        failure.transient()
+    }
+
+    /// Takes the result of a poll, and removes the records that were printed before. Returns whether offsets without
+    /// records precede any of them.
+    pub(super) fn receive(
+        &mut self,
+        member: GroupMember<'a>,
+        records: &mut Vec<ReadRecord>,
+    ) -> bool {
+        self.member = Some(member);
+        self.is_idle = records.is_empty();
+        self.may_have_passed_offsets |= !records.is_empty();
+        let mut has_gaps = false;
+        records.retain(|record| {
+            let previous = self.polled.insert(record.partition, record.offset.next());
+            has_gaps |= previous.is_some_and(|next| next < record.offset);
+            let is_printed = Some(&record.offset) < self.rejected.get(&record.partition);
+            if is_printed {
+                self.uncommitted
+                    .insert(record.partition, record.offset.next());
+            }
+            !is_printed
+        });
+        has_gaps
+    }
+
+    /// Writes the `output` for `records`, and keeps the member alive for as long as that takes.
+    pub(super) async fn print(&mut self, records: &[ReadRecord], output: Vec<u8>) -> Result {
+        let mut writing = std::pin::pin!(write_in_background(output));
+        loop {
+            if let Ok(result) = timeout(KEEP_ALIVE_INTERVAL, &mut writing).await {
+                result?;
+                break;
+            }
+            // The commit reports it if the member has expired. Until then, the record must be written whole.
+            if let Some(member) = &self.member {
+                drop(member.partitions().await);
+            }
+        }
+        self.uncommitted.extend(end_offsets(records));
+        Ok(())
+    }
+
+    /// Returns the offset at which the group continues in a partition, whose log has the offsets of `log`.
+    pub(super) fn next_offset(&self, partition: PartitionIndex, log: &Position) -> Offset {
+        let committed = self.committed.get(&partition).copied();
+        match (
+            committed.filter(|offset| *offset >= log.start),
+            self.arguments.from,
+        ) {
+            (Some(offset), _) => offset,
+            (None, StartPosition::Latest) => log.end.unwrap_or(log.start),
+            (None, _) => log.start,
+        }
+    }
+
+    /// Returns whether the group has passed offsets after the last polled record of a partition.
+    pub(super) fn has_passed_offsets(&self) -> bool {
+        self.polled
+            .iter()
+            .any(|(partition, next)| self.committed.get(partition) > Some(next))
+    }
+
+    /// Fails if printed records remain uncommitted.
+    pub(super) fn require_committed(&self) -> Result {
+        let is_open = |(partition, end): &(&PartitionIndex, &Offset)| {
+            self.committed.get(partition) < Some(end)
+        };
+        let Some((partition, end)) = self.rejected.iter().find(is_open) else {
+            return Ok(());
+        };
+        let (group, topic) = (self.group, &self.arguments.topic);
+        let message = format!(
+            "the records of {topic}-{partition} before offset {end} were printed, but not committed, \
+             because this member lost the partition"
+        );
+        Err(Failure::failed(message).try_next(format!("trimaran group describe {group}")))
+    }
+
+    /// Leaves the group. A member that cannot leave expires soon, so that is no failure.
+    pub(super) async fn leave(self) {
+        if let Some(member) = self.member {
+            drop(timeout(SESSION_TIMEOUT, member.leave()).await);
+        }
+    }
 }
 
-/// Writes to standard output, and keeps the member alive for as long as that takes.
-async fn print(member: &GroupMember<'_>, output: Vec<u8>) -> Result {
-    let mut writing = std::pin::pin!(write_in_background(output));
-    loop {
-        if let Ok(result) = timeout(KEEP_ALIVE_INTERVAL, &mut writing).await {
-            return result;
-        }
-        // The commit reports it if the member has expired. Until then, the record must be written whole.
-        drop(member.partition_count().await);
-    }
+/// Returns whether a commit was rejected because the partition has moved, or its topic was deleted.
+fn is_lost_partition(failure: &Failure) -> bool {
+    let is_conflict = failure.error_code().is_some_and(|code| code / 100 == 409);
+    !failure.is_transient()
+        && (is_conflict || failure.has_kafka_error(KafkaError::IllegalGeneration))
 }

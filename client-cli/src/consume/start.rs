@@ -128,7 +128,7 @@ fn parse_time_at(text: &str, now: Duration) -> Result<Timestamp, String> {
     }
     let ago = text
         .strip_prefix('-')
-        .and_then(|ago| humantime::parse_duration(ago).ok());
+        .and_then(|ago| crate::units::parse_duration(ago).ok());
     let Some(ago) = ago else {
         return time_text::parse(text).map_err(|error| error.to_string());
     };

@@ -92,7 +92,7 @@ impl<'a> Readers<'a> {
         let mut taken_over_after = None;
         loop {
             read_once(&mut self.survivor, read).await?;
-            if taken_over_after.is_none() && self.survivor.partition_count().await? == partitions {
+            if taken_over_after.is_none() && self.survivor.partitions().await?.len() == partitions {
                 taken_over_after = Some(died_at.get().elapsed());
             }
             let missed = expected.difference(&read.borrow()).count();

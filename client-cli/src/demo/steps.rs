@@ -18,7 +18,7 @@ use crate::connection::Connection;
 use crate::dev::{Cluster, DevNodeName};
 use crate::failure::{Failure, Result};
 use crate::metadata::LogArguments;
-use crate::output::{OutputFormat, Printer, grouped, milliseconds};
+use crate::output::{OutputFormat, Printer, fit, grouped, milliseconds};
 use crate::produce::{Outcome, ProduceRecord, Sender};
 use crate::topic;
 use crate::{broker, quorum};
@@ -28,7 +28,7 @@ const PARTITIONS: i64 = 6;
 const REPLICAS: i64 = 3;
 
 /// The number of metadata log entries to print at the end.
-const LOG_ENTRIES: u64 = 12;
+const LOG_ENTRIES: u64 = 3;
 
 /// The number of rows per resend request.
 const RESEND_BATCH_ROWS: usize = 100;
@@ -162,7 +162,7 @@ pub(super) fn print_next_steps(
 
 fn print_step(printer: &mut Printer, text: &str) -> Result {
     if printer.format() == OutputFormat::Table {
-        printer.line(&format!("* {text}"))?;
+        printer.line(&format!("* {}", fit(text, 2)))?;
         printer.flush()?;
     }
     Ok(())

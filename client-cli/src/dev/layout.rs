@@ -468,7 +468,7 @@ impl Layout {
     }
 
     /// Returns the id that the nodes have stored, once the cluster has started.
-    fn cluster_id(&self) -> Option<ClusterId> {
+    pub(super) fn cluster_id(&self) -> Option<ClusterId> {
         self.nodes().into_iter().find_map(|node| {
             let text = fs::read_to_string(self.data_path(node).join("meta.properties")).ok()?;
             text.lines()

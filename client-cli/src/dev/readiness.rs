@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use trimaran_api::client::TlsFailure;
-use trimaran_api::paths;
+use trimaran_api::{Probe, paths};
 
 use super::event::{Event, NodeRun};
 use super::layout::Layout;
+use super::node_name::DevNodeName;
 use crate::connection::http_client;
 use crate::failure::Result;
 
@@ -39,16 +40,29 @@ pub(super) fn probe_client(layout: &Layout) -> Result<reqwest::Client> {
     http_client(&target)
 }
 
-/// Polls the node at `base_url` and sends each change, until the event channel closes.
+/// Returns the URL of a node's probe. It names the cluster once that has an id, so that no other cluster's node can pass it.
+pub(super) fn probe_url(layout: &Layout, node: DevNodeName) -> String {
+    let query = layout
+        .cluster_id()
+        .map(|id| format!("?{}={id}", Probe::CLUSTER_ID));
+    format!(
+        "{}{}{}",
+        layout.server(node).url(),
+        paths::READYZ,
+        query.unwrap_or_default()
+    )
+}
+
+/// Polls the probe at `url` and sends each change, until the event channel closes.
 pub(super) async fn watch(
     http: reqwest::Client,
-    base_url: String,
+    url: String,
     run: NodeRun,
     events: mpsc::Sender<Event>,
 ) {
     let mut last = None;
     loop {
-        let now = probe(&http, &base_url).await;
+        let now = probe(&http, &url).await;
         let pause = if now == Readiness::Ready {
             READY_PAUSE
         } else {
@@ -68,8 +82,7 @@ pub(super) async fn watch(
     }
 }
 
-async fn probe(http: &reqwest::Client, base_url: &str) -> Readiness {
-    let url = format!("{base_url}{}", paths::READYZ);
+async fn probe(http: &reqwest::Client, url: &str) -> Readiness {
     let response = match http.get(url).timeout(PROBE_TIMEOUT).send().await {
         Ok(response) => response,
         Err(error) => {

@@ -235,7 +235,7 @@ impl Supervisor {
         .map_err(|error| format!("cannot start {node}: {error}"))?;
         let watching = readiness::watch(
             self.http.clone(),
-            self.layout.server(node).url(),
+            readiness::probe_url(&self.layout, node),
             run,
             self.events.clone(),
         );

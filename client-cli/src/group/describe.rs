@@ -4,6 +4,7 @@ use serde::Serialize;
 use trimaran_api::paths;
 use trimaran_api::rest::groups::GroupStatus;
 use trimaran_api::rest::{GroupData, GroupMemberData, LagData, ResourceList};
+use trimaran_diagnosis::is_lag_incomplete;
 
 use super::group_path;
 use super::lag::{HEADER, NO_OFFSETS_MESSAGE, format_total, lag_cells};
@@ -18,6 +19,8 @@ pub(super) struct GroupDescription {
     group: GroupData,
     members: Vec<GroupMemberData>,
     lags: Vec<LagData>,
+    /// Whether a total of `lags` would omit a partition whose lag is unknown.
+    is_incomplete: bool,
     /// How often an HTTP worker did not finish its records in time.
     expired_leases: u64,
     /// The offsets that were deleted before an HTTP worker read them.
@@ -41,6 +44,7 @@ pub(super) async fn describe(connection: &Connection, group: &str) -> Result<Gro
         skipped_offsets: status.map_or(0, |status| status.skipped_offsets),
         group: connection.get(&path, &[]).await?,
         members: members.data,
+        is_incomplete: is_lag_incomplete(&lags.data),
         lags: lags.data,
     })
 }
@@ -53,6 +57,7 @@ pub(super) fn format_description(description: &GroupDescription) -> String {
         lags,
         expired_leases,
         skipped_offsets,
+        ..
     } = description;
     let total = format_total(lags, |count| {
         format!(

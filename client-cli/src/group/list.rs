@@ -7,7 +7,7 @@ use crate::failure::Result;
 use crate::output::table;
 
 /// Fetches all consumer groups.
-pub(super) async fn fetch_groups(connection: &Connection) -> Result<Vec<GroupData>> {
+pub(crate) async fn fetch_groups(connection: &Connection) -> Result<Vec<GroupData>> {
     let cluster_id = connection.cluster_id().await?;
     let path = format!("v3/clusters/{cluster_id}/consumer-groups");
     let list: ResourceList<GroupData> = connection.get(&path, &[]).await?;

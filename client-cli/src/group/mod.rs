@@ -9,6 +9,8 @@ mod reset;
 use clap::Subcommand;
 use reqwest::Method;
 
+pub(crate) use list::fetch_groups;
+
 use lag::LagArguments;
 use reset::ResetArguments;
 

@@ -13,13 +13,19 @@ use super::record_text;
 use super::replay_state::ReplayState;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::output::{OutputFormat, Printer, timestamp};
+use crate::output::{OutputFormat, Printer, grouped, hang, terminal_width, timestamp};
 
 /// The soft size limit of one page, in bytes.
 const PAGE_BYTES_MAX: usize = 1024 * 1024;
 
 /// How long a poll at the end of the log waits for a new entry.
 const POLL_WAIT: Duration = Duration::from_secs(20);
+
+/// The most similar changes of an entry that are shown separately.
+const UNFOLDED_CHANGES_MAX: usize = 3;
+
+/// On a narrower terminal, an entry's changes are printed below it instead of in columns.
+const COLUMNS_WIDTH_MIN: usize = 140;
 
 /// Arguments of `trimaran metadata log`.
 #[derive(Debug, Clone, Default, Args)]
@@ -36,6 +42,10 @@ pub(crate) struct LogArguments {
     /// Keep waiting for new entries after reaching the end.
     #[arg(short, long)]
     pub(crate) follow: bool,
+    /// Show every record. By default, a table has one line for more than three similar changes that an
+    /// entry makes to a topic's partitions.
+    #[arg(short, long)]
+    pub(crate) all: bool,
 }
 
 /// One line of JSON output: a record and its position in the log.
@@ -57,6 +67,7 @@ impl LogArguments {
             shown_from: self.from.unwrap_or(0),
             remaining: self.limit.unwrap_or(u64::MAX),
             has_printed_header: false,
+            folds: !self.all,
         };
         // Text output replays the log from its oldest entry, including entries that are not shown,
         // so that it can print topic names and previous values.
@@ -154,10 +165,12 @@ struct EntryPrinter {
     shown_from: u64,
     remaining: u64,
     has_printed_header: bool,
+    folds: bool,
 }
 
 impl EntryPrinter {
     fn feed_entry(&mut self, feed_entry: &FeedEntry, printer: &mut Printer) -> Result {
+        let mut changes = Vec::new();
         for (record, record_index) in feed_entry.records.iter().zip(0_u64..) {
             let text = record_text::describe_record(record, &self.state);
             self.state.apply(record);
@@ -173,22 +186,94 @@ impl EntryPrinter {
                     offset: feed_entry.base_offset.map(|base| base.plus(record_index)),
                     record,
                 })?,
-                OutputFormat::Table => {
-                    if !std::mem::replace(&mut self.has_printed_header, true) {
-                        printer.line(&columns("INDEX", "TERM", "WHEN", "RECORD", "CHANGE"))?;
-                    }
-                    printer.line(&columns(
-                        &feed_entry.index.to_string(),
-                        &feed_entry.term.to_string(),
-                        &timestamp(feed_entry.timestamp),
-                        record.record_type().name(),
-                        &text,
-                    ))?;
-                }
+                OutputFormat::Table => changes.push((record, text)),
             }
+        }
+        if self.folds {
+            changes = fold(changes);
+        }
+        self.print_changes(feed_entry, &changes, printer)
+    }
+
+    fn print_changes(
+        &mut self,
+        entry: &FeedEntry,
+        changes: &[Change<'_>],
+        printer: &mut Printer,
+    ) -> Result {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let (index, term, when) = (
+            entry.index.to_string(),
+            entry.term.to_string(),
+            timestamp(entry.timestamp),
+        );
+        if let Some(width) = terminal_width().filter(|width| *width < COLUMNS_WIDTH_MIN) {
+            printer.line(&format!("index {index}, term {term}, {when}"))?;
+            return changes
+                .iter()
+                .try_for_each(|(_, text)| printer.line(&format!("  {}", hang(text, 4, width))));
+        }
+        if !std::mem::replace(&mut self.has_printed_header, true) {
+            printer.line(&columns("INDEX", "TERM", "WHEN", "RECORD", "CHANGE"))?;
+        }
+        for (record, text) in changes {
+            printer.line(&columns(
+                &index,
+                &term,
+                &when,
+                record.record_type().name(),
+                text,
+            ))?;
         }
         Ok(())
     }
+}
+
+/// A record with its description.
+type Change<'a> = (&'a MetadataRecord, String);
+
+/// Returns what similar changes of partitions have in common. Losing the leader is not similar to getting another.
+fn similarity(record: &MetadataRecord) -> Option<impl PartialEq + use<>> {
+    let (topic_id, reason, leader) = match record {
+        MetadataRecord::Partition(created) => {
+            (created.topic_id, created.reason, Some(created.leader))
+        }
+        MetadataRecord::PartitionChange(changed) => {
+            (changed.topic_id, changed.reason, changed.leader)
+        }
+        _ => return None,
+    };
+    Some((record.record_type(), topic_id, reason, leader == Some(None)))
+}
+
+/// Replaces each set of many similar changes with its first, and the number of the others.
+fn fold(changes: Vec<Change<'_>>) -> Vec<Change<'_>> {
+    let mut sets: Vec<Vec<Change<'_>>> = Vec::new();
+    let mut latest: Vec<(_, usize)> = Vec::new();
+    for change in changes {
+        let key = similarity(change.0);
+        match latest
+            .iter()
+            .rfind(|(known, _)| key.is_some() && *known == key)
+        {
+            Some((_, index)) => sets[*index].push(change),
+            None => {
+                latest.push((key, sets.len()));
+                sets.push(vec![change]);
+            }
+        }
+    }
+    for set in sets
+        .iter_mut()
+        .filter(|set| set.len() > UNFOLDED_CHANGES_MAX)
+    {
+        let others = grouped(set.len() - 1);
+        set.truncate(1);
+        set[0].1 += &format!("; and {others} similar partitions (--all)");
+    }
+    sets.into_iter().flatten().collect()
 }
 
 /// Formats a row with fixed column widths, because streamed output cannot be measured in advance.

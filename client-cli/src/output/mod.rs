@@ -6,6 +6,7 @@ mod printer;
 mod progress;
 mod report;
 mod tables;
+mod width;
 
 pub(crate) use ages::{milliseconds, timestamp};
 pub(crate) use format::OutputFormat;
@@ -14,3 +15,4 @@ pub(crate) use progress::{byte_progress_bar, progress_bar};
 pub(crate) use report::{Report, counted};
 pub(crate) use tables::{printable, table};
 pub(crate) use trimaran_diagnosis::text::{age, grouped, list};
+pub(crate) use width::{fit, hang, terminal_width};

@@ -145,6 +145,7 @@ impl ProduceArguments {
                 skip_lines: self.skip_lines,
                 trims: self.trim,
                 ignores_quotes: self.no_quotes,
+                restores_export: self.format.is_none() && self.key_field.is_none(),
             },
             ..InputOptions::default()
         })

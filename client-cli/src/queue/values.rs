@@ -63,7 +63,7 @@ pub(super) fn parse_delay(text: &str) -> Result<u32, String> {
 
 /// Parses a duration within `range` into milliseconds.
 pub(crate) fn parse_milliseconds(text: &str, range: RangeInclusive<u32>) -> Result<u32, String> {
-    let duration = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    let duration = crate::units::parse_duration(text).map_err(|error| error.to_string())?;
     let ms = u32::try_from(duration.as_millis()).ok();
     ms.filter(|ms| range.contains(ms)).ok_or_else(|| {
         let [min, max] = [*range.start(), *range.end()]

@@ -35,7 +35,7 @@ pub(crate) struct SupportBundleArguments {
     /// The file to create, or - for standard output [default: trimaran-support-TIME.tar.gz].
     file: Option<PathBuf>,
     /// Stop collecting after this long, and write what has arrived.
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = crate::units::parse_duration)]
     timeout: Duration,
 }
 

@@ -92,7 +92,7 @@ pub(super) async fn readyz(
     Query(query): Query<Vec<(String, String)>>,
 ) -> HandlerResult {
     let probe = Probe::from_query(&query)?;
-    let reasons = match app.node() {
+    let mut reasons = match app.node() {
         Ok(_) if probe == Probe::Stop => stop_reasons(&app).await,
         Ok(node) if probe == Probe::Rollout => rollout_reasons(&app, &node),
         Ok(node) => not_ready_reasons(&node),
@@ -100,6 +100,10 @@ pub(super) async fn readyz(
         // The full reason names the addresses of other controllers.
         Err(_) => vec!["it is starting; see its log".to_owned()],
     };
+    reasons.extend(Probe::cluster_mismatch(
+        &query,
+        app.bootstrap().status().cluster_id,
+    ));
     let status = if reasons.is_empty() {
         StatusCode::OK
     } else {

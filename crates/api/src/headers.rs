@@ -61,6 +61,9 @@ pub const IDEMPOTENT_REPLAYED: &str = "idempotent-replayed";
 /// the broker scanned, including batches without records to return.
 pub const NEXT_OFFSET: &str = "kafka-next-offset";
 
+/// In a response with a partition's records: the epoch of the leader that has read them.
+pub const LEADER_EPOCH: &str = "kafka-leader-epoch";
+
 /// In a request to the v2 API: the REST proxy whose responses the client expects.
 pub const REST_COMPAT: &str = "kafka-rest-compat";
 

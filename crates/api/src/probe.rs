@@ -1,5 +1,7 @@
 //! [`Probe`]: the kinds of readiness that `/readyz` reports.
 
+use trimaran_types::ClusterId;
+
 use crate::ApiError;
 
 /// The most characters of an invalid value that an error repeats.
@@ -20,10 +22,26 @@ pub enum Probe {
 impl Probe {
     /// The name of the query parameter.
     pub const PARAMETER: &'static str = "probe";
+    /// The name of the query parameter with the cluster that the caller expects.
+    pub const CLUSTER_ID: &'static str = "cluster_id";
     /// The value that selects [`Self::Rollout`].
     pub const ROLLOUT: &'static str = "rollout";
     /// The value that selects [`Self::Stop`].
     pub const STOP: &'static str = "stop";
+
+    /// Returns why a node of the cluster `own` is not ready, if the query parameters name another cluster.
+    pub fn cluster_mismatch(
+        parameters: &[(String, String)],
+        own: Option<ClusterId>,
+    ) -> Option<String> {
+        let mut expected = parameters
+            .iter()
+            .filter(|(name, _)| name == Self::CLUSTER_ID);
+        let own = own?;
+        expected
+            .any(|(_, id)| id.parse().ok() != Some(own))
+            .then(|| "this node belongs to another cluster than 'cluster_id' names".to_owned())
+    }
 
     /// Reads the probe from the decoded query parameters. Other parameters are ignored.
     ///

@@ -23,6 +23,14 @@ pub enum ConfigError {
         /// A description of the syntax error.
         cause: String,
     },
+    /// A file whose name ends with `.properties` has a line that cannot be used.
+    #[error("not a valid properties file: line {line}: {cause}")]
+    PropertiesSyntax {
+        /// The line number, starting at 1.
+        line: usize,
+        /// A description of the error, without the value.
+        cause: String,
+    },
     /// The configuration contains at least one unknown key.
     #[error("{}", .keys.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     UnknownKeys {

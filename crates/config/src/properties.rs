@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
 use encoding_rs::UTF_8;
-use java_properties::PropertiesIter;
+use java_properties::{LineContent, PropertiesIter};
 
-use crate::is_sensitive;
+use crate::values::MULTI_LINE_ADVICE;
+use crate::{ConfigError, is_sensitive};
+
+/// The beginnings of the values that TOML and Java read differently.
+const TOML_OPENINGS: [&str; 6] = ["\"", "'", "“", "‘", "[\"", "['"];
 
 /// Parses `text` as a properties file. As in Java, the last duplicate key wins. Returns `None` if
 /// the text has quoted or bracketed values or a table, which indicates malformed TOML.
@@ -25,6 +29,48 @@ pub(crate) fn read(text: &str) -> Option<BTreeMap<String, String>> {
     let is_properties =
         parse_result.is_ok() && values.keys().all(|key| is_key(key)) && !values.iter().any(is_toml);
     is_properties.then_some(values)
+}
+
+/// Parses text that is declared as a properties file. Java would keep the quotes around a value, and `log.dirs="/data"` would
+/// then name an empty directory, so a quote that is not escaped is an error. Any character may begin a secret.
+pub(crate) fn read_declared(text: &str) -> Result<BTreeMap<String, String>, ConfigError> {
+    let invalid = |line, cause| ConfigError::PropertiesSyntax { line, cause };
+    let mut values = BTreeMap::new();
+    for line in PropertiesIter::new_with_encoding(text.as_bytes(), UTF_8) {
+        let line = line.map_err(|error| {
+            let cause =
+                "\\u must be followed by four hexadecimal digits; write \\\\ for a backslash";
+            invalid(error.line_number().unwrap_or(1), cause.to_owned())
+        })?;
+        let number = line.line_number();
+        let LineContent::KVPair(key, value) = line.consume_content() else {
+            continue;
+        };
+        if !is_key(&key) {
+            let follows_pem = text
+                .lines()
+                .take(number)
+                .any(|line| line.contains("-----BEGIN"));
+            let cause = match follows_pem {
+                true => MULTI_LINE_ADVICE,
+                false => "expected the name of a setting, as in log.dirs=/data",
+            };
+            return Err(invalid(number, cause.to_owned()));
+        }
+        let source = text.lines().nth(number - 1).unwrap_or_default();
+        let opening = TOML_OPENINGS.iter().find(|opening| {
+            value.starts_with(**opening) && !source.contains(&format!("\\{opening}"))
+        });
+        if let Some(opening) = opening.filter(|_| !is_sensitive(&key)) {
+            let cause = format!(
+                "the value of {key} begins with {opening}, which would be part of it; remove the \
+                 quotes, or write \\{opening} to keep them"
+            );
+            return Err(invalid(number, cause));
+        }
+        values.insert(key, value.trim().to_owned());
+    }
+    Ok(values)
 }
 
 /// Returns whether `text` has the form of a setting's name.

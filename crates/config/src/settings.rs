@@ -26,7 +26,13 @@ pub fn read_file(path: &Path) -> Result<BTreeMap<String, String>, ConfigError> {
         path: path.display().to_string(),
         cause: error.to_string(),
     })?;
-    values::read(&text::decode(&bytes))
+    let text = text::decode(&bytes);
+    match path.extension() {
+        Some(extension) if extension.eq_ignore_ascii_case("properties") => {
+            values::read_declared_properties(&text)
+        }
+        _ => values::read(&text),
+    }
 }
 
 /// The raw string settings of one node.

@@ -17,6 +17,18 @@ pub(crate) fn read(text: &str) -> Result<BTreeMap<String, String>, ConfigError> 
     }
 }
 
+/// Reads a file whose name declares it as a properties file. Such a file may contain TOML, but its errors are about properties.
+pub(crate) fn read_declared_properties(
+    text: &str,
+) -> Result<BTreeMap<String, String>, ConfigError> {
+    match read(text) {
+        Err(ConfigError::Syntax { .. }) => check_inline_pem(properties::read_declared(
+            text.trim_start_matches('\u{feff}'),
+        )?),
+        result => result,
+    }
+}
+
 /// Reads TOML in which one key is the beginning of another, such as `max.connections` and
 /// `max.connections.per.ip`. TOML allows that only for quoted keys.
 fn read_with_overlapping_keys(text: &str) -> Result<BTreeMap<String, String>, ConfigError> {
@@ -62,7 +74,7 @@ fn check_inline_pem(
     }
 }
 
-const MULTI_LINE_ADVICE: &str = "PEM text spans several lines: in a properties file, end each line \
+pub(crate) const MULTI_LINE_ADVICE: &str = "PEM text spans several lines: in a properties file, end each line \
      but the last with a backslash; in TOML, enclose the text in '''";
 
 /// Builds the error for a TOML error in the line with the zero-based `index`.
@@ -127,6 +139,44 @@ mod tests {
             let error = read(text).unwrap_err().to_string();
             assert!(error.contains(expected), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn errors_of_a_properties_file_name_the_line_that_causes_them() {
+        for (line, expected) in [
+            (
+                "broker.rack=\"zone-a\"",
+                "line 2: the value of broker.rack begins with \"",
+            ),
+            (
+                "log.dirs=['/a']",
+                "line 2: the value of log.dirs begins with ['",
+            ),
+            ("[broker]", "line 2: expected the name of a setting"),
+            ("a=\\u12", "line 2: "),
+            (
+                "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\nhunter2+/\n",
+                "with a backslash",
+            ),
+        ] {
+            let error = read_declared_properties(&format!("process.roles=broker\n{line}\n"));
+            let error = error.unwrap_err().to_string();
+            assert!(error.starts_with("not a valid properties file"), "{error}");
+            assert!(
+                error.contains(expected) && !error.contains("hunter2"),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn properties_file_keeps_escaped_quotes_and_those_of_passwords() {
+        let text = "process.roles=broker\nssl.key.password='a\nbroker.rack=\\\"b\"\nrule=[a-z]\n";
+        let values = read_declared_properties(text).unwrap();
+        assert_eq!(values["ssl.key.password"], "'a");
+        assert_eq!(values["broker.rack"], "\"b\"");
+        assert_eq!(values["rule"], "[a-z]");
+        assert_eq!(read_declared_properties("a = 'x'").unwrap()["a"], "x");
     }
 
     #[test]

@@ -85,9 +85,9 @@ pub use pattern::{InvalidPattern, Pattern};
 pub use settings::{CoordinatorSettings, MigrationPolicy};
 pub use share::{
     AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
-    Disposition, Holder, Lease, LogBounds, Losses, OffsetRange, ShareGroupDescription, ShareGroups,
-    ShareHeartbeat, ShareHeartbeatReply, ShareMember, SharePartitionDescription, ShareTotals,
-    UNFINISHED_RECORDS_MAX,
+    Disposition, Holder, Lease, LogBounds, LogEpochs, Losses, OffsetRange, ShareGroupDescription,
+    ShareGroups, ShareHeartbeat, ShareHeartbeatReply, ShareMember, SharePartitionDescription,
+    ShareTotals, UNFINISHED_RECORDS_MAX,
 };
 pub use skipped_record::SkippedRecord;
 pub use streams::{

@@ -26,7 +26,7 @@ fn uuid(number: u32) -> uuid::Uuid {
 
 /// Returns the registrations of brokers 1 to 3. The brokers in `fenced` are fenced with the given
 /// reason.
-fn brokers(fenced: &[(u32, FenceReason)]) -> Vec<MetadataRecord> {
+pub(crate) fn brokers(fenced: &[(u32, FenceReason)]) -> Vec<MetadataRecord> {
     let register = |id: u32| {
         let fence_entry = fenced.iter().find(|(fenced, _)| *fenced == id);
         RegisterBroker {

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_metadata::settings::{can_take_replicas, default_replication_factor};
+use trimaran_metadata::{MIN_INSYNC_REPLICAS_DEFAULT, MetadataImage};
 use trimaran_types::BrokerId;
 
 use crate::broker::{explain_broker, has_lost_metadata, metadata_problem};
@@ -102,6 +104,7 @@ impl Verdict {
         {
             problems.push(explain_quorum(facts));
         }
+        problems.extend(brokers.default_write_problem());
         let faulty = brokers.missing.iter().chain(&brokers.stale_metadata);
         let faulty = faulty.chain(&brokers.with_disk_trouble);
         problems.extend(faulty.filter_map(|id| explain_broker(facts, *id)));
@@ -188,7 +191,9 @@ impl PartitionCounts {
 /// The brokers by their state. Each is in at most one of the lists.
 struct BrokerStates {
     in_service: usize,
-    /// Brokers that host replicas but are out of service. A stopped broker without replicas does not count.
+    /// The brokers in service that a topic with the default settings needs for a write, if there are fewer.
+    needed_by_new_topics: Option<usize>,
+    /// Brokers that are out of service. One without replicas counts only if new topics need it.
     missing: Vec<BrokerId>,
     /// In service, but with stale metadata.
     stale_metadata: Vec<BrokerId>,
@@ -203,8 +208,17 @@ impl BrokerStates {
         let ids = facts.image.brokers.iter().map(|broker| broker.broker_id);
         let (active, mut missing): (Vec<_>, Vec<_>) =
             ids.partition(|id| facts.image.brokers.is_active(*id));
+        let takes_replicas = |id: &BrokerId| {
+            let broker = facts.image.brokers.get(*id);
+            broker.is_some_and(|broker| can_take_replicas(&facts.image, broker))
+        };
+        let needed = default_min_insync_replicas(&facts.image);
+        let lacks_brokers = active.iter().filter(|id| takes_replicas(id)).count() < needed
+            && missing.iter().any(takes_replicas);
         missing.retain(|id| {
-            facts.image.partitions_hosted_on(*id).next().is_some() || has_lost_metadata(facts, *id)
+            facts.image.partitions_hosted_on(*id).next().is_some()
+                || has_lost_metadata(facts, *id)
+                || (lacks_brokers && takes_replicas(id))
         });
         let mut all = active.iter().chain(&missing);
         let have_lost_metadata = all.any(|id| has_lost_metadata(facts, *id));
@@ -215,12 +229,32 @@ impl BrokerStates {
         with_disk_trouble.retain(|id| has_disk_trouble(facts, *id));
         Self {
             in_service,
+            needed_by_new_topics: lacks_brokers.then_some(needed),
             missing,
             stale_metadata,
             with_disk_trouble,
             have_lost_metadata,
         }
     }
+
+    fn default_write_problem(&self) -> Option<Explanation> {
+        let needed = counted(self.needed_by_new_topics?, "broker");
+        let mut explanation =
+            Explanation::new("too few brokers are in service for writes to a new topic".to_owned());
+        explanation.add_cause(format!(
+            "by default, min.insync.replicas needs {needed} that can take replicas"
+        ));
+        explanation.add_command("trimaran broker list");
+        Some(explanation)
+    }
+}
+
+/// Returns the in-sync replicas that a new topic needs. Defaults that only the controllers' files have are unknown here.
+fn default_min_insync_replicas(image: &MetadataImage) -> usize {
+    let (_, configured) = image.cluster_default("min.insync.replicas");
+    let minimum = configured.and_then(|value| value.parse().ok());
+    let replicas = usize::try_from(default_replication_factor(image)).unwrap_or(1);
+    minimum.unwrap_or(MIN_INSYNC_REPLICAS_DEFAULT).min(replicas)
 }
 
 /// Formats the first line of the verdict. `quorum` is absent if there is no leader, and `reporting`

@@ -55,6 +55,30 @@ fn state_reflects_controller_broker_and_partition_failures() {
     assert_eq!(Verdict::from_facts(&lost).state, HealthState::Critical);
 }
 
+#[test]
+fn cluster_without_topics_is_healthy_only_if_a_new_topic_could_be_written() {
+    let full_isr = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
+    for (dead, expected) in [(1, HealthState::Healthy), (2, HealthState::Degraded)] {
+        let dead: Vec<_> = (1..=dead)
+            .map(|id| (id, FenceReason::ConnectionRefused))
+            .collect();
+        let mut empty = facts(&[], full_isr, RECENT_CONTACTS);
+        let records = crate::test_facts::brokers(&dead);
+        empty.image = trimaran_metadata::MetadataImage::default()
+            .replay_pending(&records)
+            .unwrap();
+        let verdict = Verdict::from_facts(&empty);
+        assert_eq!(verdict.state, expected, "{}", verdict.text());
+        let names_remedy = verdict.text().contains("try: trimaran dev start broker-2");
+        assert_eq!(
+            names_remedy,
+            expected == HealthState::Degraded,
+            "{}",
+            verdict.text()
+        );
+    }
+}
+
 /// Returns the active controller's status of brokers 1 to 3, with the fields in `overrides`
 /// applied.
 fn broker_statuses(overrides: [serde_json::Value; 3]) -> Vec<BrokerStatus> {

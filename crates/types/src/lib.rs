@@ -8,6 +8,7 @@
 //! crates use it.
 
 mod backoff;
+mod epoch_starts;
 mod error_code;
 pub mod heartbeat;
 pub mod limits;
@@ -23,6 +24,7 @@ mod topic_partition;
 mod uuid_id;
 
 pub use backoff::Backoff;
+pub use epoch_starts::EpochStarts;
 pub use error_code::KafkaError;
 pub use number::{
     BrokerEpoch, BrokerId, ControllerId, LeaderEpoch, MetadataOffset, Offset, PartitionEpoch,

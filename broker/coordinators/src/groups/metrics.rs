@@ -112,6 +112,7 @@ pub struct GroupMetrics {
     offsets: Family<PartitionLabels, Gauge>,
     lags: Family<PartitionLabels, Gauge>,
     ages: Family<PartitionLabels, Gauge<f64, AtomicU64>>,
+    unknown_lags: Family<GroupLabels, Gauge>,
     lag_sums: Family<TopicLabels, Gauge>,
     max_ages: Family<TopicLabels, Gauge<f64, AtomicU64>>,
 }
@@ -126,6 +127,7 @@ impl GroupMetrics {
             offsets: Family::default(),
             lags: Family::default(),
             ages: Family::default(),
+            unknown_lags: Family::default(),
             lag_sums: Family::default(),
             max_ages: Family::default(),
         }
@@ -142,18 +144,21 @@ impl GroupMetrics {
         }
     }
 
-    /// Adds the metrics of a group. If `lag` returns `None` for a partition, that partition's lag
+    /// Adds the metrics of a group, which has `unknown_lags` partitions with records but without a committed offset.
+    /// If `lag` returns `None` for a partition, that partition's lag
     /// and its topic's sum are omitted. The maximum age covers the other partitions.
     pub fn add_group(
         &self,
         group: &GroupSnapshot,
         detail: LagDetail,
+        mut unknown_lags: usize,
         lag: impl Fn(&TopicPartition, Offset) -> Option<ConsumerLag>,
     ) {
         let consumergroup = group.description.group_id.to_string();
         let mut totals: BTreeMap<&str, (Option<i64>, Option<f64>)> = BTreeMap::new();
         for (partition, committed) in &group.offsets {
             let lag = lag(partition, committed.next_offset);
+            unknown_lags += usize::from(lag.is_none());
             let age = lag.and_then(|lag| lag.seconds);
             let topic = match detail {
                 LagDetail::Partitions | LagDetail::Topics => partition.topic.as_str(),
@@ -193,7 +198,9 @@ impl GroupMetrics {
             }
         }
         let members = to_gauge_value(group.description.members.len());
-        set(&self.members, &GroupLabels { consumergroup }, members);
+        let labels = GroupLabels { consumergroup };
+        set(&self.members, &labels, members);
+        set(&self.unknown_lags, &labels, to_gauge_value(unknown_lags));
     }
 
     /// Registers all metrics under their full names.
@@ -216,6 +223,12 @@ impl GroupMetrics {
         let broker_registry = registry.sub_registry_with_prefix("trimaran_broker");
         let help = "Groups that this broker coordinates, by state";
         broker_registry.register("consumer_groups", help, self.states);
+        let help = "Partitions that the group's lag omits, because they have no committed offset or no leader";
+        broker_registry.register(
+            "consumer_group_unknown_lag_partitions",
+            help,
+            self.unknown_lags,
+        );
         let help = "Rebalances of the groups that this broker coordinates";
         broker_registry.register("consumer_group_rebalances", help, self.counts.rebalances);
         let help = "Time taken to commit offsets and group changes";

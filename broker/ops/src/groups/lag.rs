@@ -35,6 +35,14 @@ impl GroupLag {
         lags.filter_map(PartitionLag::records).sum()
     }
 
+    /// Returns whether the totals omit a partition whose lag is unknown, or there is none to measure.
+    pub fn is_incomplete(&self) -> bool {
+        let is_unknown = |lag: &PartitionLag| {
+            lag.records().is_none() && lag.high_watermark != Some(Offset::ZERO)
+        };
+        self.partitions.is_empty() || self.partitions.iter().any(is_unknown)
+    }
+
     /// Returns the age of the oldest unconsumed record, in seconds.
     pub fn max_seconds(&self) -> f64 {
         let lags = self.partitions.iter();

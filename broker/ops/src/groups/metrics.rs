@@ -16,6 +16,7 @@ use trimaran_broker_coordinators::groups::{
 use trimaran_types::{BrokerId, Offset, TopicIdPartition, TopicPartition};
 
 use super::GroupOps;
+use super::describe::DescribedGroup;
 use super::lag::{first_unconsumed_offset, lag_in_records, leadership};
 use super::unread::UnreadScan;
 
@@ -54,10 +55,25 @@ impl GroupOps {
             metrics.count_by_state(&groups);
         }
         let details = choose_details(&mut groups);
-        let bounds = log_bounds(self, &groups).await;
+        let uncommitted: Vec<_> = groups
+            .iter()
+            .map(|group| uncommitted_partitions(self, group))
+            .collect();
+        let committed = groups.iter().flat_map(|group| group.offsets.keys());
+        let partitions = committed.chain(uncommitted.iter().flatten()).collect();
+        let bounds = log_bounds(self, partitions).await;
         let scans = unread_scans(self, &groups, &bounds).await;
-        for (group, detail) in groups.iter().zip(details) {
-            metrics.add_group(group, detail, |partition, next| {
+        let is_empty = |partition: &&TopicPartition| {
+            bounds
+                .get(partition)
+                .is_some_and(|log| log.high_watermark == Offset::ZERO)
+        };
+        for ((group, detail), uncommitted) in groups.iter().zip(details).zip(&uncommitted) {
+            let unmeasured = uncommitted
+                .iter()
+                .filter(|partition| !is_empty(partition))
+                .count();
+            metrics.add_group(group, detail, unmeasured, |partition, next| {
                 let bounds = bounds.get(partition)?;
                 let Some(first) = first_unconsumed_offset(bounds, next) else {
                     return Some(ConsumerLag {
@@ -115,16 +131,20 @@ fn choose_details(groups: &mut [GroupSnapshot]) -> Vec<LagDetail> {
     details
 }
 
-/// Returns the offset bounds of the partitions that these groups consume, omitting those whose
-/// leader does not respond in time.
+/// Returns the partitions that are assigned to the group's members, and have no committed offset.
+fn uncommitted_partitions(ops: &GroupOps, group: &GroupSnapshot) -> Vec<TopicPartition> {
+    let members = DescribedGroup::new(ops, group.description.clone()).members;
+    let assigned = members.iter().flat_map(|member| member.partitions());
+    assigned
+        .filter(|partition| !group.offsets.contains_key(partition))
+        .collect()
+}
+
+/// Returns the offset bounds of these partitions, omitting those whose leader does not respond in time.
 async fn log_bounds(
     ops: &GroupOps,
-    groups: &[GroupSnapshot],
+    partitions: BTreeSet<&TopicPartition>,
 ) -> BTreeMap<TopicPartition, PartitionOffsets> {
-    let partitions: BTreeSet<_> = groups
-        .iter()
-        .flat_map(|group| group.offsets.keys())
-        .collect();
     let requests = partitions
         .into_iter()
         .cloned()

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use trimaran_api::replica::{ReadBounds, TimestampQuery};
+use trimaran_api::replica::{PartitionOffsets, ReadBounds, TimestampQuery};
 use trimaran_broker_cluster::peer::routing::BoundsWatch;
 use trimaran_broker_coordinators::groups::queues::{
     ObserveLog, QueueTask, QueueTaskKind, UNREAD_RECORDS_LOW,
 };
-use trimaran_coordinator::LogBounds;
-use trimaran_metadata::ShareOffsetReset;
-use trimaran_types::{Backoff, Offset, Timestamp};
+use trimaran_coordinator::{LogBounds, LogEpochs};
+use trimaran_metadata::settings::is_compacted;
+use trimaran_metadata::{MetadataVersion, ShareOffsetReset};
+use trimaran_types::{Backoff, Offset, Timestamp, TopicIdPartition};
 
 use super::{QueueOps, isolation};
 use crate::OpResult;
@@ -66,8 +67,31 @@ impl QueueOps {
         }
     }
 
-    /// Reports the partition's offsets until it has a new leader epoch. The first report has the log end
-    /// offset, so that the coordinator notices a log that has become shorter.
+    /// Requests the offsets of a partition from its confirmed leader, and its leader epochs if every broker can report them.
+    pub(super) async fn offsets_and_epochs(
+        &self,
+        id: TopicIdPartition,
+    ) -> OpResult<(PartitionOffsets, Option<LogEpochs>)> {
+        let (version, is_compacted) = self.metadata.with_image(|image| {
+            let topic = image.topics.get(id.topic_id);
+            let is_compacted = topic.is_some_and(|topic| is_compacted(image, &topic.name));
+            (image.metadata_version(), is_compacted)
+        });
+        if version < MetadataVersion::V11 {
+            return Ok((self.router.offsets(id, None).await?, None));
+        }
+        let history = self.router.history(id).await?;
+        let epochs = LogEpochs {
+            leader_epoch: history.offsets.leader_epoch,
+            log_end: history.offsets.log_end,
+            starts: history.epochs,
+            is_compacted,
+        };
+        Ok((history.offsets, Some(epochs)))
+    }
+
+    /// Reports the partition's offsets until it has a new leader epoch. The first report has the log's end and
+    /// epochs, so that the coordinator notices records that were removed or replaced.
     async fn follow_log(
         &self,
         task: &QueueTask,
@@ -76,7 +100,12 @@ impl QueueOps {
         backoff: &mut Backoff,
     ) -> OpResult<()> {
         let (mut watch, _) = self.router.watch(std::iter::once(task.partition));
-        let offsets = self.router.offsets(task.partition, None).await?;
+        let (offsets, mut epochs) = self.offsets_and_epochs(task.partition).await?;
+        // Until the leader has written a record of its own epoch, the epoch of the next record is unknown.
+        let epochs_end = epochs.as_ref().and_then(|epochs| {
+            let last = epochs.starts.last().map(|(epoch, _)| *epoch);
+            (last != Some(epochs.leader_epoch)).then_some(epochs.log_end)
+        });
         let (mut known, mut log_end) = (offsets.bounds(), Some(offsets.log_end));
         let mut start = None;
         loop {
@@ -88,10 +117,11 @@ impl QueueOps {
                     starts_at_earliest,
                 )),
                 log_end: log_end.take(),
+                epochs: epochs.take(),
             };
             let report = ObserveLog {
                 task: task.clone(),
-                bounds,
+                bounds: bounds.clone(),
                 start: start.take(),
             };
             let unread = self
@@ -100,7 +130,8 @@ impl QueueOps {
                 .send(report)
                 .await?;
             let Some(unread) = unread else {
-                start = Some(self.start_offset(task, starts_at_earliest, bounds).await?);
+                start = Some(self.start_offset(task, starts_at_earliest, &bounds).await?);
+                epochs = bounds.epochs;
                 continue;
             };
             backoff.reset();
@@ -111,6 +142,9 @@ impl QueueOps {
             let changed = tokio::time::timeout(REPORT_INTERVAL, newer_bounds(&mut watch, known));
             match changed.await {
                 Ok(newer) if newer.leader_epoch > known.leader_epoch => return Ok(()),
+                Ok(newer) if epochs_end.is_some_and(|end| newer.high_watermark > end) => {
+                    return Ok(());
+                }
                 Ok(newer) => known = newer,
                 Err(_) => {}
             }
@@ -122,7 +156,7 @@ impl QueueOps {
         &self,
         task: &QueueTask,
         starts_at_earliest: bool,
-        bounds: LogBounds,
+        bounds: &LogBounds,
     ) -> OpResult<Offset> {
         let settings = self.share_settings(&task.group);
         let is_dead_letter_topic = self.metadata.with_image(|image| {

@@ -157,7 +157,7 @@ impl SeekQueue {
         state: Option<&SharePartitionDescription>,
     ) -> OpResult<(LogBounds, Option<Offset>)> {
         let isolation = isolation(&ops.share_settings(&self.group), true);
-        let offsets = ops.router.offsets(id, None).await?;
+        let (offsets, epochs) = ops.offsets_and_epochs(id).await?;
         let (log_start, readable_end) = (offsets.log_start, offsets.end_for(isolation));
         let target = match self.to {
             QueuePosition::Earliest => Some(log_start),
@@ -187,6 +187,7 @@ impl SeekQueue {
                 log_start,
                 readable_end,
                 log_end: None,
+                epochs,
             },
             target,
         ))

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, OffsetAndTimestamp, PartitionOffsets, TimestampQuery};
 use trimaran_data_plane::partition::EpochEnd;
+use trimaran_metadata::MetadataVersion;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{
     KafkaError, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicIdPartition, TopicName,
@@ -106,6 +107,35 @@ impl RecordOps {
         let topic = self.topics.resolve_topic(&query.topic).await?;
         let id = topic.partition(query.partition)?;
         visible_offsets(self, id, query.timestamp, query.isolation, Route::AnyLeader).await
+    }
+
+    /// Returns the offset at which the epochs after `epoch` begin in a partition, or `None` if some leaders cannot tell.
+    /// A reader that was further in that epoch has read records that the log has lost.
+    ///
+    /// # Errors
+    /// Fails like [`RecordOps::query_offsets`].
+    pub async fn query_epoch_end(
+        &self,
+        context: &RequestContext,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        epoch: LeaderEpoch,
+    ) -> OpResult<Option<Offset>> {
+        self.authorizer
+            .require_on_topic(context, Operation::Describe, topic.as_str())?;
+        let id = self
+            .topics
+            .resolve_topic(topic)
+            .await?
+            .partition(partition)?;
+        if self.metadata.image().metadata_version() < MetadataVersion::V11 {
+            return Ok(None);
+        }
+        let history = self.router.history(id).await?;
+        let later = history.epochs.iter().find(|(known, _)| *known > epoch);
+        Ok(Some(
+            later.map_or(history.offsets.log_end, |(_, start)| *start),
+        ))
     }
 
     /// Authorises calls of [`RecordOps::list_offset`] for a topic, which need not exist.

@@ -105,6 +105,8 @@ pub struct RecordPage {
     pub is_complete: bool,
     /// The partition's high watermark.
     pub high_watermark: Offset,
+    /// The epoch of the leader that has read the records.
+    pub leader_epoch: LeaderEpoch,
 }
 
 impl RecordOps {
@@ -231,6 +233,7 @@ impl RecordOps {
         )?;
         let mut records = records?;
         let (high_watermark, fetched_bytes) = (records.high_watermark, records.bytes.len());
+        let leader_epoch = records.leader_epoch;
         let capacity = 64 + fetched_bytes + fetched_bytes / 2;
         let share = reserve_response(
             &self.memory.for_responses(&context.principal),
@@ -271,6 +274,7 @@ impl RecordOps {
                 end
             },
             high_watermark,
+            leader_epoch,
         })
     }
 }

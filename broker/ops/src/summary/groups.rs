@@ -46,7 +46,7 @@ pub struct GroupReport {
 struct GroupOffsets {
     overview: GroupOverview,
     /// The committed offsets by topic. An assigned topic without a commit has an empty list.
-    topics: BTreeMap<TopicName, Vec<(PartitionIndex, Offset)>>,
+    topics: BTreeMap<TopicName, Vec<(PartitionIndex, Option<Offset>)>>,
 }
 
 impl SummaryOps {
@@ -82,7 +82,8 @@ impl SummaryOps {
         for (name, offsets) in groups.flat_map(|it| &mut it.topics) {
             let topic = image.topics.by_name(name);
             for (index, next) in offsets {
-                let Some(log) = topic.and_then(|it| logs.get(it, *index)) else {
+                let (Some(log), Some(next)) = (topic.and_then(|it| logs.get(it, *index)), next)
+                else {
                     continue;
                 };
                 *next = log.log_start.max(*next);
@@ -159,13 +160,16 @@ impl SummaryOps {
 impl GroupOffsets {
     fn new(ops: &SummaryOps, snapshot: GroupSnapshot) -> Self {
         let group = DescribedGroup::new(&ops.groups, snapshot.description);
-        let mut topics: BTreeMap<TopicName, Vec<(PartitionIndex, Offset)>> = BTreeMap::new();
-        for topic in group.members.iter().flat_map(|member| &member.assignment) {
-            topics.entry(topic.name.clone()).or_default();
+        let mut topics: BTreeMap<TopicName, Vec<(PartitionIndex, Option<Offset>)>> =
+            BTreeMap::new();
+        for assigned in group.members.iter().flat_map(|member| member.partitions()) {
+            let is_committed = snapshot.offsets.contains_key(&assigned);
+            let offsets = topics.entry(assigned.topic).or_default();
+            offsets.extend((!is_committed).then_some((assigned.partition, None)));
         }
         for (partition, committed) in snapshot.offsets {
             let offsets = topics.entry(partition.topic).or_default();
-            offsets.push((partition.partition, committed.next_offset));
+            offsets.push((partition.partition, Some(committed.next_offset)));
         }
         Self {
             overview: group.overview(),
@@ -186,14 +190,19 @@ impl GroupOffsets {
             true => (self.topics, Some(0_i64)),
             false => (BTreeMap::new(), None),
         };
-        let mut topics = Vec::new();
+        let (mut topics, mut is_incomplete) = (Vec::new(), false);
         for (name, offsets) in visible {
             let topic = image.topics.by_name(&name);
             let Some(topic) = topic.filter(|_| is_topic_visible(access, &name)) else {
                 continue;
             };
             for (partition, next_offset) in offsets {
-                total_lag = total_lag.zip(logs.get(topic, partition)).map(|(sum, log)| {
+                let log = logs.get(topic, partition);
+                let Some(next_offset) = next_offset else {
+                    is_incomplete |= log.is_none_or(|log| log.high_watermark > Offset::ZERO);
+                    continue;
+                };
+                total_lag = total_lag.zip(log).map(|(sum, log)| {
                     sum.saturating_add(lag_in_records(
                         log.high_watermark,
                         next_offset.max(log.log_start),
@@ -207,6 +216,7 @@ impl GroupOffsets {
             state: self.overview.state,
             group_type: self.overview.group_type,
             members: self.overview.members,
+            is_incomplete: is_incomplete || topics.is_empty(),
             topics,
             total_lag,
         }
@@ -267,7 +277,7 @@ mod tests {
 
     fn group(id: &str, topic: &str, committed: &[(u32, i64)]) -> GroupOffsets {
         let offsets = committed.iter();
-        let offsets = offsets.map(|&(index, offset)| (PartitionIndex(index), Offset(offset)));
+        let offsets = offsets.map(|&(index, offset)| (PartitionIndex(index), Some(Offset(offset))));
         GroupOffsets {
             overview: GroupOverview {
                 group_id: id.to_owned(),

@@ -8,7 +8,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use trimaran_api::ApiError;
-use trimaran_api::headers::NEXT_OFFSET;
+use trimaran_api::headers::{LEADER_EPOCH, NEXT_OFFSET};
 use trimaran_api::replica::{Isolation, UnknownIsolation};
 use trimaran_api::rest::EmbeddedFormat;
 use trimaran_broker_ops::App;
@@ -60,6 +60,9 @@ pub(crate) async fn records(
     let mut response = budgeted_response(&app, page.encoded, format.content_type())?;
     let next = HeaderValue::from(page.next.0);
     response.headers_mut().insert(NEXT_OFFSET, next);
+    response
+        .headers_mut()
+        .insert(LEADER_EPOCH, page.leader_epoch.0.into());
     Ok(response)
 }
 

@@ -2,16 +2,30 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use csv::StringRecord;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use trimaran_types::{PartitionIndex, Timestamp};
 
-use crate::produce::{Datum, Header};
+use super::{BadLine, InputOptions, KeySource};
+use crate::produce::{Datum, Header, ProduceRecord};
 use crate::record_json::{self, CopiedRecord};
 
 /// The shortest cursor that a broker issues is longer.
 const CURSOR_CHARACTERS_MIN: usize = 12;
+
+/// The header of the console's CSV download.
+pub(super) const CONSOLE_COLUMNS: [&str; 8] = [
+    "partition",
+    "offset",
+    "timestamp",
+    "key",
+    "key_encoding",
+    "value",
+    "value_encoding",
+    "headers",
+];
 
 /// The origin of an export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,6 +125,81 @@ impl ExportForm {
     }
 }
 
+impl InputOptions {
+    /// Builds the record that copies an exported one.
+    pub(super) fn restore(
+        &self,
+        line: u64,
+        copied: CopiedRecord,
+    ) -> Result<ProduceRecord, BadLine> {
+        let CopiedRecord {
+            partition,
+            key,
+            value,
+            headers,
+            timestamp,
+        } = copied;
+        let record = match &self.keys {
+            KeySource::None => ProduceRecord::new(key, value).with_source_partition(partition),
+            KeySource::Constant(key) => match value.map(Datum::into_json) {
+                Some(Ok(json)) => ProduceRecord::new(Some(key.clone()), Some(Datum::Json(json))),
+                value => ProduceRecord::new(Some(key.clone()), value.and_then(Result::err)),
+            },
+            KeySource::Field(field) => match value.map(Datum::into_json) {
+                Some(Ok(json)) => {
+                    ProduceRecord::with_key_field(json, line, field, self.parts.key_format)?
+                }
+                _ => return Err(BadLine::no_key(line, field)),
+            },
+        };
+        let headers = headers.into_iter().chain(self.headers.iter().cloned());
+        Ok(record.with_headers(headers).with_timestamp(timestamp))
+    }
+}
+
+/// Parses a row of the console's CSV download.
+pub(super) fn parse_console_row(row: &StringRecord) -> Result<CopiedRecord, String> {
+    let cells: Vec<_> = row.iter().map(without_formula_guards).collect();
+    let [
+        partition,
+        offset,
+        timestamp,
+        key,
+        key_encoding,
+        value,
+        value_encoding,
+        headers,
+    ] = cells.as_slice()
+    else {
+        return Err(format!("expected {} fields", CONSOLE_COLUMNS.len()));
+    };
+    let json = |text: &str| {
+        serde_json::from_str::<serde_json::Value>(text).map_err(|error| error.to_string())
+    };
+    // Only the encoding tells an empty field from a null one.
+    let record = serde_json::json!({
+        "partition": json(partition)?, "offset": json(offset)?, "timestamp": json(timestamp)?,
+        "key": (!key_encoding.is_empty() || !key.is_empty()).then_some(key),
+        "key_encoding": (!key_encoding.is_empty()).then_some(key_encoding),
+        "value": (!value_encoding.is_empty() || !value.is_empty()).then_some(value),
+        "value_encoding": (!value_encoding.is_empty()).then_some(value_encoding),
+        "headers": json(headers)?,
+    });
+    parse_web_record(&record.to_string())
+}
+
+/// Removes the apostrophes with which the console keeps a spreadsheet from evaluating text.
+fn without_formula_guards(cell: &str) -> String {
+    let is_formula = |text: &&str| {
+        let text = text.trim_start_matches('\'').trim_start_matches([' ', '"']);
+        text.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠'])
+    };
+    let parts = cell.split_inclusive([';', '\t', '\r', '\n']);
+    parts
+        .map(|part| part.strip_prefix('\'').filter(is_formula).unwrap_or(part))
+        .collect()
+}
+
 fn parse_page(text: &str) -> Option<Vec<&RawValue>> {
     let page: Page<'_> = serde_json::from_str(text)
         .ok()
@@ -186,7 +275,7 @@ fn decode(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::produce::input::InputOptions;
+    use crate::produce::input::InputFormat;
 
     const CURSOR: &str = r#"{"cursor":"AQAAAAAAAAAAAAAA-_"}"#;
 
@@ -215,6 +304,31 @@ mod tests {
         ] {
             assert_eq!(records(&text), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn console_table_restores_its_records_unless_the_format_is_explicit() {
+        let table = "\u{feff}partition,offset,timestamp,key,key_encoding,value,value_encoding,headers\r\n\
+            0,1,2,\"''=1\",\"utf-8\",\"' @A,\"\"x\"\";'-1\r\n'b\",\"utf-8\",\"[]\"\r\n\
+            0,2,3,\"\",\"utf-8\",,,\"[{\"\"name\"\":\"\"a\"\",\"\"value\"\":\"\"/w==\"\",\"\"encoding\"\":\"\"base64\"\"}]\"\r\n";
+        let lines = r#"
+            {"partition":0,"offset":1,"timestamp":2,"key":"'=1","key_format":"text","value":" @A,\"x\";-1\r\n'b","format":"text"}
+            {"partition":0,"offset":2,"timestamp":3,"key":"","key_format":"text","value":null,"headers":[{"name":"a","value":"/w==","format":"binary"}]}"#;
+        let records = |options: &InputOptions, text| {
+            Vec::from_iter(
+                options
+                    .parse_valid(text)
+                    .into_iter()
+                    .map(|(_, record)| record),
+            )
+        };
+        let mut options = InputOptions::with_format(Some(InputFormat::Csv));
+        assert!(records(&options, table)[0].contains("key_encoding"));
+        options.table.restores_export = true;
+        assert_eq!(
+            records(&options, table),
+            records(&InputOptions::default(), lines)
+        );
     }
 
     #[test]

@@ -10,8 +10,6 @@ use super::json_source::{Rest, elements, value};
 use super::text_lines::TextLines;
 use super::{BadLine, InputFormat, InputOptions, KeySource, RecordCallback, StopReason};
 use crate::produce::bad_line::excerpt;
-use crate::produce::{Datum, ProduceRecord};
-use crate::record_json::CopiedRecord;
 
 /// Reads values to the end of the input.
 pub(super) fn read<B: BufRead>(
@@ -134,7 +132,7 @@ impl RecordEmitter<'_, '_> {
                 .parse(value.get())
                 .map_err(|cause| BadLine::InvalidConsumedRecord { line, cause })?
             {
-                let record = self.restore(line, copied)?;
+                let record = self.plan.restore(line, copied)?;
                 (self.on_record)(line, record.borrowed())?;
             }
             return Ok(());
@@ -143,31 +141,6 @@ impl RecordEmitter<'_, '_> {
             return Err(BadLine::TooLong { line }.into());
         }
         (self.on_record)(line, self.plan.record(line, value)?.borrowed())
-    }
-
-    fn restore(&self, line: u64, copied: CopiedRecord) -> Result<ProduceRecord, BadLine> {
-        let CopiedRecord {
-            partition,
-            key,
-            value,
-            headers,
-            timestamp,
-        } = copied;
-        let record = match &self.plan.keys {
-            KeySource::None => ProduceRecord::new(key, value).with_source_partition(partition),
-            KeySource::Constant(key) => match value.map(Datum::into_json) {
-                Some(Ok(json)) => ProduceRecord::new(Some(key.clone()), Some(Datum::Json(json))),
-                value => ProduceRecord::new(Some(key.clone()), value.and_then(Result::err)),
-            },
-            KeySource::Field(field) => match value.map(Datum::into_json) {
-                Some(Ok(json)) => {
-                    ProduceRecord::with_key_field(json, line, field, self.plan.parts.key_format)?
-                }
-                _ => return Err(BadLine::no_key(line, field)),
-            },
-        };
-        let headers = headers.into_iter().chain(self.plan.headers.iter().cloned());
-        Ok(record.with_headers(headers).with_timestamp(timestamp))
     }
 }
 
@@ -183,6 +156,7 @@ fn print_split_notice() {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::produce::{Datum, ProduceRecord};
 
     fn values(plan: &InputOptions, text: &str) -> Vec<(u64, String)> {
         let value = |text: String| {

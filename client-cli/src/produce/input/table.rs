@@ -11,6 +11,7 @@ use csv::{Reader, ReaderBuilder, StringRecord};
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::decoded::unreadable;
+use super::exports::{CONSOLE_COLUMNS, parse_console_row};
 use super::header_line::{HeaderLine, LineEnd};
 use super::quotes::{QUOTES_FIX, StrictQuotes};
 use super::{BadLine, InputOptions, KeySource, RecordCallback, StopReason};
@@ -34,6 +35,8 @@ pub(crate) struct TableOptions {
     pub(crate) trims: bool,
     /// Whether quotes are ordinary characters.
     pub(crate) ignores_quotes: bool,
+    /// Whether a table with the columns of the console's download holds exported records.
+    pub(crate) restores_export: bool,
 }
 
 /// Reads one record per row and skips blank lines. `format_delimiter` is the delimiter implied by
@@ -49,6 +52,7 @@ pub(super) fn read<B: BufRead>(
         skip_lines,
         trims,
         ignores_quotes,
+        restores_export,
     } = options.table;
     let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, format_delimiter)?
     else {
@@ -93,6 +97,9 @@ pub(super) fn read<B: BufRead>(
     let Some(line) = rows.next()? else {
         return Ok(());
     };
+    if restores_export && rows.fields == CONSOLE_COLUMNS[..] {
+        return restore_rows(rows, options, on_record);
+    }
     let columns = columns(&rows.fields, line)?;
     if let KeySource::Field(field) = &options.keys {
         check_key_column(&rows.fields, field, line)?;
@@ -112,6 +119,19 @@ pub(super) fn read<B: BufRead>(
             }
             on_record(line, options.record(line, object)?.borrowed())?;
         }
+    }
+    Ok(())
+}
+
+fn restore_rows<R: Read>(
+    mut rows: Rows<R>,
+    options: &InputOptions,
+    on_record: &mut RecordCallback<'_>,
+) -> Result<(), StopReason> {
+    while let Some(line) = rows.next()? {
+        let copied = parse_console_row(&rows.fields)
+            .map_err(|cause| BadLine::InvalidConsumedRecord { line, cause })?;
+        on_record(line, options.restore(line, copied)?.borrowed())?;
     }
     Ok(())
 }

@@ -34,8 +34,8 @@ pub use consumers::{
 pub use embedded_format::EmbeddedFormat;
 pub use produce_batch::{BatchFailure, BatchResults, BatchSuccess};
 pub use v2::{
-    BrokersV2, FetchedRecord, MessageV1, OffsetsAtTimeV2, OffsetsV2, PartitionV2, ProduceOffset,
-    ProduceResponseV2, RecordHeaderV2, ReplicaV2, TopicV2,
+    BrokersV2, FetchedRecord, MessageV1, OffsetsAtTimeV2, OffsetsOfEpochV2, OffsetsV2, PartitionV2,
+    ProduceOffset, ProduceResponseV2, RecordHeaderV2, ReplicaV2, TopicV2,
 };
 pub use v3::{
     AlterConfigEntry, AlterConfigsBody, AlterTopicsConfigsBody, BrokerConfigData, BrokerData,

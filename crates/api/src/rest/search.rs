@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use trimaran_types::replica::Isolation;
 use trimaran_types::schemas::{SchemaId, SchemaType};
-use trimaran_types::{Offset, PartitionIndex, Timestamp};
+use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 
 /// One step of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,6 +157,9 @@ pub struct SearchResponse {
     pub stopped_by: SearchStop,
     /// The partitions that could not be read. They stay in `remaining`.
     pub errors: Vec<SearchPartitionError>,
+    /// For each of `ranges`, the epoch of the leader that has reported it. Earlier releases omit it.
+    #[serde(default)]
+    pub leader_epochs: Vec<LeaderEpoch>,
 }
 
 /// The reason why a request stopped scanning.

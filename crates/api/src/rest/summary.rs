@@ -130,6 +130,9 @@ pub struct GroupSummary {
     /// The number of unconsumed records in the partitions with a committed offset. It is null if
     /// the high watermark of one of them is unknown.
     pub total_lag: Option<i64>,
+    /// Whether `total_lag` omits an assigned partition that has records but no committed offset, or has nothing to measure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_incomplete: bool,
 }
 
 /// The disks and the recent throughput of the brokers in service.

@@ -61,6 +61,18 @@ pub struct OffsetsV2 {
     pub end_offset: Offset,
 }
 
+/// Response to an offsets request with `?leader_epoch=`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct OffsetsOfEpochV2 {
+    /// The offset bounds of the partition.
+    #[serde(flatten)]
+    pub bounds: OffsetsV2,
+    /// The first offset of a later epoch, or else the log end offset. It is null before `metadata.version` 11.
+    #[serde(default)]
+    pub epoch_end_offset: Option<Offset>,
+}
+
 /// Response to an offsets request with `?timestamp=`: the offset bounds and the matching record.
 /// `offset` and `timestamp` are null if no record matches.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

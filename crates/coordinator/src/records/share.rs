@@ -1,7 +1,9 @@
 //! The records of share groups. Their keys start with a version that Kafka does not use, so Kafka's
 //! tools skip them. `docs/internals/formats.md` has the layout.
 
-use trimaran_types::{MonotonicTime, Offset, PartitionIndex, Timestamp, TopicIdPartition};
+use trimaran_types::{
+    LeaderEpoch, MonotonicTime, Offset, PartitionIndex, Timestamp, TopicIdPartition,
+};
 
 use super::reader::{DecodeError, Reader};
 use super::writer::Writer;
@@ -164,6 +166,9 @@ fn write_progress(value: &mut Writer, progress: &Progress) {
             value.i64(holder.0.cast_signed());
         }
     }
+    if let Some(epoch) = progress.record_epoch {
+        value.i32(epoch.0);
+    }
 }
 
 fn read_progress(value: &mut Reader<'_>) -> Result<Progress, DecodeError> {
@@ -206,6 +211,9 @@ fn read_progress(value: &mut Reader<'_>) -> Result<Progress, DecodeError> {
         outcomes
             .exceptions
             .push_back((range, holder.map(|it| Holder(it.cast_unsigned()))));
+    }
+    if !value.is_empty() {
+        progress.record_epoch = Some(LeaderEpoch(value.i32()?));
     }
     Ok(progress)
 }

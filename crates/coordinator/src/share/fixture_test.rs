@@ -40,6 +40,7 @@ pub(super) fn bounds(log: Range<i64>) -> LogBounds {
         log_start: Offset(log.start),
         readable_end: Offset(log.end),
         log_end: Some(Offset(log.end)),
+        epochs: None,
     }
 }
 

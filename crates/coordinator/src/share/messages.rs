@@ -1,7 +1,7 @@
 //! The requests, results and descriptions of share groups.
 
 use serde::{Deserialize, Serialize};
-use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition};
+use trimaran_types::{KafkaError, LeaderEpoch, Offset, Timestamp, TopicIdPartition};
 
 use super::ShareMember;
 use crate::GroupId;
@@ -183,7 +183,7 @@ pub struct DeadLetter {
 }
 
 /// The offsets that a partition's leader has reported.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogBounds {
     /// The log start offset.
     pub log_start: Offset,
@@ -191,6 +191,21 @@ pub struct LogBounds {
     pub readable_end: Offset,
     /// The log end offset, if a confirmed leader reported it.
     pub log_end: Option<Offset>,
+    /// The log's leader epochs. Until a report has new ones, the last epoch continues to `readable_end`.
+    pub epochs: Option<LogEpochs>,
+}
+
+/// The leader epochs that a partition's confirmed leader has reported.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogEpochs {
+    /// The leader's epoch.
+    pub leader_epoch: LeaderEpoch,
+    /// The log end offset.
+    pub log_end: Offset,
+    /// Each epoch with its first offset, oldest first.
+    pub starts: Vec<(LeaderEpoch, Offset)>,
+    /// Whether the topic is compacted.
+    pub is_compacted: bool,
 }
 
 /// The numbers of records in a partition since the group began to read it.

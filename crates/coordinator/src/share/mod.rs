@@ -33,7 +33,7 @@ pub use groups::ShareGroups;
 pub use members::{ShareHeartbeat, ShareHeartbeatReply, ShareMember};
 pub use messages::{
     AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
-    Disposition, Holder, Lease, LogBounds, Losses, OffsetRange, ShareGroupDescription,
+    Disposition, Holder, Lease, LogBounds, LogEpochs, Losses, OffsetRange, ShareGroupDescription,
     SharePartitionDescription, ShareTotals, UNFINISHED_RECORDS_MAX,
 };
 pub(crate) use outcomes::Outcomes;

@@ -5,15 +5,17 @@
 
 use trimaran_metadata::ShareGroupSettings;
 use trimaran_metadata::record::{GroupPosition, UnfinishedRun};
-use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
+use trimaran_types::{
+    EpochStarts, LeaderEpoch, MonotonicTime, Offset, Timestamp, TopicIdPartition,
+};
 
 use super::messages::Losses;
 use super::outcomes::{Outcomes, RecordOutcome};
 use super::runs::{RecordState, Run, Runs};
 use super::{
     AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
-    Disposition, Holder, Lease, LogBounds, OffsetRange, SharePartitionDescription, ShareTotals,
-    UNFINISHED_RECORDS_MAX,
+    Disposition, Holder, Lease, LogBounds, LogEpochs, OffsetRange, SharePartitionDescription,
+    ShareTotals, UNFINISHED_RECORDS_MAX,
 };
 use crate::Context;
 
@@ -81,6 +83,8 @@ impl<'a> Rules<'a> {
 pub(crate) struct Progress {
     /// The first offset that was never leased.
     pub(crate) next_offset: Offset,
+    /// The leader epoch of the record before `next_offset`, if it is known.
+    pub(crate) record_epoch: Option<LeaderEpoch>,
     pub(crate) totals: ShareTotals,
     /// The topic's partition count when the group began to read this partition, or 0 if an earlier release
     /// stored the progress.
@@ -93,6 +97,7 @@ impl Progress {
     pub(crate) fn starting_at(next_offset: Offset, initial_partitions: u32) -> Self {
         Self {
             next_offset,
+            record_epoch: None,
             totals: ShareTotals::default(),
             initial_partitions,
             losses: Losses::default(),
@@ -110,6 +115,8 @@ pub(super) struct SharePartition {
     pub(super) stored: Option<Progress>,
     /// The end of the readable records, as last reported. It is not persisted.
     readable_end: Offset,
+    /// The log's leader epochs, as last reported. They are not persisted.
+    epochs: Option<LogEpochs>,
     /// The number of delayed records that hold up no others.
     pub(super) delayed_max: u64,
 }
@@ -121,6 +128,7 @@ impl SharePartition {
             runs: Runs::default(),
             stored: None,
             readable_end: Offset::ZERO,
+            epochs: None,
             delayed_max,
         }
     }
@@ -189,7 +197,7 @@ impl SharePartition {
             if range.first < self.progress.next_offset {
                 self.runs.remove(range);
             } else {
-                self.progress.next_offset = range.end;
+                self.advance_to(range.end);
             }
             if run.delivery_count > 0 {
                 self.progress.totals.redelivered += range.count();
@@ -401,7 +409,7 @@ impl SharePartition {
         skipped.into_iter().for_each(|run| self.note_skipped(run));
         if (range.first..range.end).contains(&self.progress.next_offset) {
             count += OffsetRange::new(self.progress.next_offset, range.end).count();
-            self.progress.next_offset = range.end;
+            self.advance_to(range.end);
         }
         count
     }
@@ -432,21 +440,60 @@ impl SharePartition {
     pub(super) fn observe(&mut self, rules: Rules<'_>, bounds: LogBounds) {
         self.readable_end = bounds.readable_end;
         let mut expired = self.skip(OffsetRange::new(Offset::ZERO, bounds.log_start), None);
-        if let Some(log_end) = bounds
-            .log_end
-            .filter(|end| *end < self.progress.next_offset)
-        {
-            expired += count_offsets(
-                &self
-                    .runs
-                    .take(OffsetRange::new(log_end, ALL_OFFSETS.end), |_| true),
-            );
-            self.continue_at(log_end);
+        let replaced = bounds
+            .epochs
+            .and_then(|epochs| self.adopt_epochs(epochs, bounds.log_start));
+        let common_end = replaced.into_iter().chain(bounds.log_end).min();
+        if let Some(end) = common_end.filter(|end| *end < self.progress.next_offset) {
+            let lost = self
+                .runs
+                .take(OffsetRange::new(end, ALL_OFFSETS.end), |_| true);
+            expired += count_offsets(&lost);
+            self.continue_at(end);
+        }
+        if self.progress.record_epoch.is_none() {
+            self.progress.record_epoch = self.epoch_before(self.progress.next_offset);
         }
         self.count_expired(rules, expired);
     }
 
+    /// Stores `epochs` unless later ones are known. Returns the first offset whose record they show as replaced.
+    fn adopt_epochs(&mut self, epochs: LogEpochs, log_start: Offset) -> Option<Offset> {
+        let age = |epochs: &LogEpochs| (epochs.leader_epoch, epochs.log_end);
+        if self
+            .epochs
+            .as_ref()
+            .is_some_and(|known| age(known) > age(&epochs))
+        {
+            return None;
+        }
+        let epochs = self.epochs.insert(epochs);
+        let (offset, read) = (self.progress.next_offset, self.progress.record_epoch?);
+        let starts = EpochStarts(&epochs.starts);
+        (offset > log_start && starts.is_replaced(offset, read, epochs.is_compacted)).then(|| {
+            starts
+                .common_end(read, log_start..epochs.log_end)
+                .max(log_start)
+        })
+    }
+
+    /// Returns the leader epoch of the record before `offset`, if the reports cover it.
+    fn epoch_before(&self, offset: Offset) -> Option<LeaderEpoch> {
+        let epochs = self.epochs.as_ref()?;
+        let is_reported = offset <= epochs.log_end.max(self.readable_end);
+        EpochStarts(&epochs.starts)
+            .epoch_before(offset)
+            .filter(|_| is_reported)
+    }
+
+    /// Keeps the earlier epoch if the new one is unknown, which at worst delivers the offsets in between again.
+    fn advance_to(&mut self, offset: Offset) {
+        self.progress.record_epoch = self.epoch_before(offset).or(self.progress.record_epoch);
+        self.progress.next_offset = offset;
+    }
+
     fn continue_at(&mut self, offset: Offset) {
+        self.progress.record_epoch = self.epoch_before(offset);
         let progress = &mut self.progress;
         let known_from = progress
             .outcomes
@@ -585,7 +632,7 @@ impl SharePartition {
             previous_end = run.end;
         }
         // The log may have been truncated, so its end must be reported again.
-        self.readable_end = Offset::ZERO;
+        (self.readable_end, self.epochs) = (Offset::ZERO, None);
         self.continue_at(next_offset);
     }
 

@@ -389,6 +389,52 @@ fn only_a_confirmed_log_end_truncates_the_state() {
     assert_eq!(queue.acquire(B, 9), [(4..9, 1)]);
 }
 
+/// Reports a log that ends at `end`, with each leader epoch and its first offset. The last one is the leader's.
+fn observe_epochs(queue: &mut Queue, end: i64, starts: &[(i32, i64)], is_compacted: bool) {
+    let starts = starts
+        .iter()
+        .map(|(epoch, start)| (trimaran_types::LeaderEpoch(*epoch), Offset(*start)));
+    let starts: Vec<_> = starts.collect();
+    let epochs = super::LogEpochs {
+        leader_epoch: starts.last().unwrap().0,
+        log_end: Offset(end),
+        starts,
+        is_compacted,
+    };
+    let report = LogBounds {
+        epochs: Some(epochs),
+        ..bounds(0..end)
+    };
+    queue.run(|groups, context, (id, partition)| {
+        groups.observe(context, id, partition, report, None)
+    });
+}
+
+#[test]
+fn records_that_reuse_finished_offsets_are_delivered_after_a_failover() {
+    let cases: [(&[(i32, i64)], bool, i64); 6] = [
+        (&[(0, 0), (2, 3), (3, 6)], false, 6),
+        (&[(0, 0), (2, 3), (3, 4)], false, 4),
+        (&[(0, 0), (2, 3), (3, 4)], true, 4),
+        // The leader never had epoch 2, so its records of epoch 0 may be new too.
+        (&[(0, 0), (3, 7)], false, 0),
+        (&[(0, 0), (3, 7)], true, 6),
+        (&[(3, 0)], false, 0),
+    ];
+    for (starts, is_compacted, first) in cases {
+        let mut queue = Queue::new(0..0, &[]);
+        observe_epochs(&mut queue, 6, &[(0, 0), (2, 3)], is_compacted);
+        queue.acquire(A, 9);
+        queue.apply(A, 0..6, Accept);
+        queue.fail_over();
+        observe_epochs(&mut queue, 9, starts, is_compacted);
+        assert_eq!(queue.acquire(B, 9), [(first..9, 1)], "{starts:?}");
+        queue.apply(B, first..9, Accept);
+        observe_epochs(&mut queue, 9, starts, is_compacted);
+        assert_eq!(queue.acquire(B, 9), [], "{starts:?}");
+    }
+}
+
 #[test]
 fn requeue_resets_only_records_that_were_given_up() {
     let mut queue = Queue::new(0..5, &[(DEAD_LETTER_TOPIC, "dead")]);

@@ -9,7 +9,10 @@ from collections.abc import Mapping
 from functools import cache
 from importlib import metadata
 from pathlib import Path
-from typing import Self
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
 
 __all__ = ["Cluster", "TrimaranError", "executable"]
 
@@ -118,7 +121,7 @@ class Cluster:
     def _control(self, *arguments: str) -> str:
         return self.run("dev", *arguments, "--json")
 
-    def __enter__(self) -> Self:
+    def __enter__(self) -> "Self":
         return self
 
     def __exit__(self, *exception: object) -> None:

@@ -417,7 +417,12 @@ fn group_reports_deleted_and_truncated_records_and_a_recreated_topic() {
     });
 }
 
-/// Replaces two records that the group has finished.
+async fn receive_jobs(api: &Api) -> Result<Value> {
+    let body = json!({ "topic": "t", "max_records": 10 });
+    wait_for_status(api.post_json("/v1/queues/jobs/receive", &body), 200).await
+}
+
+/// Replaces two records that the group and a queue have finished.
 async fn check_unclean_election(cluster: &mut Cluster) -> Result<()> {
     let old_leader = leader(cluster, "__consumer_offsets").await?;
     let new_leader = 3 - old_leader;
@@ -440,6 +445,10 @@ async fn check_unclean_election(cluster: &mut Cluster) -> Result<()> {
         200,
     )
     .await?;
+    let jobs = receive_jobs(&api).await?;
+    ensure!(values(&jobs) == json!([4, "lost", "lost"]), "{jobs}");
+    let receipts = json!({ "receipts": column(&jobs["records"], "receipt") });
+    expect(api.post_json("/v1/queues/jobs/acknowledge", &receipts), 200).await?;
     cluster.kill(NodeName::Broker(old_leader))?;
     cluster.restart(NodeName::Broker(new_leader)).await?;
     // The log grows past the group's offset, so that only the leader epoch shows the loss.
@@ -458,6 +467,8 @@ async fn check_unclean_election(cluster: &mut Cluster) -> Result<()> {
     } else {
         json!([5, 6, 7])
     };
+    let jobs = receive_jobs(&api).await?;
+    ensure!(values(&jobs) == expected, "{jobs}");
     let receipt = gap.get("receipt").context("no receipt")?;
     worker
         .receive(json!({ "acknowledge": receipt }), expected)

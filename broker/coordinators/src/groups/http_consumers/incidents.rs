@@ -1,4 +1,4 @@
-//! [`Incidents`]: what has gone wrong for HTTP consumers whose clients may not notice it.
+//! `Incidents`: what has gone wrong for HTTP consumers whose clients may not notice it.
 //!
 //! They are held only in memory, so they count from the time at which the coordinator was loaded.
 

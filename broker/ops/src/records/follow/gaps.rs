@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::json;
 use trimaran_api::replica::read_stream::LogHistory;
 use trimaran_rest_body::native::{Cursor, Position};
-use trimaran_types::{KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicName};
+use trimaran_types::{EpochStarts, KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicName};
 
 use crate::{OpError, Reason};
 
@@ -33,9 +33,6 @@ pub(crate) struct Gap {
 }
 
 /// Returns the position as this leader confirms it.
-///
-/// In a compacted log, a replica can lack an epoch whose records were all replaced. Only a later epoch is then
-/// evidence of a truncation.
 pub(crate) fn confirm(
     mut position: Position,
     history: &LogHistory,
@@ -62,18 +59,17 @@ pub(crate) fn confirm(
     if offset < log.log_start {
         return Err(gap(GapCause::Deleted, log.log_start));
     }
-    let mut epochs = history.epochs.iter().filter(|_| offset > log.log_start);
-    let actual = epochs
-        .rfind(|(_, start)| *start < offset)
-        .map(|(epoch, _)| *epoch);
-    let is_replaced = position
-        .record_epoch
-        .zip(actual)
-        .is_some_and(|(read, actual)| actual > read || (actual < read && !is_compacted));
-    if is_replaced || offset > log.log_end || position.leader_epoch > Some(log.leader_epoch) {
-        let common_end = position
+    let epochs = EpochStarts(&history.epochs);
+    let has_last_record = offset > log.log_start;
+    let actual = epochs.epoch_before(offset).filter(|_| has_last_record);
+    let is_replaced = has_last_record
+        && position
             .record_epoch
-            .map_or(offset, |epoch| common_end(history, epoch));
+            .is_some_and(|read| epochs.is_replaced(offset, read, is_compacted));
+    if is_replaced || offset > log.log_end || position.leader_epoch > Some(log.leader_epoch) {
+        let common_end = position.record_epoch.map_or(offset, |epoch| {
+            epochs.common_end(epoch, log.log_start..log.log_end)
+        });
         return Err(gap(GapCause::Truncated, common_end.min(offset)));
     }
     Ok(Position {
@@ -82,20 +78,6 @@ pub(crate) fn confirm(
         leader_epoch: Some(log.leader_epoch),
         ..position
     })
-}
-
-/// Returns the offset up to which the log agrees with one whose last record has `epoch`. If the log lacks that
-/// epoch, the two can differ anywhere in the preceding one.
-fn common_end(history: &LogHistory, epoch: LeaderEpoch) -> Offset {
-    let later = history.epochs.partition_point(|(known, _)| *known <= epoch);
-    match history.epochs[..later].last() {
-        Some((known, _)) if *known == epoch => history
-            .epochs
-            .get(later)
-            .map_or(history.offsets.log_end, |(_, start)| *start),
-        Some((_, start)) => *start,
-        None => history.offsets.log_start,
-    }
 }
 
 /// Returns the error that reports `gaps`, with a cursor that continues after them. Without gaps, `cursor` is the

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use trimaran_api::replica::{Isolation, ReadQuery, TimestampQuery};
 use trimaran_api::rest::search::{ResolvedRange, SearchRange};
 use trimaran_types::{
-    BrokerId, KafkaError, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition,
+    BrokerId, KafkaError, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition,
 };
 
 use super::scan::Window;
@@ -30,6 +30,8 @@ pub(super) struct Leaders<'a> {
     topic_id: TopicId,
     isolation: Isolation,
     reachability: Reachability,
+    /// The leader epoch in which each partition's range was resolved.
+    epochs: Mutex<BTreeMap<PartitionIndex, LeaderEpoch>>,
 }
 
 impl<'a> Leaders<'a> {
@@ -39,7 +41,17 @@ impl<'a> Leaders<'a> {
             topic_id,
             isolation,
             reachability: Reachability::default(),
+            epochs: Mutex::default(),
         }
+    }
+
+    /// Returns the leader epoch of each of these results of [`Self::resolve`].
+    pub(super) fn epochs_of(&self, ranges: &[ResolvedRange]) -> Vec<LeaderEpoch> {
+        let epochs = self.epochs.lock();
+        ranges
+            .iter()
+            .map(|range| epochs[&range.partition])
+            .collect()
     }
 
     /// Clamps a range to the visible offsets at or after `from_time`.
@@ -59,6 +71,9 @@ impl<'a> Leaders<'a> {
             }
         };
         let offsets = self.call(id, query.boxed()).await?;
+        self.epochs
+            .lock()
+            .insert(range.partition, offsets.leader_epoch);
         let visible_end = offsets.end_for(self.isolation);
         let log_start = offsets.log_start.min(visible_end);
         let first = match from_time {

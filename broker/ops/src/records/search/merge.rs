@@ -251,6 +251,7 @@ impl Merge {
             scanned_bytes: self.scanned_bytes,
             stopped_by: SearchStop::End,
             errors: Vec::new(),
+            leader_epochs: Vec::new(),
         };
         let mut can_continue = false;
         for Source { cursor, .. } in self.sources {

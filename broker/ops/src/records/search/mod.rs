@@ -103,6 +103,7 @@ impl RecordOps {
         let share = search.reserve(merge.match_bytes())?;
         let effort = CodecWork::json_effort(merge.match_bytes());
         let mut response = merge.finish();
+        response.leader_epochs = search.leaders.epochs_of(&response.ranges);
         add_unresolved(&mut response, unresolved);
         for record in &response.records {
             search.count(record.partition, 1, 0);

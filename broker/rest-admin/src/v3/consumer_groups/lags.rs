@@ -62,6 +62,7 @@ pub(crate) async fn lag_summary(GroupPath { caller, group, .. }: GroupPath) -> H
         max_lag: max_lag.and_then(PartitionLag::records).unwrap_or(0),
         max_lag_seconds: lag.max_seconds(),
         total_lag: lag.total_records(),
+        is_incomplete: lag.is_incomplete(),
     };
     Ok(json_with_status(StatusCode::OK, &data)?)
 }

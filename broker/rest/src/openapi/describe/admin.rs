@@ -284,6 +284,11 @@ fn broker_operations() -> Vec<Operation> {
              are in sync, and while it is fenced or cut off. `stop` fails while stopping this node \
              would do harm that waiting can prevent.",
         )
+        .query(
+            Probe::CLUSTER_ID,
+            json!({ "type": "string" }),
+            "Fails the check if the node belongs to another cluster.",
+        )
         .response::<Value>(200)
         .response::<Value>(503),
         get(

@@ -7,8 +7,8 @@ use trimaran_api::headers::{CONSUMER_TOKEN, IDEMPOTENCY_KEY, KAFKA_ACKS, REST_CO
 use trimaran_api::rest::EmbeddedFormat::{self, Avro, Binary, Json, Protobuf, Text};
 use trimaran_api::rest::{
     BrokersV2, CommitBody, CommittedOffsets, ConsumerPartitions, CreateConsumerBody,
-    CreatedConsumer, FetchedRecord, MessageV1, OffsetsAtTimeV2, OffsetsV2, PartitionV2,
-    ProduceResponseV2, SeekBody, SubscriptionBody, SubscriptionV2, TopicV2,
+    CreatedConsumer, FetchedRecord, MessageV1, OffsetsAtTimeV2, OffsetsOfEpochV2, OffsetsV2,
+    PartitionV2, ProduceResponseV2, SeekBody, SubscriptionBody, SubscriptionV2, TopicV2,
 };
 use trimaran_types::TopicName;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX, REQUEST_RECORDS_MAX};
@@ -46,6 +46,11 @@ fn metadata_operations() -> Vec<Operation> {
             "The start and end offsets of a partition, or the offset for a timestamp",
         )
         .query("timestamp", timestamp_schema(), TIMESTAMP_DESCRIPTION)
+        .query(
+            "leader_epoch",
+            integer_schema(i32::MAX as u64),
+            "Adds the offset at which this leader epoch ends. It excludes `timestamp`.",
+        )
         .response::<Offsets>(200),
     ]
 }
@@ -74,6 +79,7 @@ fn timestamp_schema() -> Value {
 enum Offsets {
     Bounds(OffsetsV2),
     AtTime(OffsetsAtTimeV2),
+    OfEpoch(OffsetsOfEpochV2),
 }
 
 /// The media types of records.

@@ -227,6 +227,9 @@ pub struct LagSummaryData {
     pub max_lag_seconds: f64,
     /// The total lag of all partitions, in records.
     pub total_lag: i64,
+    /// Whether these figures omit a partition whose lag is unknown, or there is none to measure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_incomplete: bool,
 }
 
 /// An offset that a group has committed.

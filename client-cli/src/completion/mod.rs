@@ -1,6 +1,8 @@
 //! `trimaran completion` and `trimaran manual`: generate shell completions and manual pages from
 //! the command line definition.
 
+mod names;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Args, CommandFactory as _};
@@ -23,6 +25,9 @@ pub(crate) struct CompletionArguments {
     /// The shell to generate the script for.
     #[arg(value_enum)]
     shell: Shell,
+    /// Instead of the script, print the names that can follow these words. The script uses this.
+    #[arg(last = true, hide = true)]
+    words: Vec<String>,
 }
 
 /// Arguments of `trimaran manual`.
@@ -35,8 +40,13 @@ pub(crate) struct ManualArguments {
 
 impl CompletionArguments {
     /// Writes the shell's script.
-    pub(crate) fn run(&self, mut printer: Printer) -> Result {
-        printer.raw(&script(self.shell))?;
+    pub(crate) async fn run(&self, mut printer: Printer) -> Result {
+        if self.words.is_empty() {
+            printer.raw(&script(self.shell))?;
+        }
+        for name in names::after(&self.words).await {
+            printer.line(&name)?;
+        }
         printer.flush()
     }
 }
@@ -60,7 +70,15 @@ fn write_pages(directory: &Path) -> std::io::Result<()> {
 fn script(shell: Shell) -> Vec<u8> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "trimaran", &mut script);
-    script
+    let mut script = String::from_utf8_lossy(&script).into_owned();
+    match shell {
+        Shell::Bash => script += include_str!("names.bash"),
+        // The script's last lines call the function, so it must be complete before them.
+        Shell::Zsh => script = script.replacen("\n_trimaran() {\n", include_str!("names.zsh"), 1),
+        Shell::Fish => script += include_str!("names.fish"),
+        _ => {}
+    }
+    script.into_bytes()
 }
 
 #[cfg(test)]

@@ -1,0 +1,229 @@
+"""Compares every form of `trimaran consume` with a Kafka consumer, through faults and changes of the topic."""
+
+import contextlib
+import csv
+import json
+import os
+import random
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, Producer, TopicPartition
+
+from launcher import CommandError, DevCluster, Process, program
+from launcher.programs import isolated_environment
+from support.wait import wait_until
+
+pytestmark = pytest.mark.short
+
+SEEDS = range(1, 11) if os.environ.get("TRIMARAN_LONG") else [1]
+TEMPLATE = r"--template=%p %o %v\n"
+# Every value has a hyphen, so the filter matches all records.
+FORMS = {"plain": [], "filter": ["--filter=text=-"], "group": ["--group"]}
+# The partitions of `single` have one replica, so some are offline whenever a broker is.
+ISOLATION = {"replicated": "read_committed", "single": "read_uncommitted"}
+
+
+@pytest.fixture
+def own_cluster(tmp_path: Path) -> Iterator[DevCluster]:
+    options = ["--set=offsets.topic.num.partitions=3", "--set=transaction.state.log.num.partitions=1"]
+    with DevCluster(tmp_path, "--controllers=1", *options) as running:
+        yield running
+
+
+def read_with_kafka(cluster: DevCluster, topic: str, isolation: str = "read_committed") -> list[Message]:
+    settings = {"group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True, "isolation.level": isolation}
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})
+    unfinished = set(consumer.list_topics(topic, 60).topics[topic].partitions)
+    consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in unfinished])
+    messages = []
+    while unfinished:
+        message = consumer.poll(120)
+        assert message is not None, f"partitions {unfinished} of {topic} did not end"
+        if (error := message.error()) is None:
+            messages.append(message)
+        elif error.code() == KafkaError._PARTITION_EOF:
+            unfinished.discard(message.partition())
+    consumer.close()
+    return sorted(messages, key=lambda message: message.partition() or 0)
+
+
+def by_partition(output: str) -> list[str]:
+    """Keeps the order within each partition."""
+    return sorted(output.splitlines(), key=lambda line: int(line.split()[0]))
+
+
+def arguments(topic: str, form: str, group: str) -> list[str]:
+    options = [*FORMS[form], f"{topic}-{group}"] if form == "group" else FORMS[form]
+    return ["consume", topic, TEMPLATE, f"--isolation={ISOLATION.get(topic, 'read_committed')}", *options]
+
+
+def follower(cluster: DevCluster, topic: str, form: str, *options: str) -> Process:
+    command = [str(program("trimaran")), *arguments(topic, form, "following"), "--follow", *options]
+    log = cluster.directory / f"{topic}-{form}.log"
+    return Process(command, log, isolated_environment(cluster.directory), cluster.directory, log.with_suffix(".out"))
+
+
+def wait_for_lines(process: Process, expected: list[str]) -> None:
+    output = process.log.with_suffix(".out")
+    process.wait_until("at the end", lambda: output.read_text().count("\n") >= len(expected))
+    assert by_partition(output.read_text()) == expected, process.log_tail()
+
+
+def write(cluster: DevCluster, topic: str, values: list[str], transaction: str | None = None) -> None:
+    settings = {"transactional.id": topic} if transaction else {"enable.idempotence": "true"}
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0, **settings})
+    if transaction:
+        producer.init_transactions(120)
+        producer.begin_transaction()
+    for value in values:
+        producer.produce(topic, value, key=value)
+    assert producer.flush(120) == 0
+    if transaction:
+        (producer.commit_transaction if transaction == "commit" else producer.abort_transaction)(120)
+
+
+def start(cluster: DevCluster, node: str) -> None:
+    cluster.cli("dev", "start", node)
+    cluster.cli("health", "--wait=100s")
+
+
+def check_offline_partition_is_no_success(cluster: DevCluster, form: str, node: str) -> None:
+    wait_until("a partition is offline", lambda: "WITHOUT LEADER" in cluster.cli("topic", "describe", "single"))
+    with pytest.raises(CommandError, match="cannot read single"):
+        cluster.cli(*arguments("single", form, f"without-{node}"), "--timeout-s=0")
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_every_form_reads_what_a_kafka_consumer_reads(own_cluster: DevCluster, seed: int) -> None:
+    cluster, rng, partitions = own_cluster, random.Random(seed), 3
+    cluster.cli("topic", "create", "replicated", "--partitions=3")
+    cluster.cli("topic", "create", "single", "--partitions=3", "--replication-factor=1")
+    events, offline_forms = ["kill", "stop", "kill", "restart", "grow", "commit", "abort"], list(FORMS)
+    rng.shuffle(events)
+    with contextlib.ExitStack() as stack:
+        followers = {(topic, form): stack.enter_context(follower(cluster, topic, form)) for topic in ISOLATION for form in FORMS}
+        # A command that has not reached the cluster yet does not wait for it.
+        for topic in ISOLATION:
+            write(cluster, topic, ["first-record"])
+        for process in followers.values():
+            process.wait_until("reading", process.log.with_suffix(".out").read_text)
+        for step, event in enumerate([*events, rng.choice(["commit", "abort"])]):
+            values = [f"{step}-{number}" for number in range(rng.randint(20, 200))]
+            if event in ("kill", "stop"):
+                node = f"broker-{rng.randint(1, 3)}"
+                cluster.cli("dev", event, node)
+                write(cluster, "replicated", [f"{value}-down" for value in values])
+                check_offline_partition_is_no_success(cluster, offline_forms.pop(), node)
+                start(cluster, node)
+            elif event == "restart":
+                cluster.restart()
+            elif event == "grow":
+                partitions += rng.randint(1, 2)
+            for topic in ISOLATION:
+                if event == "grow":
+                    cluster.cli("topic", "alter", topic, f"--partitions={partitions}")
+                write(cluster, topic, values, event if event in ("commit", "abort") else None)
+        for topic, isolation in ISOLATION.items():
+            write(cluster, topic, [f"last-{number}" for number in range(50)], "commit")
+            write(cluster, topic, ["last-aborted"], "abort")
+            messages = read_with_kafka(cluster, topic, isolation)
+            expected = [f"{message.partition()} {message.offset()} {(message.value() or b'').decode()}" for message in messages]
+            for form in FORMS:
+                wait_for_lines(followers[topic, form], expected)
+                assert by_partition(cluster.cli(*arguments(topic, form, "once"))) == expected, form
+            assert cluster.cli(*arguments(topic, "group", "once")) == ""
+
+
+def test_followers_report_replaced_and_deleted_records_and_a_new_topic(own_cluster: DevCluster) -> None:
+    cluster = own_cluster
+    settings = ["--config=min.insync.replicas=1", "--config=unclean.leader.election.enable=true"]
+    cluster.cli("topic", "create", "t", "--replica-assignment=1:2", *settings)
+    expected = ["0 0 a-0", "0 1 lost-1", "0 2 lost-2"]
+    with follower(cluster, "t", "plain") as plain, follower(cluster, "t", "filter") as search:
+
+        @contextlib.contextmanager
+        def missed_by_followers(warning: str, lines: list[str]) -> Iterator[None]:
+            for process in (plain, search):
+                wait_for_lines(process, expected)
+                process.send_signal(signal.SIGSTOP)
+            yield
+            expected.extend(lines)
+            for process in (plain, search):
+                process.send_signal(signal.SIGCONT)
+                wait_for_lines(process, expected)
+                assert warning in process.read_log()
+
+        write(cluster, "t", ["a-0"])
+        cluster.cli("dev", "kill", "broker-2")
+        write(cluster, "t", ["lost-1", "lost-2"])
+        with missed_by_followers("offsets 1 to 2 of t-0 were lost", ["0 1 b-1", "0 2 b-2", "0 3 b-3"]):
+            cluster.cli("dev", "kill", "broker-1")
+            cluster.cli("dev", "start", "broker-2")
+            write(cluster, "t", ["b-1", "b-2", "b-3"])
+        with missed_by_followers("offsets 4 to 5 of t-0 were deleted", ["0 6 c-6"]):
+            # The restart ends the long poll, which would otherwise return the records before their deletion.
+            cluster.cli("dev", "kill", "broker-2")
+            cluster.cli("dev", "start", "broker-2")
+            write(cluster, "t", ["c-4", "c-5", "c-6"])
+            cluster.cli("topic", "delete-records", "t", "--partition=0", "--before=6")
+        with missed_by_followers("was created again", ["0 0 d-0"]):
+            cluster.cli("topic", "delete", "t", "--yes", "--purge")
+            cluster.cli("topic", "create", "t", "--replica-assignment=2")
+            write(cluster, "t", ["d-0"])
+
+
+def test_range_ends_at_an_offset_or_a_time(cluster: DevCluster, topic: str) -> None:
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+    cluster.cli("config", "set", "--topic", topic, "retention.ms=-1")
+    for number in range(5):
+        producer.produce(topic, f"v-{number}", timestamp=1_700_000_000_000 + number)
+    assert producer.flush(60) == 0
+    for form in ([], FORMS["filter"]):
+        for end, expected in [("--to=3", "12"), ("--to=-1", "123"), ("--to=9", "1234"), ("--to-time=1700000000002", "1")]:
+            assert cluster.cli("consume", topic, "--from=1", end, "--template=%o", *form) == expected
+
+
+def random_text(rng: random.Random) -> str:
+    parts = ["a", "Zoë", "😀", " ", "\t", '"', "'", ",", ";", "\n", "\r\n", "\\", "007", "1.0", "null", "{}", "=1", "\u2028"]
+    return "".join(rng.choices(parts, k=rng.randint(0, 4)))
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_random_records_survive_an_export(cluster: DevCluster, topic: str, seed: int) -> None:
+    rng = random.Random(seed)
+
+    def data() -> bytes | None:
+        as_json = json.dumps(rng.choice([random_text(rng), {"a": [1.50, None]}, None, 7]), indent=rng.choice([None, 1]))
+        return rng.choice([None, rng.randbytes(rng.randint(0, 9)), random_text(rng).encode(), as_json.encode()])
+
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+    for _ in range(1000):
+        producer.produce(topic, data(), data(), headers=[(random_text(rng), data()) for _ in range(rng.randint(0, 2))])
+    assert producer.flush(60) == 0
+    cluster.cli("topic", "create", f"{topic}-copy", "--partitions=1")
+    cluster.cli("produce", f"{topic}-copy", stdin=cluster.cli("consume", topic, "--format=json"))
+    original, copy = (
+        [(message.key(), message.value(), message.headers(), message.timestamp()) for message in read_with_kafka(cluster, name)]
+        for name in (topic, f"{topic}-copy")
+    )
+    assert len(original) == 1000 and copy == original
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(("suffix", "delimiter"), [("csv", ","), ("csv", ";"), ("tsv", "\t")])
+def test_random_tables_arrive_unchanged(
+    cluster: DevCluster, topic: str, seed: int, suffix: str, delimiter: str, tmp_path: Path
+) -> None:
+    rng, path, columns = random.Random(f"{seed}{delimiter}"), tmp_path / f"table.{suffix}", ["a", "b", "c", "d"]
+    rows = [{column: random_text(rng) for column in columns} for _ in range(500)]
+    # A TSV row is rejected as ambiguous if each of its lines would be a complete row.
+    rows = [row for row in rows if suffix == "csv" or "\t" not in "".join(row.values())]
+    with path.open("w", newline="", encoding=rng.choice(["utf-8", "utf-8-sig", "utf-16"])) as file:
+        writer = csv.DictWriter(file, columns, delimiter=delimiter, lineterminator=rng.choice(["\n", "\r\n"]))
+        writer.writeheader()
+        writer.writerows(rows)
+    cluster.cli("produce", topic, "--file", path)
+    assert [json.loads(line) for line in cluster.cli("consume", topic).split("\n")[:-1]] == rows
