@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
+from confluent_kafka.cimpl import NewTopic
 
 from launcher import CommandError, DevCluster, Process, program
 from launcher.programs import isolated_environment
@@ -137,10 +139,15 @@ def test_every_form_reads_what_a_kafka_consumer_reads(own_cluster: DevCluster, s
             assert cluster.cli(*arguments(topic, "group", "once")) == ""
 
 
+def create_on(cluster: DevCluster, brokers: list[int]) -> None:
+    settings = {"min.insync.replicas": "1", "unclean.leader.election.enable": "true"}
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0})
+    admin.create_topics([NewTopic("t", 1, replica_assignment=[brokers], config=settings)])["t"].result(120)
+
+
 def test_followers_report_replaced_and_deleted_records_and_a_new_topic(own_cluster: DevCluster) -> None:
     cluster = own_cluster
-    settings = ["--config=min.insync.replicas=1", "--config=unclean.leader.election.enable=true"]
-    cluster.cli("topic", "create", "t", "--replica-assignment=1:2", *settings)
+    create_on(cluster, [1, 2])
     expected = ["0 0 a-0", "0 1 lost-1", "0 2 lost-2"]
     with follower(cluster, "t", "plain") as plain, follower(cluster, "t", "filter") as search:
 
@@ -171,7 +178,7 @@ def test_followers_report_replaced_and_deleted_records_and_a_new_topic(own_clust
             cluster.cli("topic", "delete-records", "t", "--partition=0", "--before=6")
         with missed_by_followers("was created again", ["0 0 d-0"]):
             cluster.cli("topic", "delete", "t", "--yes", "--purge")
-            cluster.cli("topic", "create", "t", "--replica-assignment=2")
+            create_on(cluster, [2])
             write(cluster, "t", ["d-0"])
 
 
@@ -225,5 +232,5 @@ def test_random_tables_arrive_unchanged(
         writer = csv.DictWriter(file, columns, delimiter=delimiter, lineterminator=rng.choice(["\n", "\r\n"]))
         writer.writeheader()
         writer.writerows(rows)
-    cluster.cli("produce", topic, "--file", path)
+    cluster.cli("produce", topic, path)
     assert [json.loads(line) for line in cluster.cli("consume", topic).split("\n")[:-1]] == rows
