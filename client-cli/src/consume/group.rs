@@ -12,7 +12,7 @@ use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::group_member::{GroupMember, end_offsets};
 use crate::output::{notice, write_in_background};
-use crate::partition_reader::ReadRecord;
+use crate::partition_reader::{ReadRecord, offsets};
 
 /// The wait of one poll.
 pub(super) const POLL_WAIT: Duration = Duration::from_secs(1);
@@ -48,6 +48,8 @@ pub(super) struct Membership<'a> {
     assigned_at: Instant,
     /// The offset after the last polled record of each partition.
     polled: Offsets,
+    /// The log start offsets below which deleted records were reported.
+    reported_starts: Offsets,
 }
 
 impl<'a> Membership<'a> {
@@ -69,6 +71,7 @@ impl<'a> Membership<'a> {
             committed: Offsets::new(),
             assigned_at: Instant::now(),
             polled: Offsets::new(),
+            reported_starts: Offsets::new(),
         }
     }
 
@@ -179,6 +182,55 @@ impl<'a> Membership<'a> {
         self.assigned.clear();
         self.reject_uncommitted();
         failure.transient()
+    }
+
+    /// Warns if the group has skipped deleted records to reach those of a poll.
+    pub(super) async fn check_continuity(
+        &mut self,
+        member: &GroupMember<'a>,
+        records: &[ReadRecord],
+    ) {
+        let mut firsts = Offsets::new();
+        for record in records {
+            firsts.entry(record.partition).or_insert(record.offset);
+        }
+        firsts.retain(|partition, first| self.polled.get(partition) != Some(&*first));
+        if firsts.is_empty() {
+            return;
+        }
+        // The records must be printed even if these requests fail. `health` then still reports the gap.
+        let committed = member.committed().await.unwrap_or_default();
+        let (topic, isolation) = (&self.arguments.topic, self.arguments.isolation.into());
+        for (partition, first) in firsts {
+            if let Some(&next) = committed.get(&partition).filter(|next| **next < first)
+                && let Ok(log) = offsets(self.connection, topic, partition, isolation).await
+            {
+                self.report_deleted(partition, next, log.beginning_offset.min(first));
+            }
+        }
+    }
+
+    /// Warns if the group's committed offset lies before the start of a partition's log.
+    pub(super) fn check_log_start(&mut self, partition: PartitionIndex, log_start: Offset) {
+        if let Some(&next) = self.committed.get(&partition) {
+            self.report_deleted(partition, next, log_start);
+        }
+    }
+
+    fn report_deleted(&mut self, partition: PartitionIndex, next: Offset, log_start: Offset) {
+        let next = next.max(
+            self.reported_starts
+                .get(&partition)
+                .copied()
+                .unwrap_or(next),
+        );
+        if next < log_start {
+            self.reported_starts.insert(partition, log_start);
+            let (topic, last) = (&self.arguments.topic, log_start.0 - 1);
+            notice(&format!(
+                "warning: offsets {next} to {last} of {topic}-{partition} were deleted before the group read them"
+            ));
+        }
     }
 
     /// Takes the result of a poll, and removes the records that were printed before. Returns whether offsets without

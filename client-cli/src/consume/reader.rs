@@ -147,6 +147,7 @@ struct Reader<'a> {
     /// The partitions that end before `--from`, and the error for the first.
     too_short: BTreeSet<PartitionIndex>,
     start_error: Option<Failure>,
+    has_reported_late_start: bool,
     has_reported_short_end: bool,
     /// Whether a search or the group's poll is running.
     has_shared_request: bool,
@@ -190,6 +191,7 @@ impl<'a> Reader<'a> {
             served: BTreeSet::new(),
             too_short: BTreeSet::new(),
             start_error: None,
+            has_reported_late_start: false,
             has_reported_short_end: false,
             has_shared_request: false,
             is_search_idle: false,
@@ -380,6 +382,19 @@ impl<'a> Reader<'a> {
                 "warning: {topic}-{partition} ends at offset {}, before --to",
                 bounds.end_offset
             ));
+        }
+        if let StartPosition::BeforeEnd(count) = self.arguments.start()
+            && bounds.beginning_offset > Offset::ZERO
+            && bounds.end_offset.0.abs_diff(bounds.beginning_offset.0) < count
+            && !std::mem::replace(&mut self.has_reported_late_start, true)
+        {
+            notice(&format!(
+                "warning: {topic}-{partition} has fewer than {count} records, because those before offset {} were deleted",
+                bounds.beginning_offset
+            ));
+        }
+        if let Some(group) = &mut self.group {
+            group.check_log_start(partition, bounds.beginning_offset);
         }
         if resolved.has_open_transaction {
             self.sink.note_possible_transaction();
@@ -760,6 +775,7 @@ impl<'a> Reader<'a> {
         };
         self.outage.remove(None);
         let is_idle = records.is_empty();
+        group.check_continuity(&member, &records).await;
         if group.receive(member, &mut records) {
             self.sink.note_possible_transaction();
         }

@@ -12,7 +12,7 @@ use trimaran_types::Offset;
 
 use super::{Inspection, event_json, event_text, journal, read_error};
 use crate::failure::Result;
-use crate::output::{OutputFormat, Printer};
+use crate::output::{OutputFormat, Printer, notice};
 
 /// Arguments of `trimaran log dump`.
 #[derive(Debug, Args)]
@@ -46,11 +46,13 @@ impl DumpArguments {
         for dir in &target.targets.partitions {
             let mut remaining = self.limit.unwrap_or(u64::MAX);
             let mut failed = None;
+            let mut has_batch = false;
             let mut on_event = |event: &InspectEvent<'_>| {
                 if !self.matches_filter(event) {
                     return ControlFlow::Continue(());
                 }
                 if matches!(event, InspectEvent::Batch { .. }) {
+                    has_batch = true;
                     if remaining == 0 {
                         return ControlFlow::Break(());
                     }
@@ -69,7 +71,14 @@ impl DumpArguments {
                 return Err(failure);
             }
             match inspected {
-                Ok(Some(_)) => {}
+                Ok(Some(_)) => {
+                    if let Some(from) = self.from.filter(|_| !has_batch) {
+                        let dir = dir.display();
+                        notice(&format!(
+                            "warning: {dir} has no batch at or after offset {from}"
+                        ));
+                    }
+                }
                 Ok(None) => print_deleted(dir, printer)?,
                 Err(error) if error.kind() == ErrorKind::NotFound => print_deleted(dir, printer)?,
                 Err(error) => return Err(read_error(dir, &error)),

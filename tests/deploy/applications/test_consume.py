@@ -6,6 +6,7 @@ import json
 import os
 import random
 import signal
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -191,6 +192,33 @@ def test_range_ends_at_an_offset_or_a_time(cluster: DevCluster, topic: str) -> N
     for form in ([], FORMS["filter"]):
         for end, expected in [("--to=3", "12"), ("--to=-1", "123"), ("--to=9", "1234"), ("--to-time=1700000000002", "1")]:
             assert cluster.cli("consume", topic, "--from=1", end, "--template=%o", *form) == expected
+
+
+def warnings_of(cluster: DevCluster, *arguments: str | Path) -> str:
+    command = [program("trimaran"), *arguments]
+    environment = isolated_environment(cluster.directory)
+    return subprocess.run(command, cwd=cluster.directory, env=environment, capture_output=True, text=True, check=True).stderr
+
+
+def test_start_among_deleted_records_is_reported(cluster: DevCluster, topic: str) -> None:
+    write(cluster, topic, [f"v-{number}" for number in range(6)])
+    groups = {f"{topic}-once": [], f"{topic}-following": ["--follow", "--count=1"]}
+    for group in groups:
+        assert "deleted" not in warnings_of(cluster, "consume", topic, "--group", group, "--count=1")
+    assert "deleted" not in warnings_of(cluster, "consume", topic, "--from=-10")
+    cluster.cli("topic", "delete-records", topic, "--partition=0", "--before=4")
+    assert "deleted" not in warnings_of(cluster, "consume", topic, "--from=-2")
+    assert "those before offset 4 were deleted" in warnings_of(cluster, "consume", topic, "--from=-3")
+    for group, options in groups.items():
+        warnings = warnings_of(cluster, "consume", topic, "--group", group, *options)
+        assert warnings.count(f"offsets 1 to 3 of {topic}-0 were deleted") == 1, warnings
+
+
+def test_dump_from_beyond_the_end_is_reported(cluster: DevCluster, topic: str) -> None:
+    write(cluster, topic, ["v-0"])
+    log = max(cluster.directory.glob(f"**/{topic}-0*/*.log"), key=lambda path: path.stat().st_size).parent
+    assert "no batch" not in warnings_of(cluster, "log", "dump", log, "--from=0")
+    assert "has no batch at or after offset 1" in warnings_of(cluster, "log", "dump", log, "--from=1")
 
 
 def random_text(rng: random.Random) -> str:

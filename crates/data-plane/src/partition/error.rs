@@ -116,6 +116,14 @@ pub enum PartitionError {
         /// The epoch of the leader that has checked the condition.
         leader_epoch: LeaderEpoch,
     },
+    /// The log has another batch with the same idempotency key.
+    #[error("{partition} has stored another batch with this idempotency key; nothing was written")]
+    KeyInUse {
+        /// The partition.
+        partition: Arc<str>,
+        /// The number of records in that batch, if it belongs to the same request.
+        stored_records: u32,
+    },
     /// An append without batches.
     #[error("{partition}: no record batch to append")]
     NoBatches {
@@ -281,6 +289,7 @@ impl PartitionError {
             }
             Self::UnverifiedTransaction { .. } => KafkaError::InvalidTxnState,
             Self::NoBatches { .. } | Self::UnexpectedEnd { .. } => KafkaError::InvalidRequest,
+            Self::KeyInUse { .. } => KafkaError::OutOfOrderSequenceNumber,
             Self::InvalidRecord { .. } => KafkaError::InvalidRecord,
             Self::OffsetOutOfRange { .. } => KafkaError::OffsetOutOfRange,
             Self::CommittedEndUnknown { .. } | Self::Unconfirmed => KafkaError::OffsetNotAvailable,

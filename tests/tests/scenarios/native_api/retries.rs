@@ -1,6 +1,7 @@
 //! A retry gets the first response, even if the topic has changed since.
 
 use anyhow::{Result, ensure};
+use reqwest::Method;
 use serde_json::json;
 use trimaran_api::paths;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
@@ -18,6 +19,7 @@ fn retries_are_recognised_after_changes_of_the_topic() {
     scenario(&spec, async |cluster| {
         let api = Api::new(cluster, 1)?;
         check_added_partitions(cluster, &api).await?;
+        check_changed_size_limit(cluster, &api).await?;
         check_deleted_topic(cluster, &api).await?;
         check_identities(cluster, &api).await
     });
@@ -58,6 +60,37 @@ async fn check_added_partitions(cluster: &mut Cluster, api: &Api) -> Result<()> 
         expect_replay(delivery(number), first).await?;
     }
     ensure!(api.read("hooks").await?["records"].as_array().map(Vec::len) == Some(48));
+    Ok(())
+}
+
+/// The limit decides how a request is divided into batches.
+async fn check_changed_size_limit(cluster: &Cluster, api: &Api) -> Result<()> {
+    create_topic(cluster, "sized", 1, &[("max.message.bytes", "1000")]).await?;
+    let post = |key: &str, first: usize| {
+        let record = |number: usize| json!({ "key": number, "value": format!("{number:0200}") });
+        let records: Vec<_> = (first..first + 30).map(record).collect();
+        api.post("sized?batch=records")
+            .header("idempotency-key", key)
+            .json(&records)
+    };
+    let first = wait_for_status(post("load", 0), 200).await?;
+    expect(post("load", 1), 422).await?;
+    for (limit, partitions) in [(100_000, 1), (500, 1), (1_500, 1), (700, 2)] {
+        let settings =
+            json!({ "partitions": partitions, "settings": { "max.message.bytes": limit } });
+        expect(
+            api.request(Method::PATCH, "/v1/topics/sized")
+                .json(&settings),
+            200,
+        )
+        .await?;
+        expect_replay(post("load", 0), &first).await?;
+    }
+    let stored = api.read("sized?partition=0").await?;
+    ensure!(
+        stored["records"].as_array().map(Vec::len) == Some(30),
+        "{stored}"
+    );
     Ok(())
 }
 

@@ -110,6 +110,20 @@ impl RoutingError {
         }
     }
 
+    /// If the log has another batch with the same idempotency key, returns how many records that has, provided
+    /// that it belongs to the same request.
+    pub fn stored_records(&self) -> Option<usize> {
+        match self {
+            Self::Local(PartitionError::KeyInUse { stored_records, .. }) => {
+                usize::try_from(*stored_records).ok()
+            }
+            Self::Remote(CallError::Refused(error)) => {
+                usize::try_from(error.body.details.as_ref()?["stored_records"].as_u64()?).ok()
+            }
+            _ => None,
+        }
+    }
+
     /// Returns whether a retry may succeed, on a new leader or shortly on the same one.
     pub(super) fn is_leadership_error(&self) -> bool {
         match self {

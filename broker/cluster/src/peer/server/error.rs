@@ -77,6 +77,9 @@ pub fn partition_error(error: &PartitionError) -> ApiError {
         PartitionError::TimestampsUnreadable { offset, .. } => {
             api_error.with_details(json!({ "offset": offset }))
         }
+        PartitionError::KeyInUse { stored_records, .. } => {
+            api_error.with_details(json!({ "stored_records": stored_records }))
+        }
         PartitionError::InvalidRecord { record, .. } => {
             api_error.with_details(json!({ "record": record }))
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{
-    BATCH_HEADER_BYTES, BatchBuilder, RecordBatch, TimestampType, partition_for_key,
+    BATCH_HEADER_BYTES, BatchBuilder, BatchProducer, RecordBatch, TimestampType, partition_for_key,
 };
 use trimaran_types::{PartitionIndex, Timestamp};
 
@@ -212,6 +212,36 @@ fn build(
     }
     batches.extend(builder.build());
     Ok(batches)
+}
+
+/// Removes the first `count` records from batches that [`assign`] has built, and gives each remaining batch the
+/// producer for its new index.
+pub(super) fn without_first_records(
+    batches: &[RecordBatch],
+    mut count: usize,
+    producer: impl Fn(u32) -> BatchProducer,
+) -> Vec<RecordBatch> {
+    const BUILT_HERE: &str = "this broker built the batch, without compression";
+    let mut remaining = Vec::with_capacity(batches.len());
+    let mut index = 0;
+    for batch in batches {
+        let mut builder = BatchBuilder::new(TimestampType::CreateTime).producer(producer(index));
+        for record in batch.record_views().expect(BUILT_HERE).skip(count) {
+            let record = record.expect(BUILT_HERE);
+            let headers: Vec<_> = (record.headers)
+                .map(|header| (str::from_utf8(header.key).expect(BUILT_HERE), header.value))
+                .collect();
+            builder
+                .push(record.timestamp, record.key, record.value, &headers)
+                .expect(BUILT_HERE);
+        }
+        count = count.saturating_sub(batch.header().record_count as usize);
+        if let Some(rebuilt) = builder.build() {
+            remaining.push(rebuilt);
+            index += 1;
+        }
+    }
+    remaining
 }
 
 fn push(

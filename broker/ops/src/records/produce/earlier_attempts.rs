@@ -126,22 +126,34 @@ impl RecordOps {
         batch: usize,
     ) -> OpResult<bool> {
         let assigned = &prepared.partitions[partition];
-        let Some(lookup) = assigned.batches.get(batch).and_then(lookup_of) else {
+        let Some(batch) = assigned.batches.get(batch) else {
             return Ok(false);
         };
         let id = TopicIdPartition {
             topic_id: prepared.topic_id,
             partition: assigned.partition,
         };
-        match self
-            .router
-            .append(id, vec![lookup], RequiredAcks::All, context.deadline)
-            .await
-        {
-            Ok(_) => Ok(true),
-            Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => Ok(false),
-            Err(error) => Err(error.into()),
+        let mut lookup = lookup_of(batch);
+        // The second lookup is for a batch that was filled up to another size limit.
+        let mut key = prepared.key.as_ref();
+        while let Some(query) = lookup {
+            let found = self
+                .router
+                .append(id, vec![query], RequiredAcks::All, context.deadline);
+            let stored = match found.await {
+                Ok(_) => return Ok(true),
+                Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => {
+                    error.stored_records()
+                }
+                Err(error) => return Err(error.into()),
+            };
+            let stored = stored.filter(|stored| *stored <= assigned.records.len());
+            lookup = key
+                .take()
+                .zip(stored)
+                .and_then(|(key, stored)| key.lookup_with_count(batch, stored));
         }
+        Ok(false)
     }
 }
 

@@ -27,6 +27,9 @@ pub struct RequestKey {
     scoped_digest: Option<[u8; 32]>,
     /// Whether an earlier attempt may have been stored before the cluster reached that level.
     may_span_upgrade: bool,
+    /// Whether every attempt with this checksum gives each partition the same records. Before `metadata.version` 12,
+    /// the checksum did not depend on the number of partitions.
+    has_fixed_shares: bool,
     /// The caller, from `metadata.version` 11 on. An earlier release would reject a retry with another one.
     account: Option<ProducerAccount>,
     /// The number of partitions among which the records are divided, unless it is the topic's current one.
@@ -41,6 +44,7 @@ impl RequestKey {
             sequence: (crc32c::crc32c(body) >> 1).cast_signed(),
             scoped_digest: None,
             may_span_upgrade: false,
+            has_fixed_shares: false,
             account: None,
             partition_count: None,
         }
@@ -91,7 +95,22 @@ impl RequestKey {
             scoped_digest: None,
             ..*self
         };
-        lookup(unscoped.producer(number), batch)
+        lookup(
+            unscoped.producer(number),
+            batch,
+            batch.header().record_count as usize,
+        )
+    }
+
+    /// Returns a batch that asks the leader whether it stored `batch` with `count` records instead, or `None` if
+    /// the response would not show which records those are.
+    pub(super) fn lookup_with_count(
+        &self,
+        batch: &RecordBatch,
+        count: usize,
+    ) -> Option<RecordBatch> {
+        let producer = batch.header().producer.filter(|_| self.has_fixed_shares)?;
+        lookup(producer, batch, count)
     }
 }
 
@@ -103,16 +122,20 @@ pub(super) fn is_divided<'a>(mut drafts: impl ExactSizeIterator<Item = &'a Draft
 
 /// Returns a batch that queries whether the leader has stored `batch`, unless that has no idempotency key.
 pub(super) fn lookup_of(batch: &RecordBatch) -> Option<RecordBatch> {
-    lookup(batch.header().producer?, batch)
+    lookup(
+        batch.header().producer?,
+        batch,
+        batch.header().record_count as usize,
+    )
 }
 
-fn lookup(producer: BatchProducer, batch: &RecordBatch) -> Option<RecordBatch> {
+fn lookup(producer: BatchProducer, batch: &RecordBatch, count: usize) -> Option<RecordBatch> {
     let producer = BatchProducer {
         epoch: LOOKUP_EPOCH,
         ..producer
     };
     let mut lookup = BatchBuilder::new(TimestampType::CreateTime).producer(producer);
-    for _ in 0..batch.header().record_count {
+    for _ in 0..count {
         lookup
             .push(batch.header().max_timestamp, Some(&[]), None, &[])
             .ok()?;
@@ -149,6 +172,9 @@ impl RecordOps {
             account: (image.metadata_version() >= MetadataVersion::V11)
                 .then(|| ProducerAccount::from_principal(&principal)),
             scoped_digest: Some(hash.finalize().into()),
+            has_fixed_shares: image.metadata_version() >= MetadataVersion::V12
+                && !(image.features.level_12_at())
+                    .is_some_and(|time| self.remembers_keys_from(&image, time)),
             may_span_upgrade: upgrade.offset > MetadataOffset::ZERO
                 && self.remembers_keys_from(&image, upgrade.at),
             ..key

@@ -1,7 +1,6 @@
 //! Sends batches to all partitions concurrently and returns one result per record.
 
 use futures_util::StreamExt as _;
-use futures_util::TryFutureExt;
 use futures_util::stream::{self, FuturesUnordered};
 use trimaran_api::replica::{AppendCondition, AppendResponse, RequiredAcks};
 use trimaran_broker_cluster::peer::routing::{PartitionRouter, RoutingError};
@@ -10,7 +9,7 @@ use trimaran_records::{RecordBatch, TopicCompression};
 use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 
 use super::RequestKey;
-use super::assign::PartitionBatches;
+use super::assign::{PartitionBatches, without_first_records};
 use super::compression::compress;
 use super::request_key::lookup_of;
 use crate::records::errors::append_error;
@@ -120,7 +119,25 @@ fn fill_results(results: &mut [Option<RecordResult>], sent: PartitionOutcome) {
 
 async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -> PartitionOutcome {
     let partition = assigned.partition;
-    let mut records = assigned.records;
+    let records = assigned.records;
+    let partition_id = TopicIdPartition {
+        topic_id: target.topic_id,
+        partition,
+    };
+    if let Some(key) = target.key {
+        let responses = Box::pin(send_keyed(
+            target,
+            key,
+            partition_id,
+            assigned.batches,
+            records,
+        ))
+        .await;
+        return PartitionOutcome {
+            partition,
+            responses,
+        };
+    }
     let batches = match compress(target.codecs, target.compression, assigned.batches).await {
         Ok(batches) => batches,
         Err(error) => {
@@ -131,78 +148,112 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
             };
         }
     };
-    let partition_id = TopicIdPartition {
-        topic_id: target.topic_id,
-        partition,
-    };
-    let append = |batches: Vec<RecordBatch>| {
-        let records = batches
-            .iter()
-            .map(|it| it.header().record_count as usize)
-            .sum();
-        let bytes = batches.iter().map(|it| it.bytes().len()).sum();
-        let appending = target.router.append_if(
-            target.condition,
-            partition_id,
-            batches,
-            target.acks,
-            target.context.deadline,
-        );
-        appending.inspect_ok(move |_| {
-            target
-                .traffic
-                .produced(target.context, partition_id, records, bytes)
-        })
-    };
-    let Some(key) = target.key else {
-        // A batch has a producer without a key of the request only if its record has a key of its own.
-        let lookups: Vec<_> = batches.iter().filter_map(lookup_of).collect();
-        let responses = match append(batches).await {
-            Ok(response) if lookups.len() > 1 => {
-                Box::pin(locate_each(
-                    target,
-                    partition_id,
-                    lookups,
-                    records,
-                    response.is_duplicate,
-                ))
-                .await
-            }
-            response => vec![(records, response)],
-        };
-        return PartitionOutcome {
-            partition,
-            responses,
-        };
-    };
-    // An earlier attempt may have stored some batches at non-adjacent offsets, so append them one
-    // at a time.
-    let mut responses = Vec::with_capacity(batches.len());
-    for (number, batch) in (0..).zip(batches) {
-        let count = batch.header().record_count as usize;
-        let rest = records.split_off(count.min(records.len()));
-        let response = match Box::pin(find_unscoped(
-            target,
-            partition_id,
-            key.unscoped_lookup(number, &batch),
-        ))
-        .await
-        {
-            Some(response) => response,
-            None => append(vec![batch]).await.map_err(map_sequence_error),
-        };
-        let failed = response.as_ref().err().cloned();
-        responses.push((std::mem::replace(&mut records, rest), response));
-        if let Some(error) = failed {
-            // Fail the remaining records too, so that they cannot overtake the failed batch.
-            responses.push((records, Err(error)));
-            break;
+    // A batch has a producer without a key of the request only if its record has a key of its own.
+    let lookups: Vec<_> = batches.iter().filter_map(lookup_of).collect();
+    let responses = match append(target, partition_id, batches).await {
+        Ok(response) if lookups.len() > 1 => {
+            let is_duplicate = response.is_duplicate;
+            Box::pin(locate_each(
+                target,
+                partition_id,
+                lookups,
+                records,
+                is_duplicate,
+            ))
+            .await
         }
-    }
+        response => vec![(records, response)],
+    };
     PartitionOutcome {
         partition,
         responses,
     }
+}
+
+async fn append(
+    target: ProduceTarget<'_>,
+    partition: TopicIdPartition,
+    batches: Vec<RecordBatch>,
+) -> Result<AppendResponse, RoutingError> {
+    let (records, bytes) = (
+        record_count(&batches),
+        batches.iter().map(|batch| batch.bytes().len()).sum(),
+    );
+    let deadline = target.context.deadline;
+    let response = target
+        .router
+        .append_if(target.condition, partition, batches, target.acks, deadline)
+        .await?;
+    target
+        .traffic
+        .produced(target.context, partition, records, bytes);
+    Ok(response)
+}
+
+fn record_count(batches: &[RecordBatch]) -> usize {
+    batches
+        .iter()
+        .map(|batch| batch.header().record_count as usize)
+        .sum()
+}
+
+/// Appends the batches one at a time, because an earlier attempt may have stored some at non-adjacent offsets.
+async fn send_keyed(
+    target: ProduceTarget<'_>,
+    key: &RequestKey,
+    partition: TopicIdPartition,
+    mut batches: Vec<RecordBatch>,
+    mut records: Vec<usize>,
+) -> Vec<(Vec<usize>, Result<AppendResponse, RoutingError>)> {
+    let mut responses = Vec::with_capacity(batches.len());
+    let mut number = 0;
+    while !batches.is_empty() {
+        let (count, response) = match store_first(target, key, partition, number, &batches).await {
+            Ok(stored) => stored,
+            Err(error) => {
+                // Fail the remaining records too, so that they cannot overtake the failed batch.
+                responses.push((records, Err(map_sequence_error(error))));
+                break;
+            }
+        };
+        let rest = records.split_off(count);
+        responses.push((std::mem::replace(&mut records, rest), Ok(response)));
+        number += 1;
+        if count == record_count(&batches[..1]) {
+            batches.remove(0);
+        } else {
+            batches = without_first_records(&batches, count, |index| key.producer(number + index));
+        }
+    }
+    responses
+}
+
+/// Stores the first of `batches` as the request's `number`-th batch, and returns how many records the stored batch has.
+/// An earlier attempt has chosen another number of records if the topic's size limit was different.
+async fn store_first(
+    target: ProduceTarget<'_>,
+    key: &RequestKey,
+    partition: TopicIdPartition,
+    number: u32,
+    batches: &[RecordBatch],
+) -> Result<(usize, AppendResponse), RoutingError> {
+    let (first, count) = (&batches[0], record_count(&batches[..1]));
+    if let Some(response) = find(target, partition, key.unscoped_lookup(number, first)).await? {
+        return Ok((count, response));
+    }
+    let compressed = compress(target.codecs, target.compression, vec![first.clone()]).await?;
+    let error = match append(target, partition, compressed).await {
+        Ok(response) => return Ok((count, response)),
+        Err(error) => error,
+    };
+    let Some(stored) = error
+        .stored_records()
+        .filter(|stored| *stored <= record_count(batches))
+    else {
+        return Err(error);
+    };
+    let found = find(target, partition, key.lookup_with_count(first, stored)).await?;
+    found.map(|response| (stored, response)).ok_or(error)
 }
 
 /// Finds the offset of each record of an append, because earlier requests may have stored any of them.
@@ -237,11 +288,14 @@ async fn locate_each(
 }
 
 /// Sends a lookup, and returns `None` if the leader has not stored the batch that it asks for.
-async fn find_unscoped(
+async fn find(
     target: ProduceTarget<'_>,
     partition: TopicIdPartition,
     lookup: Option<RecordBatch>,
-) -> Option<Result<AppendResponse, RoutingError>> {
+) -> Result<Option<AppendResponse>, RoutingError> {
+    let Some(lookup) = lookup else {
+        return Ok(None);
+    };
     // Without an acknowledgement, the response would not contain the result.
     let acks = match target.acks {
         RequiredAcks::None => RequiredAcks::Leader,
@@ -249,11 +303,11 @@ async fn find_unscoped(
     };
     match target
         .router
-        .append(partition, vec![lookup?], acks, target.context.deadline)
+        .append(partition, vec![lookup], acks, target.context.deadline)
         .await
     {
-        Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => None,
-        response => Some(response),
+        Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => Ok(None),
+        response => response.map(Some),
     }
 }
 

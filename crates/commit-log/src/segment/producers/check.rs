@@ -86,6 +86,22 @@ pub enum ProducerStateError {
 }
 
 impl ProducerStateError {
+    /// For a batch whose idempotency key is in use, returns the number of records that the stored batch has if it
+    /// belongs to the same request. For another request, the number is arbitrary.
+    pub const fn stored_records(&self) -> Option<u32> {
+        match *self {
+            Self::OutOfOrderSequence {
+                producer,
+                actual,
+                last,
+                ..
+            } if producer.is_key_derived() && actual.0 >= 0 && last.0 >= 0 => {
+                Some(last.minus(actual.0.cast_unsigned()).0.cast_unsigned() + 1)
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the corresponding Kafka error code.
     pub const fn kafka_error(&self) -> KafkaError {
         match self {
@@ -115,7 +131,7 @@ pub(super) fn check(
                 producer: batch.producer,
                 epoch: batch.epoch,
                 actual: first,
-                last: Sequence::NONE,
+                last: entry.map_or(Sequence::NONE, ProducerEntry::last_sequence),
             };
             return stored.map(AppendDecision::Duplicate).ok_or(absent);
         }

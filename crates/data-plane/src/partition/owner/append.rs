@@ -434,7 +434,14 @@ impl Owner {
                 None => accepted.push(request),
                 Some(cause) => {
                     tracing::debug!(partition = %self.context.name, %cause, "append rejected by the producer state check");
-                    self.reject(request, cause.kafka_error(), Outcome::NothingWritten);
+                    let Some(stored_records) = cause.stored_records() else {
+                        self.reject(request, cause.kafka_error(), Outcome::NothingWritten);
+                        continue;
+                    };
+                    let _ = request.reply.send(Err(PartitionError::KeyInUse {
+                        partition: self.context.name.clone(),
+                        stored_records,
+                    }));
                 }
             }
         }
