@@ -7,6 +7,7 @@ use trimaran_api::rest::groups::{
 };
 use trimaran_api::rest::topics::{ApiIndex, IndexedRoute, TopicBody, TopicChangeBody};
 use trimaran_api::{ApiError, paths};
+use trimaran_broker_ops::topics::is_internal_topic;
 use trimaran_broker_rest_common::json::{json_response, json_with_status};
 use trimaran_broker_rest_common::params::{PathParams, bad_request, group_id, topic_name};
 use trimaran_broker_rest_common::strict_body::{OptionalStrictBody, StrictBody};
@@ -51,6 +52,11 @@ const STARTING_POINTS: [(&str, &str, &str); 13] = [
     ),
     ("GET", "/docs", "Describe every route for people"),
 ];
+
+/// The body of a deletion, which would ignore any field.
+#[derive(Debug, Default, serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NoFields {}
 
 pub(super) fn routes() -> DocumentedRoutes {
     DocumentedRoutes::new()
@@ -141,11 +147,16 @@ async fn delete_topic(
     path: PathParams,
     uri: Uri,
     headers: HeaderMap,
+    _: OptionalStrictBody<NoFields>,
 ) -> HttpResult {
     reject_modifiers(&uri, &headers)?;
-    ops.topics
-        .delete_topic(&context, &topic_name(&path.topic)?, false)
-        .await?;
+    let topic = topic_name(&path.topic)?;
+    if is_internal_topic(topic.as_str()) {
+        let message =
+            format!("{topic} holds the cluster's own state, so this route does not delete it");
+        return Err(bad_request(message).into());
+    }
+    ops.topics.delete_topic(&context, &topic, false).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -198,6 +209,7 @@ async fn delete_group(
     path: PathParams,
     uri: Uri,
     headers: HeaderMap,
+    _: OptionalStrictBody<NoFields>,
 ) -> HttpResult {
     reject_modifiers(&uri, &headers)?;
     let group = group_id(&path.group)?;

@@ -20,8 +20,8 @@ use crate::profile::ProfileFile;
 #[command(next_help_heading = "Connection options")]
 pub(crate) struct ConnectionOptions {
     /// Brokers to connect to, comma-separated; one is enough to reach the whole cluster. Default:
-    /// those of --profile, of this directory's development cluster, which must be running, or of the default
-    /// profile, otherwise http://127.0.0.1:8082.
+    /// those of --profile, of the development cluster in this directory or a parent, which must be running,
+    /// or of the default profile, otherwise http://127.0.0.1:8082.
     #[arg(
         short,
         long = "server",
@@ -84,6 +84,16 @@ impl ConnectionOptions {
                 .as_ref()
                 .is_some_and(|stored| stored.covers(&overrides.servers))
         });
+        if let Some(profile) = overrides
+            .profile
+            .as_ref()
+            .filter(|_| self.names_cluster && label.is_none())
+        {
+            let message = format!(
+                "--server or TRIMARAN_SERVER names a server that is not in profile '{profile}'; nothing was changed"
+            );
+            return Err(Failure::usage(message).try_next("name the cluster with only one of them"));
+        }
         let (mut target, warnings) = overrides.apply_to(stored);
         probes::choose_https_ports(&mut target);
         if let Some(server) = target.servers.first().filter(|_| self.names_cluster) {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use reqwest::header::RETRY_AFTER;
@@ -17,6 +17,8 @@ use super::{Binding, BuildRequest, CALL_TIMEOUT, RequestError, ServerAddress};
 
 /// The longest `Retry-After` that is honoured in full.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
+/// After a longer pause, a port forwarder may lead to another cluster without any request having failed.
+const VERIFIED_PAUSE_MAX: Duration = Duration::from_millis(250);
 /// The phrases that identify a broker's response to a client that is over its quota.
 const QUOTA_PHRASES: [&str; 2] = ["the client exceeds its", "quota is exceeded"];
 
@@ -29,8 +31,8 @@ pub(super) struct Servers {
     /// Whether a server has responded, which shows that the scheme is right.
     has_response: AtomicBool,
     binding: Option<Arc<Mutex<Binding>>>,
-    /// For each address, whether it has reported the bound cluster since it was last unreachable.
-    is_verified: Vec<AtomicBool>,
+    /// For each address, the time of its last response, if it has reported the bound cluster since it was last unreachable.
+    verified_at: Vec<Mutex<Option<Instant>>>,
 }
 
 impl Servers {
@@ -43,7 +45,7 @@ impl Servers {
         Self {
             http,
             binding: binding.map(|binding| Arc::new(Mutex::new(binding))),
-            is_verified: addresses.iter().map(|_| AtomicBool::new(false)).collect(),
+            verified_at: addresses.iter().map(|_| Mutex::new(None)).collect(),
             addresses,
             preferred: AtomicUsize::new(0),
             has_response: AtomicBool::new(false),
@@ -110,16 +112,19 @@ impl Servers {
         request: RequestBuilder,
         index: usize,
     ) -> Result<BufferedResponse, RequestError> {
-        let (server, is_verified) = (&self.addresses[index], &self.is_verified[index]);
+        let (server, verified_at) = (&self.addresses[index], &self.verified_at[index]);
+        verified_at
+            .lock()
+            .take_if(|time| time.elapsed() > VERIFIED_PAUSE_MAX);
         if let Some(binding) = self
             .binding
             .as_deref()
-            .filter(|_| !is_verified.load(Ordering::Relaxed))
+            .filter(|_| verified_at.lock().is_none())
         {
             match Box::pin(self.fetch_cluster_id(server)).await {
                 Ok(Some(cluster_id)) => {
                     binding.lock().check(server, cluster_id)?;
-                    is_verified.store(true, Ordering::Relaxed);
+                    *verified_at.lock() = Some(Instant::now());
                 }
                 // This controller belongs to no cluster yet.
                 Ok(None) => {}
@@ -144,12 +149,10 @@ impl Servers {
             }
         }
         let response = self.send(request, server).await;
-        if response
-            .as_ref()
-            .is_err_and(|error| !matches!(error.cause, CallError::Refused(_)))
-        {
-            is_verified.store(false, Ordering::Relaxed);
-        }
+        let is_broken =
+            (response.as_ref()).is_err_and(|error| !matches!(error.cause, CallError::Refused(_)));
+        let mut verified_at = verified_at.lock();
+        *verified_at = verified_at.filter(|_| !is_broken).map(|_| Instant::now());
         response
     }
 

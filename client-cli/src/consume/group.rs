@@ -3,13 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, stream};
 use tokio::time::{Instant, timeout};
+use trimaran_api::replica::Isolation;
+use trimaran_api::rest::{GroupOffsetData, ResourceList};
 use trimaran_types::{KafkaError, Offset, PartitionIndex};
 
 use super::positions::Position;
-use super::{ConsumeArguments, StartPosition};
+use super::{CONCURRENT_OFFSET_REQUESTS, ConsumeArguments, StartPosition};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
+use crate::group::group_path;
 use crate::group_member::{GroupMember, end_offsets};
 use crate::output::{notice, write_in_background};
 use crate::partition_reader::{ReadRecord, offsets};
@@ -22,6 +26,8 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long to wait for a partition without `--follow`. A killed instance of this command expires before that.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long the committed offsets are compared with the logs before the first poll.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The REST error code for a consumer that has expired.
 const UNKNOWN_CONSUMER: u32 = 40403;
 
@@ -205,7 +211,13 @@ impl<'a> Membership<'a> {
             if let Some(&next) = committed.get(&partition).filter(|next| **next < first)
                 && let Ok(log) = offsets(self.connection, topic, partition, isolation).await
             {
-                self.report_deleted(partition, next, log.beginning_offset.min(first));
+                let start = log.beginning_offset;
+                self.report_deleted(partition, next, start.min(first));
+                if next < start && start < first && self.arguments.from == StartPosition::Latest {
+                    notice(&format!(
+                        "warning: because of --from latest, the group continues in {topic}-{partition} at offset {first}, not {start}"
+                    ));
+                }
             }
         }
     }
@@ -316,6 +328,60 @@ impl<'a> Membership<'a> {
             drop(timeout(SESSION_TIMEOUT, member.leave()).await);
         }
     }
+}
+
+/// Fails if the group has an offset outside the log, from which this command would skip existing records.
+/// Whatever cannot be checked in time is left to the reader, which waits for it.
+pub(super) async fn check_offsets(
+    connection: &Connection,
+    arguments: &ConsumeArguments,
+    group: &str,
+) -> Result {
+    let topic = &arguments.topic;
+    let check = async |entry: GroupOffsetData| {
+        let (partition, next) = (entry.partition_id, entry.next_offset);
+        let log = offsets(connection, topic, partition, Isolation::ReadUncommitted)
+            .await
+            .ok()?;
+        let (start, end) = (log.beginning_offset, log.end_offset);
+        let resets_to_end = arguments.from == StartPosition::Latest;
+        let cause = if next < start && start < end && resets_to_end {
+            format!(
+                "was deleted, and --from latest would skip the remaining records from offset {start}"
+            )
+        } else if next > end && start < end && (resets_to_end || !arguments.follow) {
+            format!("is beyond the end offset {end}")
+        } else {
+            return None;
+        };
+        Some(
+            Failure::failed(format!(
+                "the offset {next} of group '{group}' in {topic}-{partition} {cause}"
+            ))
+            .try_next(format!(
+                "trimaran group seek {group} --topic {topic} --partition {partition} --to earliest"
+            )),
+        )
+    };
+    let first_failure = async {
+        let path = format!("{}/offsets", group_path(connection, group).await.ok()?);
+        let list: ResourceList<GroupOffsetData> = connection.get(&path, &[]).await.ok()?;
+        let entries = list
+            .data
+            .into_iter()
+            .filter(|entry| entry.topic_name == *topic);
+        let checks = stream::iter(entries)
+            .map(check)
+            .buffer_unordered(CONCURRENT_OFFSET_REQUESTS);
+        std::pin::pin!(checks.filter_map(std::future::ready))
+            .next()
+            .await
+    };
+    timeout(CHECK_TIMEOUT, first_failure)
+        .await
+        .ok()
+        .flatten()
+        .map_or(Ok(()), Err)
 }
 
 /// Returns whether a commit was rejected because the partition has moved, or its topic was deleted.

@@ -43,7 +43,7 @@ pub(crate) struct ConsumeArguments {
     /// Read only this partition. Default: all partitions, one after another.
     #[arg(short, long)]
     pub(crate) partition: Option<u32>,
-    /// Start position in each partition: earliest, latest, an offset, -10 for ten records before
+    /// Start position in each partition: earliest, latest, an offset, -10 for ten offsets before
     /// the end, or a time in the format of --from-time.
     #[arg(short, long, default_value = "earliest", allow_hyphen_values = true)]
     pub(crate) from: StartPosition,
@@ -178,6 +178,12 @@ impl ConsumeArguments {
                 "--template and --output json exclude each other",
             ));
         }
+        if let (StartPosition::Since(start), Some(StartPosition::Since(end))) =
+            (self.start(), self.end())
+            && end < start
+        {
+            return Err(Failure::usage("the end time is before the start time"));
+        }
         match (&self.group, self.from) {
             (None, _) | (_, StartPosition::Earliest | StartPosition::Latest) => Ok(()),
             (Some(group), _) => {
@@ -198,6 +204,14 @@ impl ConsumeArguments {
 
     fn end(&self) -> Option<StartPosition> {
         self.to_time.map(StartPosition::Since).or(self.to)
+    }
+
+    /// Returns whether the output is an export that should have all records up to the end of the log.
+    fn is_export_to_the_end(&self) -> bool {
+        self.format == RecordFormat::Json
+            && !self.follow
+            && self.count.is_none()
+            && self.end().is_none()
     }
 
     /// Returns whether the output is an export that includes the records of aborted transactions.

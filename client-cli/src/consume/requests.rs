@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, stream};
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::OffsetsV2;
 use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, TopicName};
 
 use super::positions::Span;
-use super::{ConsumeArguments, StartPosition};
+use super::{CONCURRENT_OFFSET_REQUESTS, ConsumeArguments, StartPosition};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::partition_reader::{PartitionReader, ReadRecord, offsets, offsets_of_epoch};
@@ -36,8 +37,62 @@ pub(super) struct Resolved {
     pub(super) bounds: OffsetsV2,
     pub(super) first: Offset,
     pub(super) end: Offset,
-    /// Whether an export would include the records of an open transaction.
-    pub(super) has_open_transaction: bool,
+    /// For an export, the first offset of a transaction that is open in its range.
+    pub(super) open_transaction: Option<Offset>,
+}
+
+/// A reason why the output has fewer records than the arguments ask for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Limitation {
+    DeletedStart,
+    EarlyEnd,
+    EmptyRange,
+    OpenTransaction,
+}
+
+impl Resolved {
+    /// Describes how these offsets differ from what the arguments ask for.
+    pub(super) fn warnings(
+        &self,
+        arguments: &ConsumeArguments,
+        partition: PartitionIndex,
+    ) -> Vec<(Limitation, String)> {
+        let name = format!("{}-{partition}", arguments.topic);
+        let (log_start, log_end) = (self.bounds.beginning_offset, self.bounds.end_offset);
+        let mut warnings = Vec::new();
+        if let StartPosition::BeforeEnd(count) = arguments.start()
+            && log_start > Offset::ZERO
+            && log_end.0.abs_diff(log_start.0) < count
+        {
+            let text = format!(
+                "{name} has fewer than {count} records, because those before offset {log_start} were deleted"
+            );
+            warnings.push((Limitation::DeletedStart, text));
+        }
+        if self.end > log_end {
+            warnings.push((
+                Limitation::EarlyEnd,
+                format!("{name} ends at offset {log_end}, before --to"),
+            ));
+        }
+        if arguments.end().is_some() && self.end < self.first {
+            let text = format!(
+                "the range in {name} is empty: it begins at offset {} and ends at {}",
+                self.first, self.end
+            );
+            warnings.push((Limitation::EmptyRange, text));
+        }
+        if let Some(offset) = self
+            .open_transaction
+            .filter(|_| !arguments.is_uncommitted_export())
+        {
+            let text = format!(
+                "the export of {name} ends at offset {offset}, where a transaction is still open"
+            );
+            warnings.push((Limitation::OpenTransaction, text));
+        }
+        warnings
+    }
 }
 
 /// The result of a poll or a search.
@@ -78,17 +133,46 @@ pub(super) async fn resolve(
         Some(position) => position.resolve_from_bounds(&bounds),
         None => bounds.end_offset,
     };
-    let mut has_open_transaction = false;
-    if arguments.is_uncommitted_export() && first < end {
+    let mut open_transaction = None;
+    let log_end = match arguments.is_uncommitted_export() {
+        true => Some(end.min(bounds.end_offset)).filter(|_| first < end),
+        false if arguments.is_export_to_the_end() => Some(
+            offsets(connection, topic, partition, Isolation::ReadUncommitted)
+                .await?
+                .end_offset,
+        )
+        .filter(|log_end| *log_end > end),
+        false => None,
+    };
+    if let Some(log_end) = log_end {
+        // This offset is read last, so that new records cannot pass for a transaction.
         let committed = offsets(connection, topic, partition, Isolation::ReadCommitted).await?;
-        has_open_transaction = committed.end_offset < end.min(bounds.end_offset);
+        open_transaction = Some(committed.end_offset).filter(|offset| *offset < log_end);
     }
     Ok(Resolved {
         bounds,
         first,
         end,
-        has_open_transaction,
+        open_transaction,
     })
+}
+
+/// Returns whether a reader of committed records is known to get the record at each of these offsets.
+pub(super) async fn are_committed(
+    connection: &Connection,
+    topic: &TopicName,
+    records: &BTreeMap<PartitionIndex, Offset>,
+) -> bool {
+    let is_committed = async |(&partition, &offset): (&PartitionIndex, &Offset)| {
+        let mut reader = PartitionReader::new(connection, topic, partition, offset)
+            .with_isolation(Isolation::ReadCommitted);
+        let read = reader.read(Duration::ZERO).await.unwrap_or_default();
+        read.first().is_some_and(|record| record.offset == offset)
+    };
+    let checks = stream::iter(records)
+        .map(is_committed)
+        .buffer_unordered(CONCURRENT_OFFSET_REQUESTS);
+    checks.all(std::future::ready).await
 }
 
 /// Reads the records at `next`, and waits up to `wait` for the first.

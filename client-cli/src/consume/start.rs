@@ -10,10 +10,13 @@ use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
+use crate::output::notice;
 use crate::partition_reader::{offsets, offsets_at_time};
 
 /// The seconds from 1970 until September 2001.
 const TIME_LIKE_MIN: i64 = 1_000_000_000;
+/// How far ahead of this machine's clock a time may be without a warning.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(60);
 
 /// A start position from the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,7 +88,7 @@ impl FromStr for StartPosition {
             return Ok(Self::At(Offset(offset)));
         }
         parse_time(text).map(Self::Since).map_err(|_| {
-            "expected earliest, latest, an offset, -10 for ten records before the end, or a time such as \
+            "expected earliest, latest, an offset, -10 for ten offsets before the end, or a time such as \
              2026-11-21T10:00:00Z or -1h"
                 .to_owned()
         })
@@ -95,8 +98,25 @@ impl FromStr for StartPosition {
 /// Parses a `--from-time` value. Relative times use this machine's clock.
 pub(crate) fn parse_time(text: &str) -> Result<Timestamp, String> {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
-    parse_time_at(text, since_1970.unwrap_or_default())
-        .map_err(|cause| format!("{cause}; or use a relative time, such as -1h or -90s"))
+    let now = since_1970.unwrap_or_default();
+    let time = parse_time_at(text, now)
+        .map_err(|cause| format!("{cause}; or use a relative time, such as -1h or -90s"))?;
+    if let Some(doubt) = doubt_about(text.trim(), time, now) {
+        notice(&format!("warning: the time '{text}' {doubt}"));
+    }
+    Ok(time)
+}
+
+/// Describes why a valid time may not be what the user means.
+fn doubt_about(text: &str, time: Timestamp, now: Duration) -> Option<&'static str> {
+    if text
+        .parse()
+        .is_ok_and(|year: u32| (1970..=2100).contains(&year))
+    {
+        return Some("counts milliseconds since 1970; write a year as in 2026-01-01");
+    }
+    let since_1970 = Duration::from_millis(u64::try_from(time.0).ok()?);
+    (since_1970 > now + CLOCK_SKEW_MAX).then_some("is in the future")
 }
 
 /// Recognises the numbers that would otherwise pass for a time in early 1970.
@@ -104,6 +124,9 @@ fn likely_other_meaning(text: &str) -> Option<&'static str> {
     match text.parse::<i64>().ok()? {
         19_700_101..=21_001_231 => Some("a date, so write it as in 2026-11-21"),
         TIME_LIKE_MIN..10_000_000_000 => Some("seconds, so append 000"),
+        19_700_101_000_000..=21_001_231_235_959 => {
+            Some("a date and a time, so write it as in 2026-11-21T10:00:00Z")
+        }
         _ => None,
     }
 }
@@ -139,6 +162,26 @@ fn parse_time_at(text: &str, now: Duration) -> Result<Timestamp, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn doubtful_times_are_rejected_or_reported() {
+        let now = Duration::from_secs(1_800_000_000);
+        assert!(parse_time_at("20270106060000", now).is_err());
+        for (text, is_doubtful) in [
+            ("2026", true),
+            ("2999-01-01", true),
+            ("2026-01-01", false),
+            ("-1h", false),
+            ("0", false),
+        ] {
+            let time = parse_time_at(text, now).unwrap();
+            assert_eq!(
+                doubt_about(text, time, now).is_some(),
+                is_doubtful,
+                "{text}"
+            );
+        }
+    }
 
     #[test]
     fn start_positions_parse_from_keywords_offsets_and_times() {

@@ -2,6 +2,7 @@
 //! the cluster's directory.
 
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::{SocketAddr, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -63,12 +64,12 @@ pub(super) fn open_socket<T>(
     open(socket_path(&link))
 }
 
-/// Returns the brokers and then the controllers of a development cluster that runs in `directory`
-/// or one of its default subdirectories.
+/// Returns the brokers and then the controllers of a development cluster that runs for `directory`.
 ///
 /// A stopped cluster is ignored, because another program may now use its ports.
 pub(crate) fn running_targets(directory: &Path) -> Vec<Target> {
     candidate_directories(directory)
+        .into_iter()
         .filter(|candidate| open_socket(candidate, UnixStream::connect).is_ok())
         .find_map(|candidate| Layout::open(&candidate).ok().flatten())
         .map(|layout| {
@@ -82,11 +83,11 @@ pub(crate) fn running_targets(directory: &Path) -> Vec<Target> {
 
 /// Fails if `directory` has a development cluster. The caller has found none running, and would otherwise reach another cluster.
 pub(crate) fn reject_stopped_cluster(directory: &Path) -> Result {
-    let is_cluster = |candidate: &PathBuf| matches!(Layout::open(candidate), Ok(Some(_)));
     // The demo's directory is only left behind for inspection.
-    let mut candidates = candidate_directories(directory)
-        .filter(|candidate| !candidate.ends_with(crate::demo::DEFAULT_DIRECTORY));
-    let Some(stopped) = candidates.find(is_cluster) else {
+    let mut candidates = candidate_directories(directory).into_iter();
+    let Some(stopped) =
+        candidates.find(|candidate| !candidate.ends_with(crate::demo::DEFAULT_DIRECTORY))
+    else {
         return Ok(());
     };
     let stopped = stopped
@@ -100,9 +101,43 @@ pub(crate) fn reject_stopped_cluster(directory: &Path) -> Result {
     )))
 }
 
-fn candidate_directories(directory: &Path) -> impl Iterator<Item = PathBuf> {
-    let names = ["", super::DEFAULT_DIRECTORY, crate::demo::DEFAULT_DIRECTORY];
-    names.into_iter().map(|name| directory.join(name))
+/// Returns the directories of the clusters that a command in `directory` may mean, the nearest first.
+fn candidate_directories(directory: &Path) -> Vec<PathBuf> {
+    // A cluster with a damaged layout counts, so that its commands do not reach another.
+    let has_cluster = |candidate: &PathBuf| !matches!(Layout::open(candidate), Ok(None));
+    let named = std::env::var_os(super::DIRECTORY_VARIABLE).filter(|name| !name.is_empty());
+    if let Some(named) = named.map(PathBuf::from).filter(has_cluster) {
+        return vec![named];
+    }
+    // Any project may have a file with the layout's name.
+    let own = Some(directory.join("")).filter(|own| matches!(Layout::open(own), Ok(Some(_))));
+    let mut candidates = Vec::from_iter(own);
+    candidates.extend(Some(directory.join(super::DEFAULT_DIRECTORY)).filter(has_cluster));
+    let needs_project = candidates.is_empty();
+    candidates.extend(Some(directory.join(crate::demo::DEFAULT_DIRECTORY)).filter(has_cluster));
+    if needs_project {
+        candidates.extend(enclosing_cluster(directory));
+    }
+    candidates
+}
+
+/// Returns the user's own cluster in the nearest parent of `directory`. The home directory is not a project.
+fn enclosing_cluster(directory: &Path) -> Option<PathBuf> {
+    let home = std::env::home_dir().and_then(|home| home.canonicalize().ok());
+    let directory = directory.canonicalize().ok()?;
+    let parents = directory
+        .ancestors()
+        .skip(1)
+        .filter(|parent| Some(*parent) != home.as_deref());
+    let user = rustix::process::geteuid().as_raw();
+    parents
+        .map(|parent| parent.join(super::DEFAULT_DIRECTORY))
+        .find(|candidate| {
+            candidate
+                .metadata()
+                .is_ok_and(|metadata| metadata.uid() == user)
+                && !matches!(Layout::open(candidate), Ok(None))
+        })
 }
 
 #[cfg(test)]
@@ -136,5 +171,35 @@ mod tests {
         let _socket =
             std::os::unix::net::UnixListener::bind(socket_path(directory.path())).unwrap();
         assert_eq!(running_targets(directory.path())[0], layout.broker_target());
+    }
+
+    #[test]
+    fn subdirectory_belongs_to_the_cluster_of_its_project() {
+        let project = tempfile::tempdir_in("/tmp").unwrap();
+        let (cluster, inner) = (
+            project.path().join(super::super::DEFAULT_DIRECTORY),
+            project.path().join("src/main"),
+        );
+        std::fs::create_dir_all(&inner).unwrap();
+        assert!(reject_stopped_cluster(&inner).is_ok());
+        let options = super::super::layout::LayoutOptions {
+            controllers: Some(1),
+            brokers: Some(1),
+            base_port: None,
+            secure: false,
+            tiered: false,
+        };
+        let layout = Layout::open_or_create(&cluster, options).unwrap();
+        assert!(reject_stopped_cluster(&inner).is_err());
+        let socket = std::os::unix::net::UnixListener::bind(socket_path(&cluster)).unwrap();
+        assert_eq!(
+            running_targets(&inner)[0].servers,
+            layout.broker_target().servers
+        );
+        drop(socket);
+        std::fs::write(cluster.join("dev.json"), "").unwrap();
+        for directory in [project.path(), &inner] {
+            assert!(reject_stopped_cluster(directory).is_err());
+        }
     }
 }

@@ -44,7 +44,7 @@ use node_view::{HEADER, NodeView, row};
 
 /// The default directory of a development cluster.
 pub(crate) const DEFAULT_DIRECTORY: &str = ".trimaran-dev";
-/// The variable that selects another cluster for the commands that control a running one.
+/// The variable that names the directory of another development cluster than the project's.
 const DIRECTORY_VARIABLE: &str = "TRIMARAN_DEV_DATA";
 
 /// Start a cluster, or control the running one.

@@ -93,7 +93,7 @@ impl GroupCommand {
 }
 
 /// Returns the REST path of a group.
-async fn group_path(connection: &Connection, group: &str) -> Result<String> {
+pub(crate) async fn group_path(connection: &Connection, group: &str) -> Result<String> {
     let cluster_id = connection.cluster_id().await?;
     Ok(format!(
         "v3/clusters/{cluster_id}/consumer-groups/{}",

@@ -102,9 +102,12 @@ impl ResetArguments {
                     .iter()
                     .find(is_this_partition)
                     .map(|entry| entry.next_offset);
-                let requested = match self.shift {
-                    Some(distance) => self.shifted(*partition, before, distance)?,
-                    None => {
+                let requested = match (self.shift, start) {
+                    (Some(distance), _) => self.shifted(*partition, before, distance)?,
+                    (None, StartPosition::BeforeEnd(count)) => {
+                        Offset(bounds.end_offset.0.saturating_sub_unsigned(count))
+                    }
+                    (None, _) => {
                         reject_time_as_offset(after, bounds.end_offset, "--to-time")?;
                         after
                     }

@@ -145,7 +145,9 @@ impl ProduceArguments {
                 skip_lines: self.skip_lines,
                 trims: self.trim,
                 ignores_quotes: self.no_quotes,
-                restores_export: self.format.is_none() && self.key_field.is_none(),
+                restores_export: self.format == Some(InputFormat::Record)
+                    || (self.format.is_none() && self.key_field.is_none()),
+                allows_any_field: self.format == Some(InputFormat::Csv),
             },
             ..InputOptions::default()
         })

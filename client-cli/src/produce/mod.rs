@@ -160,8 +160,12 @@ impl ProduceArguments {
         Batches::start(partitions, move |on_record| {
             options.read(input, &mut |line, mut record| {
                 record.partition = partition.or(record.partition);
-                if expiry.take_if(|expiry| record.timestamp.is_some_and(|time| time < *expiry)).is_some() {
-                    notice(&format!("warning: line {line} keeps a timestamp that is older than the topic's retention.ms, so retention will soon delete such records"));
+                if let Some((_, limit)) = expiry
+                    .take_if(|(expiry, _)| record.timestamp.is_some_and(|time| time < *expiry))
+                {
+                    notice(&format!(
+                        "warning: line {line} keeps a timestamp that is older than {limit}"
+                    ));
                 }
                 encoder.emit(line, record, on_record)
             })
@@ -195,14 +199,21 @@ impl ProduceArguments {
     }
 }
 
-/// Returns the time before which the topic's records are due for deletion.
-fn expiry_of(topic: &TopicV2) -> Option<Timestamp> {
+/// Returns the time before which the topic's records are due for deletion, and a description of that limit.
+fn expiry_of(topic: &TopicV2) -> Option<(Timestamp, &'static str)> {
+    const RETENTION_MS_DEFAULT: u64 = 7 * 24 * 60 * 60 * 1_000;
+    let before_now = |ms: u64| Timestamp(now().0.saturating_sub_unsigned(ms));
     let setting = |name: &str| topic.configs.get(name)?.as_deref();
+    let Some(retention_ms) = setting("retention.ms") else {
+        let limit = "the default retention.ms, so retention may soon delete such records; you may not read the topic's own setting";
+        return Some((before_now(RETENTION_MS_DEFAULT), limit));
+    };
     let is_deleted_by_age = setting("cleanup.policy")
         .is_none_or(|policy| policy.contains("delete"))
         && setting("message.timestamp.type") != Some("LogAppendTime");
-    let retention_ms: u64 = setting("retention.ms")?.parse().ok()?;
-    is_deleted_by_age.then(|| Timestamp(now().0.saturating_sub_unsigned(retention_ms)))
+    let limit = "the topic's retention.ms, so retention will soon delete such records";
+    let retention_ms = retention_ms.parse().ok().filter(|_| is_deleted_by_age)?;
+    Some((before_now(retention_ms), limit))
 }
 
 fn partition_count(partitions: &[PartitionV2]) -> u32 {

@@ -11,7 +11,7 @@ use super::values::Group;
 use crate::connection::{Connection, MUTATION_TIMEOUT};
 use crate::consume::parse_time;
 use crate::failure::Result;
-use crate::output::{Printer, table};
+use crate::output::{Printer, notice, table};
 
 /// The partitions in which a queue is moved.
 #[derive(Debug, Args)]
@@ -37,6 +37,7 @@ pub(super) fn parse_position(text: &str) -> Result<QueuePosition, String> {
         ("earliest", _) => Ok(QueuePosition::Earliest),
         ("latest", _) => Ok(QueuePosition::Latest),
         ("discarded", _) => Ok(QueuePosition::Discarded),
+        (_, Ok(_)) if text.starts_with(['+', '-']) => Err("an offset has no sign".to_owned()),
         (_, Ok(offset)) => Ok(QueuePosition::Offset(Offset(offset))),
         _ => parse_time(text)
             .map(QueuePosition::Timestamp)
@@ -73,6 +74,19 @@ impl SeekArguments {
         let moves: QueueMoves = connection
             .post_at_most_once(&path, &body, MUTATION_TIMEOUT)
             .await?;
+        if let QueuePosition::Offset(offset) = body.to
+            && let Some(clamped) = moves.partitions.iter().find(|moved| moved.after != offset)
+        {
+            let QueueMove {
+                topic,
+                partition,
+                after,
+                ..
+            } = clamped;
+            notice(&format!(
+                "warning: offset {offset} is outside {topic}-{partition}, so the queue continues at {after}"
+            ));
+        }
         printer.result(&moves, format_moves)
     }
 }

@@ -37,7 +37,7 @@ pub struct LagReport {
     pub is_incomplete: bool,
     /// The age of the oldest unconsumed record, in seconds.
     pub max_lag_seconds: f64,
-    /// The lag in each partition that is assigned to a member or has a committed offset.
+    /// The lag in each partition of the group's topics, except for empty ones that it does not use.
     pub lags: Vec<LagData>,
 }
 

@@ -7,6 +7,7 @@ import os
 import random
 import signal
 import subprocess
+import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -107,7 +108,8 @@ def test_every_form_reads_what_a_kafka_consumer_reads(own_cluster: DevCluster, s
     events, offline_forms = ["kill", "stop", "kill", "restart", "grow", "commit", "abort"], list(FORMS)
     rng.shuffle(events)
     with contextlib.ExitStack() as stack:
-        followers = {(topic, form): stack.enter_context(follower(cluster, topic, form)) for topic in ISOLATION for form in FORMS}
+        pairs = [(topic, form) for topic in ISOLATION for form in FORMS]
+        followers = {pair: stack.enter_context(follower(cluster, *pair)) for pair in pairs}
         # A command that has not reached the cluster yet does not wait for it.
         for topic in ISOLATION:
             write(cluster, topic, ["first-record"])
@@ -212,6 +214,59 @@ def test_start_among_deleted_records_is_reported(cluster: DevCluster, topic: str
     for group, options in groups.items():
         warnings = warnings_of(cluster, "consume", topic, "--group", group, *options)
         assert warnings.count(f"offsets 1 to 3 of {topic}-0 were deleted") == 1, warnings
+
+
+def test_group_with_an_offset_outside_the_log_skips_no_records(cluster: DevCluster, topic: str) -> None:
+    write(cluster, topic, [f"v-{number}" for number in range(6)])
+    for offset, options, cause in [(1, ["--from=latest"], "would skip the remaining"), (100, [], "beyond the end offset 6")]:
+        group = f"{topic}-{offset}"
+        consumer = Consumer({"bootstrap.servers": cluster.bootstrap_servers, "group.id": group})
+        consumer.commit(offsets=[TopicPartition(topic, 0, offset)], asynchronous=False)
+        consumer.close()
+        cluster.cli("topic", "delete-records", topic, "--partition=0", "--before=4")
+        with pytest.raises(CommandError, match=cause):
+            cluster.cli("consume", topic, "--group", group, *options)
+
+
+def test_lag_is_incomplete_while_a_partition_has_records_but_no_commit(cluster: DevCluster, topic: str) -> None:
+    def are_totals_incomplete() -> set[bool]:
+        lag = json.loads(cluster.cli("group", "lag", topic, "--json"))
+        with urllib.request.urlopen(f"{cluster.urls[0]}/v1/groups/{topic}") as response:
+            return {lag["is_incomplete"], json.load(response)["is_incomplete"]}
+
+    write(cluster, topic, ["v-0"])
+    cluster.cli("consume", topic, "--group", topic)
+    cluster.cli("topic", "alter", topic, "--partitions=2")
+    wait_until("the lag is known", lambda: are_totals_incomplete() == {False})
+    cluster.cli("produce", topic, "--partition=1", stdin="1\n")
+    assert are_totals_incomplete() == {True}
+
+
+def test_partial_export_of_transactions_is_reported(cluster: DevCluster, topic: str) -> None:
+    export = ["consume", topic, "--format=json"]
+    write(cluster, topic, ["v-0"])
+    assert warnings_of(cluster, *export, "--count=1") == ""
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": topic})
+    producer.init_transactions(120)
+    producer.begin_transaction()
+    for number in range(1, 5):
+        producer.produce(topic, f"v-{number}")
+    assert producer.flush(120) == 0
+    assert "ends at offset 1, where a transaction" in warnings_of(cluster, *export, "--isolation=read_committed")
+    producer.abort_transaction(120)
+    for options in (["--count=2"], ["--to=2"], ["--count=2", *FORMS["filter"]], ["--count=2", "--group", topic]):
+        assert "aborted records" in warnings_of(cluster, *export, *options), options
+
+
+def test_adjusted_positions_are_reported(cluster: DevCluster, topic: str) -> None:
+    write(cluster, topic, ["v-0", "v-1"])
+    seek = ["group", "seek", topic, "--topic", topic]
+    assert "warning" not in warnings_of(cluster, *seek, "--to=-2")
+    assert "continues at 0" in warnings_of(cluster, *seek, "--to=-3")
+    assert "in the future" in warnings_of(cluster, *seek, "--to-time=2999-01-01")
+    assert "is empty" in warnings_of(cluster, "consume", topic, "--from=2", "--to=1")
+    with pytest.raises(CommandError, match="no sign"):
+        cluster.cli("queue", "seek", topic, "--to=+2", "--yes")
 
 
 def test_dump_from_beyond_the_end_is_reported(cluster: DevCluster, topic: str) -> None:

@@ -37,6 +37,8 @@ async fn stopped_or_replaced_cluster_is_an_error() -> Result<()> {
         "trimaran --profile bound topic delete orders",
         "(profile 'bound')",
     )?;
+    let elsewhere = "TRIMARAN_SERVER=localhost:9092 trimaran --profile bound topic delete orders --purge";
+    expect_error(&dev, elsewhere, "not in profile 'bound'; nothing was changed")?;
     dev.stop(Signal::INT).await?;
     expect_error(
         &dev,
@@ -50,12 +52,19 @@ async fn stopped_or_replaced_cluster_is_an_error() -> Result<()> {
     }
     dev.resume().await?;
     dev.run("trimaran --profile later topic create orders")?;
+    // This command is idle while the cluster is replaced, so none of its requests fails.
+    let input = "echo 1; for i in $(seq 3000); do test -e replaced && break; sleep 0.1; done; echo 2";
+    dev.run(&format!("( ({input}) | trimaran --profile later produce orders --timeout-s 5; touch ended) > produced 2>&1 &"))?;
+    dev.run("timeout 100 trimaran consume orders --follow --count 1")?;
 
     dev.stop(Signal::INT).await?;
     dev.run("touch .trimaran-dev/logs/notes.txt; trimaran dev reset; test -e .trimaran-dev/logs/notes.txt")?;
     dev.launch(&[&format!("--base-port={}", dev.base_port())])
         .await?;
     dev.run("trimaran topic create orders")?;
+    dev.run("touch replaced; timeout 100 sh -c 'until test -e ended; do sleep 0.1; done'")?;
+    expect_output(&dev, "cat produced", "trimaran profile bind later")?;
+    ensure!(dev.run("trimaran consume orders")?.is_empty());
     for profile in ["bound", "later"] {
         let command = format!("trimaran --profile {profile} topic delete orders --purge");
         expect_error(&dev, &command, &format!("trimaran profile bind {profile}"))?;

@@ -273,10 +273,14 @@ fn transaction_that_is_ongoing_in_a_recovered_coordinator_cannot_commit() {
             .create_topic(TOPIC, 1, 1, &[("retention.ms", "-1")])
             .await?;
         move_to(&admin, TOPIC, 0, &[3]).await?;
-        OpenTransaction::begin(cluster, "earlier", 0)
-            .await?
-            .end(true)
-            .await?;
+        let earlier = OpenTransaction::begin(cluster, "earlier", 0).await?;
+        earlier.end(true).await?;
+        // If the copy had only the prepared commit, its coordinator would complete it. Both replicas
+        // would then have committed records that the other lacks.
+        until("the commit to complete", TIMEOUT, async || {
+            earlier.producer.init_producer_id().await.map(Some)
+        })
+        .await?;
         move_to(&admin, STATE_TOPIC, 0, &[1, 2]).await?;
         stop_and_copy_disk(cluster, &admin).await?;
         let ongoing = OpenTransaction::begin(cluster, "ongoing", 0).await?;

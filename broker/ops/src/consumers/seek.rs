@@ -80,6 +80,46 @@ impl ConsumerOps {
         Ok(GroupMoves { partitions })
     }
 
+    /// Like `GroupOps::set_offsets`, but the offsets of a group under `/v1` keep their protection against expiry and
+    /// replaced records, unless the caller gives them metadata.
+    ///
+    /// # Errors
+    /// Fails without effect if the group has members.
+    pub async fn set_offsets(
+        &self,
+        context: &RequestContext,
+        groups: &GroupOps,
+        group: &GroupId,
+        mut offsets: Vec<(TopicPartition, OffsetToCommit)>,
+    ) -> OpResult<()> {
+        // The change itself reports a denial or a missing coordinator.
+        let earlier = Box::pin(groups.list_group_offsets(context, group)).await;
+        if earlier.is_ok_and(|earlier| earlier.into_iter().any(|(_, offset)| offset.is_native())) {
+            let plain = offsets
+                .iter_mut()
+                .filter(|(_, offset)| offset.metadata.is_empty());
+            let protections: Vec<_> = plain
+                .map(|(partition, offset)| self.protect(partition, offset))
+                .collect();
+            join_bounded(protections.into_iter()).await;
+        }
+        Box::pin(groups.set_offsets(context, group, offsets)).await
+    }
+
+    /// If the leader cannot tell the epoch, the next worker adds it.
+    async fn protect(&self, partition: &TopicPartition, offset: &mut OffsetToCommit) {
+        CommittedOffset::LEASE_METADATA.clone_into(&mut offset.metadata);
+        if let Some(id) = self
+            .metadata
+            .with_image(|image| image.resolve_partition_id(partition))
+            && let Ok((_, epoch)) = self
+                .resolve_position(id, GroupPosition::Offset(offset.next_offset))
+                .await
+        {
+            offset.leader_epoch = epoch.map(|epoch| epoch.0);
+        }
+    }
+
     /// Returns an offset, and the leader epoch of the record before it, which reveals a later truncation.
     async fn resolve_position(
         &self,

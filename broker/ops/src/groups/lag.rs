@@ -21,7 +21,8 @@ use crate::{OpResult, RequestContext};
 /// Maximum number of partitions that are queried concurrently.
 const QUERY_CONCURRENCY: usize = 32;
 
-/// A group's lag in every partition that has a committed offset or is assigned to a member.
+/// A group's lag in every partition that has a committed offset or is assigned to a member, and in the other
+/// partitions of those topics unless they are empty.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct GroupLag {
     /// The partitions, sorted by topic name and index.
@@ -75,6 +76,11 @@ pub struct PartitionLag {
 }
 
 impl PartitionLag {
+    /// Returns whether the partition has a committed offset or is assigned to a member.
+    pub const fn is_used(&self) -> bool {
+        self.committed_offset.is_some() || self.consumer.is_some()
+    }
+
     /// Returns the number of records that remain to be read.
     pub fn records(&self) -> Option<i64> {
         Some(lag_in_records(
@@ -144,7 +150,8 @@ impl GroupOperation for MeasureLag {
         let snapshot = coordinator.send(SnapshotGroup { group }).await?;
         let queries = unmeasured_lags(ops, snapshot).into_iter();
         let queries = stream::iter(queries.map(|lag| measure(ops, lag)));
-        let partitions = queries.buffered(QUERY_CONCURRENCY).collect().await;
+        let mut partitions: Vec<PartitionLag> = queries.buffered(QUERY_CONCURRENCY).collect().await;
+        partitions.retain(|lag| lag.is_used() || lag.high_watermark != Some(Offset::ZERO));
         Ok(GroupLag { partitions })
     }
 }
@@ -157,8 +164,8 @@ fn unmeasured_lags(ops: &GroupOps, group: GroupSnapshot) -> Vec<PartitionLag> {
         let assigned = member.partitions().into_iter();
         consumers.extend(assigned.map(|partition| (partition, member)));
     }
-    let partitions: BTreeSet<_> = group.offsets.keys().chain(consumers.keys()).collect();
-    let lags = partitions.into_iter().map(|partition| PartitionLag {
+    let partitions = with_sibling_partitions(ops, group.offsets.keys().chain(consumers.keys()));
+    let lags = partitions.iter().map(|partition| PartitionLag {
         partition: partition.clone(),
         committed_offset: group.offsets.get(partition).map(|it| it.next_offset),
         high_watermark: None,
@@ -171,6 +178,26 @@ fn unmeasured_lags(ops: &GroupOps, group: GroupSnapshot) -> Vec<PartitionLag> {
         }),
     });
     lags.collect()
+}
+
+/// Returns `partitions` and all other partitions of their topics.
+pub(super) fn with_sibling_partitions<'a>(
+    ops: &GroupOps,
+    partitions: impl Iterator<Item = &'a TopicPartition>,
+) -> BTreeSet<TopicPartition> {
+    let mut all: BTreeSet<_> = partitions.cloned().collect();
+    let names: BTreeSet<_> = all
+        .iter()
+        .map(|partition| partition.topic.clone())
+        .collect();
+    let image = ops.metadata.image();
+    for topic in names.iter().filter_map(|name| image.topics.by_name(name)) {
+        all.extend(topic.partitions().map(|(partition, _)| TopicPartition {
+            topic: topic.name.clone(),
+            partition,
+        }));
+    }
+    all
 }
 
 /// Adds the values that the partition's leader knows, if it responds.

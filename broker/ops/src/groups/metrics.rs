@@ -17,7 +17,7 @@ use trimaran_types::{BrokerId, Offset, TopicIdPartition, TopicPartition};
 
 use super::GroupOps;
 use super::describe::DescribedGroup;
-use super::lag::{first_unconsumed_offset, lag_in_records, leadership};
+use super::lag::{first_unconsumed_offset, lag_in_records, leadership, with_sibling_partitions};
 use super::unread::UnreadScan;
 
 /// Timeout for each round of queries to the coordinators or the leaders. Prometheus allows 10 s for
@@ -134,8 +134,12 @@ fn choose_details(groups: &mut [GroupSnapshot]) -> Vec<LagDetail> {
 /// Returns the partitions that are assigned to the group's members, and have no committed offset.
 fn uncommitted_partitions(ops: &GroupOps, group: &GroupSnapshot) -> Vec<TopicPartition> {
     let members = DescribedGroup::new(ops, group.description.clone()).members;
-    let assigned = members.iter().flat_map(|member| member.partitions());
-    assigned
+    let assigned: Vec<_> = members
+        .iter()
+        .flat_map(|member| member.partitions())
+        .collect();
+    with_sibling_partitions(ops, assigned.iter().chain(group.offsets.keys()))
+        .into_iter()
         .filter(|partition| !group.offsets.contains_key(partition))
         .collect()
 }

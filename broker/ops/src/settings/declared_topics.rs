@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use trimaran_api::controller::{AddPartitionsRequest, ConfigEntry, CreateTopicRequest};
+use trimaran_api::rest::ConfigSource;
 use trimaran_api::rest::topics::{TopicBody, TopicChangeBody, TopicOutline};
 use trimaran_metadata::TopicImage;
 use trimaran_metadata::settings::{removed_setting, topic_setting};
@@ -123,7 +124,8 @@ impl SettingsOps {
                     Some(value) => {
                         actual.is_some_and(|setting| setting.value.as_ref() == Some(&value))
                     }
-                    None => true,
+                    None => actual
+                        .is_none_or(|setting| setting.source != ConfigSource::DynamicTopicConfig),
                 };
                 if !is_equal {
                     differences.insert(

@@ -196,9 +196,11 @@ impl GroupOffsets {
             let Some(topic) = topic.filter(|_| is_topic_visible(access, &name)) else {
                 continue;
             };
-            for (partition, next_offset) in offsets {
+            let offsets = BTreeMap::from_iter(offsets);
+            let indexes = topic.partitions().map(|(partition, _)| partition);
+            for partition in BTreeSet::from_iter(indexes.chain(offsets.keys().copied())) {
                 let log = logs.get(topic, partition);
-                let Some(next_offset) = next_offset else {
+                let Some(next_offset) = offsets.get(&partition).copied().flatten() else {
                     is_incomplete |= log.is_none_or(|log| log.high_watermark > Offset::ZERO);
                     continue;
                 };

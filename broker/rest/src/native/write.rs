@@ -22,7 +22,7 @@ use trimaran_broker_rest_common::params::{
 use trimaran_broker_rest_common::request_body::{self, BufferedBody};
 use trimaran_broker_rest_common::{Caller, HttpError, HttpResult};
 use trimaran_rest_body::TextDecoder;
-use trimaran_rest_body::native::{PostOptions, StrictQuery, is_gzip};
+use trimaran_rest_body::native::{CONDITION_HEADERS, PostOptions, StrictQuery, is_gzip};
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
 use crate::v2::required_acks;
@@ -240,6 +240,15 @@ pub(super) async fn commit_transaction(
     let body = UnreadBody(body);
     let mut caller = Caller::without_links(&head, &app)?;
     StrictQuery::parse(head.uri.query(), &[])?;
+    if let Some(name) = CONDITION_HEADERS
+        .into_iter()
+        .find(|name| head.headers.contains_key(*name))
+    {
+        return Err(bad_request(format!(
+            "the header '{name}' is not supported, because a transaction has no condition"
+        ))
+        .into());
+    }
     let key = idempotency_key(&head.headers)?;
     let (body, _share) = body
         .read(

@@ -8,7 +8,8 @@ use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use trimaran_types::{PartitionIndex, Timestamp};
 
-use super::{BadLine, InputOptions, KeySource};
+use super::{BadLine, ExportChecks, InputOptions, KeySource};
+use crate::output::notice;
 use crate::produce::{Datum, Header, ProduceRecord};
 use crate::record_json::{self, CopiedRecord};
 
@@ -34,6 +35,8 @@ pub(super) enum ExportForm {
     Command,
     /// The pages, the streams and the records of the HTTP API, and the console's downloads.
     Web,
+    /// `trimaran queue receive --json`.
+    Queue,
 }
 
 /// A response with records, or a line of a stream that has only a cursor.
@@ -48,8 +51,7 @@ struct Page<'a> {
     lease_ms: Option<IgnoredAny>,
     #[serde(rename = "next_offset")]
     _next_offset: Option<IgnoredAny>,
-    #[serde(rename = "unavailable_partitions")]
-    _unavailable_partitions: Option<IgnoredAny>,
+    unavailable_partitions: Option<Vec<IgnoredAny>>,
 }
 
 #[derive(Deserialize)]
@@ -81,6 +83,31 @@ struct WebHeader<'a> {
     format: Option<Encoding>,
 }
 
+#[derive(Deserialize)]
+struct QueueRecord<'a> {
+    partition: PartitionIndex,
+    timestamp: Timestamp,
+    #[serde(borrow)]
+    key: &'a RawValue,
+    key_format: Option<Encoding>,
+    #[serde(borrow)]
+    value: &'a RawValue,
+    format: Encoding,
+    #[serde(borrow, default)]
+    headers: Vec<QueueHeader<'a>>,
+    #[serde(rename = "delivery_count")]
+    _delivery_count: u16,
+    #[serde(rename = "receipt")]
+    _receipt: IgnoredAny,
+}
+
+#[derive(Deserialize)]
+struct QueueHeader<'a> {
+    key: String,
+    #[serde(borrow)]
+    value: &'a RawValue,
+}
+
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Encoding {
@@ -98,6 +125,9 @@ impl ExportForm {
         if record_json::is_exported_record(text) {
             return Some(Self::Command);
         }
+        if text.starts_with('{') && serde_json::from_str::<QueueRecord<'_>>(text).is_ok() {
+            return Some(Self::Queue);
+        }
         let has_formats = |record: WebRecord<'_>| {
             [
                 (record.key, record.key_format),
@@ -111,17 +141,28 @@ impl ExportForm {
     }
 
     /// Returns the records in one JSON value of an export.
-    pub(super) fn parse(self, text: &str) -> Result<Vec<CopiedRecord>, String> {
-        if self == Self::Command {
-            return Ok(vec![record_json::parse_record(text)?]);
+    pub(super) fn parse(
+        self,
+        text: &str,
+        checks: &mut ExportChecks,
+    ) -> Result<Vec<CopiedRecord>, String> {
+        match self {
+            Self::Command => return Ok(vec![record_json::parse_record(text)?]),
+            Self::Queue => return Ok(vec![parse_queue_record(text)?]),
+            Self::Web => {}
         }
-        match parse_page(text) {
-            Some(records) => records
-                .into_iter()
-                .map(|record| parse_web_record(record.get()))
-                .collect(),
-            None => Ok(vec![parse_web_record(text)?]),
-        }
+        let Some(page) = parse_page(text) else {
+            return Ok(vec![parse_web_record(text)?]);
+        };
+        let is_complete = page.caught_up != Some(false)
+            && page
+                .unavailable_partitions
+                .is_none_or(|partitions| partitions.is_empty());
+        checks.add_page(page.records.is_some().then_some(is_complete));
+        let records = page.records.into_iter().flatten();
+        records
+            .map(|record| parse_web_record(record.get()))
+            .collect()
     }
 }
 
@@ -152,6 +193,17 @@ impl InputOptions {
                 _ => return Err(BadLine::no_key(line, field)),
             },
         };
+        let key = record
+            .key
+            .as_deref()
+            .filter(|_| matches!(self.keys, KeySource::None));
+        let warning = self
+            .export_checks
+            .borrow_mut()
+            .add_record(key.map(RawValue::get), partition.zip(timestamp));
+        if let Some(warning) = warning {
+            notice(&format!("warning: line {line} {warning}"));
+        }
         let headers = headers.into_iter().chain(self.headers.iter().cloned());
         Ok(record.with_headers(headers).with_timestamp(timestamp))
     }
@@ -200,7 +252,7 @@ fn without_formula_guards(cell: &str) -> String {
         .collect()
 }
 
-fn parse_page(text: &str) -> Option<Vec<&RawValue>> {
+fn parse_page(text: &str) -> Option<Page<'_>> {
     let page: Page<'_> = serde_json::from_str(text)
         .ok()
         .filter(|_| text.starts_with('{'))?;
@@ -218,7 +270,7 @@ fn parse_page(text: &str) -> Option<Vec<&RawValue>> {
         }
         None => has_cursor,
     };
-    is_ours.then(|| page.records.unwrap_or_default())
+    is_ours.then_some(page)
 }
 
 fn parse_web_record(text: &str) -> Result<CopiedRecord, String> {
@@ -243,6 +295,31 @@ fn parse_web_record(text: &str) -> Result<CopiedRecord, String> {
         partition: Some(record.partition),
         key: decode("the key", record.key, record.key_format)?.map(Datum::Bytes),
         value: decode("the value", record.value, record.format)?.map(Datum::Bytes),
+        headers: headers.collect::<Result<_, String>>()?,
+        timestamp: Some(record.timestamp).filter(|time| time.0 >= 0),
+    })
+}
+
+fn parse_queue_record(text: &str) -> Result<CopiedRecord, String> {
+    let record: QueueRecord<'_> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let bytes = |part: &str, field: &RawValue, encoding: Encoding| {
+        decode(part, field, (field.get() != "null").then_some(encoding))
+    };
+    let headers = record.headers.into_iter().map(|header| {
+        Ok(Header::new(
+            header.key,
+            bytes("a header", header.value, Encoding::Binary)?.as_deref(),
+        ))
+    });
+    Ok(CopiedRecord {
+        partition: Some(record.partition),
+        key: bytes(
+            "the key",
+            record.key,
+            record.key_format.unwrap_or(record.format),
+        )?
+        .map(Datum::Bytes),
+        value: bytes("the value", record.value, record.format)?.map(Datum::Bytes),
         headers: headers.collect::<Result<_, String>>()?,
         timestamp: Some(record.timestamp).filter(|time| time.0 >= 0),
     })
@@ -297,6 +374,7 @@ mod tests {
         for text in [
             http.to_owned(),
             console.to_owned(),
+            r#"{"topic":"t","key":"7","value":"/w==","partition":1,"offset":0,"timestamp":5,"headers":[{"key":"a","value":"Yg=="},{"key":"n","value":null}],"format":"binary","key_format":"text","delivery_count":1,"receipt":"r"}"#.to_owned(),
             format!("{CURSOR}\n{http}\n\n{CURSOR}\n"),
             format!(
                 r#"{{"records":[{http}],"cursor":"AQAAAAAAAAAAAAAA","caught_up":true,"next_offset":1}}"#
@@ -325,6 +403,16 @@ mod tests {
         let mut options = InputOptions::with_format(Some(InputFormat::Csv));
         assert!(records(&options, table)[0].contains("key_encoding"));
         options.table.restores_export = true;
+        assert_eq!(
+            records(
+                &InputOptions {
+                    format: Some(InputFormat::Record),
+                    ..options.clone()
+                },
+                table
+            ),
+            records(&options, table)
+        );
         assert_eq!(
             records(&options, table),
             records(&InputOptions::default(), lines)

@@ -2,8 +2,9 @@
 
 use std::io::BufRead;
 
-use super::BadLine;
 use super::decoded::unreadable;
+use super::quotes::QUOTES_FIX;
+use super::{BadLine, TableOptions};
 use crate::produce::bad_line::excerpt;
 
 /// Maximum length of the header line, in bytes.
@@ -31,19 +32,19 @@ pub(super) enum LineEnd {
 }
 
 impl HeaderLine {
-    /// Skips `skip` lines and reads the header, or returns `None` if the input ends first.
+    /// Skips the lines before the header and reads the header, or returns `None` if the input ends first.
     /// `expected` is the delimiter implied by the format.
     pub(super) fn read<B: BufRead>(
         input: &mut B,
-        skip: u64,
-        delimiter: Option<u8>,
+        options: TableOptions,
         expected: Option<u8>,
     ) -> Result<Option<Self>, BadLine> {
+        let (skip, delimiter) = (options.skip_lines, options.delimiter);
         let mut number = 0;
         let mut declared = None;
         loop {
             number += 1;
-            let text = read_line(input, number)?;
+            let text = read_line(input, number, options)?;
             if text.is_empty() {
                 return Ok(None);
             }
@@ -77,29 +78,66 @@ impl HeaderLine {
     }
 }
 
-/// Reads the next line, including its terminator. A quoted line break does not end the line.
-fn read_line<B: BufRead>(input: &mut B, number: u64) -> Result<Vec<u8>, BadLine> {
+/// The place in a line, as far as it decides what a quote means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Place {
+    FieldStart,
+    Unquoted,
+    Quoted,
+    AfterQuote,
+}
+
+/// Reads the next line, including its terminator. A line break in a quoted field does not end the line.
+fn read_line<B: BufRead>(
+    input: &mut B,
+    number: u64,
+    options: TableOptions,
+) -> Result<Vec<u8>, BadLine> {
     let to_bad_line = |error| unreadable(number, &error);
-    let (mut text, mut is_quoted) = (Vec::new(), false);
+    let (mut text, mut place, mut spans_lines) = (Vec::new(), Place::FieldStart, false);
+    // The table's parser reports the errors in the header.
+    let check_skipped = |is_stray: bool| match is_stray && number <= options.skip_lines {
+        true => Err(BadLine::Table {
+            line: number,
+            cause: "a quote in this skipped line would hide the following lines".to_owned(),
+            fix: QUOTES_FIX,
+        }),
+        false => Ok(()),
+    };
     let mut byte = [0];
     while input.read(&mut byte).map_err(to_bad_line)? > 0 {
         text.push(byte[0]);
-        match byte[0] {
-            b'"' => is_quoted = !is_quoted,
-            b'\n' if !is_quoted => break,
-            b'\r' if !is_quoted => {
+        place = match (place, byte[0]) {
+            (Place::Quoted, b'"') => Place::AfterQuote,
+            (Place::Quoted, byte) => {
+                spans_lines |= byte == b'\n' || byte == b'\r';
+                Place::Quoted
+            }
+            (_, b'\n') => break,
+            (_, b'\r') => {
                 if input.fill_buf().map_err(to_bad_line)?.starts_with(b"\n") {
                     input.consume(1);
                     text.push(b'\n');
                 }
                 break;
             }
-            _ => {}
-        }
+            (Place::FieldStart | Place::AfterQuote, b'"') if !options.ignores_quotes => {
+                Place::Quoted
+            }
+            (_, byte) if DELIMITERS.contains(&byte) || options.delimiter == Some(byte) => {
+                Place::FieldStart
+            }
+            (Place::FieldStart, b' ') => Place::FieldStart,
+            (place, _) => {
+                check_skipped(spans_lines && place == Place::AfterQuote)?;
+                Place::Unquoted
+            }
+        };
         if text.len() > HEADER_BYTES_MAX {
             return Err(BadLine::TooLong { line: number });
         }
     }
+    check_skipped(spans_lines && place == Place::Quoted)?;
     Ok(text)
 }
 

@@ -125,13 +125,16 @@ impl RecordEmitter<'_, '_> {
             Some(InputFormat::Record) => {
                 ExportForm::detect(value.get()).or(Some(ExportForm::Command))
             }
-            Some(_) => None,
+            Some(_) => {
+                if ExportForm::detect(value.get()).is_some() {
+                    self.plan.warn_about_unrestored_export();
+                }
+                None
+            }
         });
         if let Some(form) = export {
-            for copied in form
-                .parse(value.get())
-                .map_err(|cause| BadLine::InvalidConsumedRecord { line, cause })?
-            {
+            let parsed = form.parse(value.get(), &mut self.plan.export_checks.borrow_mut());
+            for copied in parsed.map_err(|cause| BadLine::InvalidConsumedRecord { line, cause })? {
                 let record = self.plan.restore(line, copied)?;
                 (self.on_record)(line, record.borrowed())?;
             }

@@ -1,6 +1,7 @@
 //! Decodes the input of `trimaran produce` and parses it into records.
 
 mod decoded;
+mod export_checks;
 mod exports;
 mod header_line;
 mod json_source;
@@ -10,7 +11,8 @@ mod quotes;
 mod table;
 mod text_lines;
 
-use std::io::Read;
+use std::cell::RefCell;
+use std::io::{BufRead as _, Read};
 use std::path::Path;
 
 use encoding_rs::Encoding;
@@ -23,7 +25,9 @@ pub(super) use table::TableOptions;
 use super::key_field::find_field;
 use super::record_limit::RecordLimit;
 use super::{BadLine, DataFormat, Datum, Header, ProduceRecord, RecordRef};
+use crate::output::notice;
 use decoded::DecodedText;
+use export_checks::ExportChecks;
 use text_lines::TextLines;
 
 /// The format of the input.
@@ -62,6 +66,7 @@ pub(super) struct InputOptions {
     pub(super) parts: LineParts,
     pub(super) table: TableOptions,
     pub(super) limit: RecordLimit,
+    pub(super) export_checks: RefCell<ExportChecks>,
 }
 
 /// Where keys come from.
@@ -132,9 +137,14 @@ impl InputOptions {
         input: impl Read,
         on_record: &mut RecordCallback<'_>,
     ) -> Result<(), StopReason> {
-        let text = DecodedText::new(input, self.encoding);
+        let mut text = DecodedText::new(input, self.encoding);
         let format = self.format.unwrap_or(InputFormat::Json);
+        let is_console_table = format == InputFormat::Record
+            && text
+                .fill_buf()
+                .is_ok_and(|start| start.starts_with(b"partition,"));
         match format {
+            _ if is_console_table => table::read(text, self, None, on_record),
             InputFormat::Csv => table::read(text, self, None, on_record),
             InputFormat::Tsv => table::read(text, self, Some(b'\t'), on_record),
             InputFormat::Text => {
@@ -144,8 +154,20 @@ impl InputOptions {
                 line_parts::read(TextLines::new(text, self.limit), self, true, on_record)
             }
             InputFormat::Json | InputFormat::JsonArray | InputFormat::Record => {
-                json_values::read(TextLines::new(text, self.limit), self, on_record)
+                json_values::read(TextLines::new(text, self.limit), self, on_record)?;
+                if let Some(warning) = self.export_checks.borrow().final_warning() {
+                    notice(&format!("warning: {warning}"));
+                }
+                Ok(())
             }
+        }
+    }
+
+    fn warn_about_unrestored_export(&self) {
+        if matches!(self.keys, KeySource::None) {
+            notice(
+                "note: the input looks like an export, but each entry is stored whole; to restore its records, use --format record",
+            );
         }
     }
 

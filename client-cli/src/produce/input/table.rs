@@ -37,6 +37,8 @@ pub(crate) struct TableOptions {
     pub(crate) ignores_quotes: bool,
     /// Whether a table with the columns of the console's download holds exported records.
     pub(crate) restores_export: bool,
+    /// Whether `--format csv` vouches for quoted fields that could also be several tab-separated rows.
+    pub(crate) allows_any_field: bool,
 }
 
 /// Reads one record per row and skips blank lines. `format_delimiter` is the delimiter implied by
@@ -48,14 +50,13 @@ pub(super) fn read<B: BufRead>(
     on_record: &mut RecordCallback<'_>,
 ) -> Result<(), StopReason> {
     let TableOptions {
-        delimiter,
-        skip_lines,
         trims,
         ignores_quotes,
         restores_export,
+        allows_any_field,
+        ..
     } = options.table;
-    let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, format_delimiter)?
-    else {
+    let Some(header) = HeaderLine::read(&mut input, options.table, format_delimiter)? else {
         return Ok(());
     };
     let remaining_bytes = Rc::new(Cell::new(options.limit.line_bytes()));
@@ -97,8 +98,11 @@ pub(super) fn read<B: BufRead>(
     let Some(line) = rows.next()? else {
         return Ok(());
     };
-    if restores_export && rows.fields == CONSOLE_COLUMNS[..] {
-        return restore_rows(rows, options, on_record);
+    if rows.fields == CONSOLE_COLUMNS[..] {
+        if restores_export {
+            return restore_rows(rows, options, on_record);
+        }
+        options.warn_about_unrestored_export();
     }
     let columns = columns(&rows.fields, line)?;
     if let KeySource::Field(field) = &options.keys {
@@ -107,7 +111,7 @@ pub(super) fn read<B: BufRead>(
     // Under a title such as `Report,,`, a blank row must not become a record before the real header causes an error.
     let mut keeps_blank_rows = columns.iter().all(Option::is_some);
     while let Some(line) = rows.next()? {
-        if format_delimiter == Some(header.delimiter) {
+        if header.delimiter == b'\t' && !allows_any_field {
             check_not_merged(&rows.fields, columns.len(), char::from(line_end), line)?;
         }
         let is_blank = rows.fields.iter().all(|field| field.trim().is_empty());
@@ -136,21 +140,23 @@ fn restore_rows<R: Read>(
     Ok(())
 }
 
-/// Rejects a row of a TSV file that spans lines of which each would also be a complete row.
+/// Rejects a tab-separated row that spans lines of which the first and the last would also be complete rows.
 fn check_not_merged(
     fields: &StringRecord,
     column_count: usize,
     line_end: char,
     line: u64,
 ) -> Result<(), BadLine> {
-    if column_count < 2 || !fields.as_slice().contains(line_end) {
+    if !fields.as_slice().contains(line_end) {
         return Ok(());
     }
     let text = Vec::from_iter(fields).join("\t");
-    if !text
+    let mut lines = text
         .split(line_end)
-        .all(|part| part.split('\t').count() == column_count)
-    {
+        .filter(|part| !part.trim_matches('\r').is_empty());
+    let is_row =
+        |part: Option<&str>| part.is_some_and(|part| part.split('\t').count() >= column_count);
+    if !(is_row(lines.next()) && is_row(lines.next_back())) {
         return Ok(());
     }
     Err(BadLine::Table {
@@ -393,6 +399,8 @@ mod tests {
             "2\t\"Open\n3\t12\" mix\n",
             "2\t\"Open\n3\t12\"\n",
             "2\t\"Quoted\" and more\n3\tb\n",
+            "2\t\"Open\n\n3\t12\"\n",
+            "2\t\"Open\t\n3\t12\"\n",
         ] {
             for end in ["\n", "\r\n", "\r"] {
                 let table = format!("id\ttitle\n1\ta\n{rows}").replace('\n', end);
@@ -436,6 +444,41 @@ mod tests {
                 "{table:?}"
             );
         }
+    }
+
+    #[test]
+    fn stray_quotes_are_found_in_any_tab_separated_table() {
+        let (records, error) =
+            InputOptions::with_format(Some(InputFormat::Tsv)).records("title\n\"Open\n12\"\n");
+        assert!(records.is_empty() && error.is_some());
+        let table = "id\ttitle\n2\t\"Open\n3\t12\"\n";
+        assert_eq!(parse_invalid(table).0, 0);
+        let mut options = InputOptions::with_format(Some(InputFormat::Csv));
+        options.table.allows_any_field = true;
+        assert_eq!(options.parse_valid(table).len(), 1);
+    }
+
+    #[test]
+    fn quote_in_a_skipped_line_hides_no_rows() {
+        let mut options = InputOptions::with_format(Some(InputFormat::Csv));
+        options.table.skip_lines = 1;
+        let table = |title: &str| format!("{title}\na,b\n1,2\n3,4\" x\n");
+        for title in ["Stock of 3.5\" disks", "\"Stock,\n\"\"new\"\"\","] {
+            assert_eq!(options.parse_valid(&table(title)).len(), 2, "{title}");
+        }
+        for text in [table("\"Stock"), "\"Stock\na,b\n1,2\n".to_owned()] {
+            assert!(
+                options
+                    .records(&text)
+                    .1
+                    .unwrap()
+                    .to_string()
+                    .starts_with("line 1: "),
+                "{text}"
+            );
+        }
+        options.table.ignores_quotes = true;
+        assert_eq!(options.parse_valid(&table("\"Stock")).len(), 2);
     }
 
     #[test]

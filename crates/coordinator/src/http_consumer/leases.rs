@@ -42,9 +42,15 @@ impl ConsumerProgress {
         }
     }
 
-    /// Ends the lease of the delivery `id`, and those of its copies. It does nothing if that lease has ended.
+    /// Ends the lease of the delivery `id`, and those of its copies. It does nothing if that lease has ended, or if
+    /// there is a later copy, which another process of the same name may be working on.
     pub fn release(&mut self, id: DeliveryId) {
-        if self.leased_offsets(id).is_some() {
+        let is_latest = self
+            .deliveries
+            .iter()
+            .next_back()
+            .is_some_and(|delivery| delivery.id == id);
+        if is_latest && self.leased_offsets(id).is_some() {
             self.deliveries.clear();
             self.due = CheckpointDue::Now;
         }
@@ -116,9 +122,11 @@ mod tests {
     #[test]
     fn release_needs_a_current_lease_and_moves_nothing() {
         let mut progress = member_with_two_copies();
-        progress.release(DeliveryId(3));
-        assert!(progress.leased_offsets(DeliveryId(2)).is_some());
-        progress.release(DeliveryId(1));
+        for other in [3, 1] {
+            progress.release(DeliveryId(other));
+            assert!(progress.leased_offsets(DeliveryId(2)).is_some());
+        }
+        progress.release(DeliveryId(2));
         assert!(!progress.has_unfinished_records());
         assert_eq!(
             progress.read_bounds().next(),

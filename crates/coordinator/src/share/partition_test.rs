@@ -426,6 +426,7 @@ fn records_that_reuse_finished_offsets_are_delivered_after_a_failover() {
         observe_epochs(&mut queue, 6, &[(0, 0), (2, 3)], is_compacted);
         queue.acquire(A, 9);
         queue.apply(A, 0..6, Accept);
+        queue.write();
         queue.fail_over();
         observe_epochs(&mut queue, 9, starts, is_compacted);
         assert_eq!(queue.acquire(B, 9), [(first..9, 1)], "{starts:?}");

@@ -15,7 +15,7 @@ mod query;
 pub use cursor::{Cursor, Position};
 pub use envelope::{PostedRecord, PostedTransaction, parse_transaction};
 pub use gzip::{gunzip, is_gzip};
-pub use post::{PostOptions, PostedBody};
+pub use post::{CONDITION_HEADERS, PostOptions, PostedBody};
 pub use query::{StrictQuery, split_assignment};
 
 use trimaran_api::ApiError;

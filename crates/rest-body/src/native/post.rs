@@ -41,7 +41,7 @@ const CREDENTIAL_HEADERS: [HeaderName; 3] = [
     header::COOKIE,
 ];
 /// Ignoring one of these would make a write unconditional.
-const CONDITION_HEADERS: [&str; 4] = [
+pub const CONDITION_HEADERS: [&str; 4] = [
     "if-match",
     "if-none-match",
     "expected-offset",

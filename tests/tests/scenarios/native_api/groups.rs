@@ -437,13 +437,33 @@ async fn check_unclean_election(cluster: &mut Cluster) -> Result<()> {
     let receipt = worker.receive(json!({}), json!(["lost", "lost"])).await?;
     worker.change("acknowledge", &receipt, 204).await?;
     worker.leave(&receipt).await?;
-    expect(
+    for group in ["sought", "moved"] {
+        let path = format!("/v1/groups/{group}/seek");
+        expect(
+            api.post_json(&path, &json!({ "topic": "t", "to": "latest" })),
+            200,
+        )
+        .await?;
+    }
+    // The second group is new to `/v1`, so only its first worker can protect the offset.
+    for group in ["moved", "adopted"] {
+        cluster
+            .trimaran(&["group", "seek", group, "--topic", "t", "--to", "-1"])
+            .await?;
+    }
+    let first_read = |group: &str| {
         api.post_json(
-            "/v1/groups/sought/seek",
-            &json!({ "topic": "t", "to": "latest" }),
-        ),
-        200,
-    )
+            &format!("/v1/groups/{group}/receive"),
+            &json!({ "topic": "t" }),
+        )
+    };
+    let adopted = wait_for_status(first_read("adopted"), 200).await?;
+    ensure!(values(&adopted) == json!(["lost"]), "{adopted}");
+    Worker {
+        api: &api,
+        group: "adopted",
+    }
+    .leave(&adopted["receipt"])
     .await?;
     let jobs = receive_jobs(&api).await?;
     ensure!(values(&jobs) == json!([4, "lost", "lost"]), "{jobs}");
@@ -459,8 +479,13 @@ async fn check_unclean_election(cluster: &mut Cluster) -> Result<()> {
     let gap = worker
         .expect_gap(json!({ "member": "a" }), "truncated")
         .await?;
-    let of_seek = api.post_json("/v1/groups/sought/receive", &json!({ "topic": "t" }));
-    ensure!(wait_for_status(of_seek, 410).await?["details"]["cause"] == "truncated");
+    for group in ["sought", "moved", "adopted"] {
+        let response = wait_for_status(first_read(group), 410).await?;
+        ensure!(
+            response["details"]["cause"] == "truncated",
+            "{group}: {response}"
+        );
+    }
     // If the lost records had a leader epoch of their own, the logs may differ anywhere in the preceding one.
     let expected = if gap["partitions"][0]["next_offset"] == 0 {
         json!([4, 5, 6, 7])

@@ -75,7 +75,14 @@ async fn check_changed_size_limit(cluster: &Cluster, api: &Api) -> Result<()> {
     };
     let first = wait_for_status(post("load", 0), 200).await?;
     expect(post("load", 1), 422).await?;
-    for (limit, partitions) in [(100_000, 1), (500, 1), (1_500, 1), (700, 2)] {
+    for (limit, partitions) in [
+        (100_000, 1),
+        (500, 1),
+        (1_500, 1),
+        (200, 1),
+        (700, 2),
+        (200, 2),
+    ] {
         let settings =
             json!({ "partitions": partitions, "settings": { "max.message.bytes": limit } });
         expect(

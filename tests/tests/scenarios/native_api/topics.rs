@@ -49,6 +49,41 @@ fn topic_is_created_once_and_changed_only_by_a_patch() {
             400,
         )
         .await?;
+        expect(
+            request(
+                &apis[0],
+                Method::PUT,
+                &json!({ "settings": { "retention.ms": null } }),
+            ),
+            409,
+        )
+        .await?;
+        expect(
+            request(
+                &apis[0],
+                Method::PUT,
+                &json!({ "settings": { "retention.bytes": null } }),
+            ),
+            200,
+        )
+        .await?;
+        let transaction = apis[0].post_json(
+            "/v1/transactions",
+            &json!({ "records": [{ "topic": "t", "value": 1 }] }),
+        );
+        expect(transaction.header("if-match", "x"), 400).await?;
+        let with_body = request(&apis[0], Method::DELETE, &json!({ "dry_run": true }));
+        ensure!(
+            send_with_retries(with_body)
+                .await?
+                .status()
+                .is_client_error()
+        );
+        expect(
+            apis[0].request(Method::DELETE, "/v1/topics/__consumer_offsets"),
+            400,
+        )
+        .await?;
         expect(apis[0].request(Method::DELETE, "/v1/topics/t"), 204).await?;
         expect(apis[1].request(Method::DELETE, "/v1/topics/t"), 404).await?;
         expect(apis[1].request(Method::PUT, "/v1/topics/t"), 201).await?;

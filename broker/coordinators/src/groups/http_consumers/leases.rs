@@ -205,10 +205,11 @@ impl ConsumerAction for GrantLease {
 
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> Result<bool, CoordinationError> {
         drop(self.changes);
-        let consumer = shard.touch_consumer(name)?;
-        if let Some(lease) = &mut consumer.lease {
+        if let Some(lease) = &mut shard.touch_consumer(name)?.lease {
             lease.checked = self.checked;
         }
+        shard.adopt_offsets(name);
+        let consumer = shard.touch_consumer(name)?;
         let mut is_granted = true;
         if self.has_records {
             consumer.end_turns(&self.ranges);
@@ -591,6 +592,36 @@ impl Shard {
             .collect();
         if let Err(error) = self.commit_under_lease(name, &offsets) {
             tracing::debug!(%error, ?name, "cannot commit the start of a member");
+        }
+    }
+
+    /// Commits again the offsets that a seek or another kind of client has left without protection against expiry
+    /// and replaced records. The next read repeats a commit that fails.
+    fn adopt_offsets(&mut self, name: &ConsumerName) {
+        let Some((member, lease)) = self
+            .consumers
+            .get(name)
+            .and_then(|member| Some((member, member.lease.as_ref()?)))
+        else {
+            return;
+        };
+        let mut unprotected: Vec<_> = (self.offsets_by_id(&name.group))
+            .filter(|(id, commit)| record_epoch(commit).is_none() && member.progress.holds(*id))
+            .filter_map(|(id, commit)| {
+                let epoch = lease.checked.get(&(id, commit.next_offset))?.record;
+                (epoch.is_some() || !commit.is_native()).then_some((id, commit.next_offset, epoch))
+            })
+            .collect();
+        if unprotected.is_empty() {
+            return;
+        }
+        let pending = self.partitions_in_transactions(&name.group);
+        unprotected.retain(|(id, ..)| !pending.contains(id));
+        let offsets = unprotected
+            .into_iter()
+            .filter_map(|(id, offset, epoch)| self.leased_commit(id, offset, epoch).ok());
+        if let Err(error) = self.commit_offsets(name, offsets.collect()) {
+            tracing::debug!(%error, ?name, "cannot commit the offsets of another client again");
         }
     }
 

@@ -25,7 +25,7 @@ use super::compression::compress;
 use super::condition::check_stored_at;
 use super::earlier_attempts::AttemptLayout;
 use super::request_key::is_divided;
-use super::{PreparedRecords, RecordError, RecordResult, RequestKey};
+use super::{Draft, PreparedRecords, RecordError, RecordResult, RequestKey};
 use crate::records::RecordOps;
 use crate::schemas::{Field, RecordSchemas, SchemaScope, Validator};
 use crate::topics::ResolvedTopic;
@@ -88,6 +88,14 @@ struct Post {
     target: Target,
     options: PostOptions,
     body: Bytes,
+}
+
+/// What the batches of a [`Post`] are for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Store,
+    /// They have no values, so they pass whatever the topic requires now, and only find an earlier attempt.
+    Lookup,
 }
 
 /// The batches of a [`Post`] in one layout.
@@ -161,7 +169,15 @@ impl RecordOps {
                 options,
                 body,
             });
-            let attempt = self.prepare_attempt(&post).await?;
+            let attempt = match self.prepare_attempt(&post, Purpose::Store).await {
+                Ok(attempt) => attempt,
+                Err(error) if error.code == KafkaError::TopicAuthorizationFailed => {
+                    return Err(error);
+                }
+                Err(error) => Box::pin(self.find_stored_attempt(&post))
+                    .await
+                    .ok_or(error)?,
+            };
             let batches = attempt
                 .records
                 .partitions
@@ -196,13 +212,30 @@ impl RecordOps {
         })
     }
 
+    /// Returns the lookups of a request that the topic rejects now, if it was stored under an earlier limit or schema.
+    async fn find_stored_attempt(self: &Arc<Self>, post: &Arc<Post>) -> Option<Attempt> {
+        let attempt = self.prepare_attempt(post, Purpose::Lookup).await.ok()?;
+        self.is_stored(&post.context, &attempt.records)
+            .await
+            .ok()?
+            .then_some(attempt)
+    }
+
     /// Builds the batches, so that each record that is already stored goes to the partition that has it.
-    async fn prepare_attempt(self: &Arc<Self>, post: &Arc<Post>) -> OpResult<Attempt> {
-        let mut attempt = self.prepare_post(post, None, BTreeMap::new()).await?;
+    async fn prepare_attempt(
+        self: &Arc<Self>,
+        post: &Arc<Post>,
+        purpose: Purpose,
+    ) -> OpResult<Attempt> {
+        let mut attempt = self
+            .prepare_post(post, purpose, None, BTreeMap::new())
+            .await?;
         let mut stored_events = BTreeMap::new();
         for layout in std::mem::take(&mut attempt.earlier_layouts) {
             let earlier =
-                match Box::pin(self.prepare_post(post, Some(layout), BTreeMap::new())).await {
+                match Box::pin(self.prepare_post(post, purpose, Some(layout), BTreeMap::new()))
+                    .await
+                {
                     Ok(earlier) => earlier,
                     // The records of a conditional append had several partitions, so it was rejected.
                     Err(error) if error.code == KafkaError::InvalidRequest => continue,
@@ -222,7 +255,7 @@ impl RecordOps {
         if stored_events.is_empty() {
             return Ok(attempt);
         }
-        Box::pin(self.prepare_post(post, None, stored_events)).await
+        Box::pin(self.prepare_post(post, purpose, None, stored_events)).await
     }
 
     /// Builds the batches as a new attempt would, or as one with an `earlier` layout did. `stored_events` has, by
@@ -230,13 +263,14 @@ impl RecordOps {
     async fn prepare_post(
         self: &Arc<Self>,
         post: &Arc<Post>,
+        purpose: Purpose,
         earlier: Option<AttemptLayout>,
         stored_events: BTreeMap<usize, u32>,
     ) -> OpResult<Attempt> {
         let ops = Arc::clone(self);
         let shared = Arc::clone(post);
         let build = move |schemas: Option<&mut RecordSchemas>| {
-            ops.build_post(&shared, earlier, &stored_events, schemas)
+            ops.build_post(&shared, purpose, earlier, &stored_events, schemas)
         };
         self.run_preparation(&post.context, post.body.len(), build)
             .await
@@ -245,6 +279,7 @@ impl RecordOps {
     fn build_post(
         &self,
         post: &Post,
+        purpose: Purpose,
         earlier: Option<AttemptLayout>,
         stored_events: &BTreeMap<usize, u32>,
         schemas: Option<&mut RecordSchemas>,
@@ -283,6 +318,8 @@ impl RecordOps {
                 keys[*index].partition_count = Some(*count);
             }
         }
+        keys.iter_mut()
+            .for_each(|key| key.is_lookup = purpose == Purpose::Lookup);
         let mode = match keys.as_slice() {
             [] => DeliveryMode::Once {
                 sticky: target.sticky,
@@ -290,7 +327,10 @@ impl RecordOps {
             [key] => DeliveryMode::Keyed(key),
             keys => DeliveryMode::KeyedByRecord(keys),
         };
-        let mut records = target.prepare(posted.records, mode, schemas)?;
+        let mut records = match purpose {
+            Purpose::Store => target.prepare(posted.records, mode, schemas)?,
+            Purpose::Lookup => target.prepare_lookups(posted.records, mode)?,
+        };
         records.condition = options.expected_offset.map(|offset| AppendCondition {
             offset,
             leader_epoch: None,
@@ -554,6 +594,37 @@ impl Target {
         let drafts: Vec<_> = records.into_iter().map(|record| record.draft).collect();
         PreparedRecords::build(image, topic, &drafts, self.received_at, mode)
             .map_err(|(index, error)| Unprepared::Record(index, error))
+    }
+
+    fn prepare_lookups(
+        &self,
+        records: Vec<PostedRecord<'_>>,
+        mode: DeliveryMode<'_>,
+    ) -> Result<PreparedRecords, Unprepared> {
+        let is_placed_by_schema =
+            |record: &PostedRecord<'_>| record.encodes_key && record.draft.partition.is_none();
+        if !matches!(mode, DeliveryMode::Keyed(_)) || records.iter().any(is_placed_by_schema) {
+            return Err(OpError::new(
+                KafkaError::InvalidRequest,
+                "the request cannot be looked up",
+            )
+            .into());
+        }
+        let without_content = records.into_iter().map(|record| Draft {
+            value: None,
+            headers: Vec::new(),
+            timestamp: None,
+            ..record.draft
+        });
+        let drafts: Vec<_> = without_content.collect();
+        PreparedRecords::build(
+            self.topic.image(),
+            self.topic.topic(),
+            &drafts,
+            self.received_at,
+            mode,
+        )
+        .map_err(|(index, error)| Unprepared::Record(index, error))
     }
 
     /// A leader checks the keys too, but the other partitions would store their records meanwhile.

@@ -32,6 +32,8 @@ pub struct RequestKey {
     has_fixed_shares: bool,
     /// The caller, from `metadata.version` 11 on. An earlier release would reject a retry with another one.
     account: Option<ProducerAccount>,
+    /// Whether the batches only query what is stored.
+    pub(super) is_lookup: bool,
     /// The number of partitions among which the records are divided, unless it is the topic's current one.
     pub(super) partition_count: Option<u32>,
 }
@@ -46,6 +48,7 @@ impl RequestKey {
             may_span_upgrade: false,
             has_fixed_shares: false,
             account: None,
+            is_lookup: false,
             partition_count: None,
         }
     }
@@ -78,9 +81,12 @@ impl RequestKey {
         let [a, b, c, d, e, f, g, h, ..] = <[u8; 32]>::from(hash.finalize());
         BatchProducer {
             id: ProducerId::from_key_digest(u64::from_be_bytes([a, b, c, d, e, f, g, h])),
-            epoch: self
-                .account
-                .map_or(ProducerEpoch(0), ProducerAccount::key_epoch),
+            epoch: match self.is_lookup {
+                true => LOOKUP_EPOCH,
+                false => self
+                    .account
+                    .map_or(ProducerEpoch(0), ProducerAccount::key_epoch),
+            },
             base_sequence: self.sequence,
         }
     }

@@ -13,10 +13,10 @@ use super::{GroupPath, subpath};
 use crate::v3::links::Links;
 use crate::v3::response::list;
 
-/// Lists the lag in every partition.
+/// Lists the lag in every partition that the group uses.
 pub(crate) async fn lags(GroupPath { caller, group, .. }: GroupPath) -> HttpResult {
     let lag = caller.ops.groups.group_lag(&caller.context, &group).await?;
-    let lags = lag.partitions.into_iter();
+    let lags = lag.partitions.into_iter().filter(PartitionLag::is_used);
     let data = lags.map(|lag| to_lag_data(&caller, group.as_str(), lag));
     let subpath = format!("{}/lags", subpath(group.as_str()));
     Ok(list(&caller, "KafkaConsumerLagList", &subpath, data)?)
@@ -31,7 +31,7 @@ pub(crate) async fn lag(request: GroupPath) -> HttpResult {
         partition: partition_index(&request.path.partition)?,
     };
     let lag = caller.ops.groups.group_lag(&caller.context, group).await?;
-    let mut lags = lag.partitions.into_iter();
+    let mut lags = lag.partitions.into_iter().filter(PartitionLag::is_used);
     let Some(lag) = lags.find(|lag| lag.partition == requested) else {
         let message =
             format!("group '{group}' has no committed offset or assignment for {requested}");

@@ -62,7 +62,9 @@ pub(crate) async fn set_offsets(
     }
     let ops = &caller.ops;
     let context = &caller.context;
-    ops.groups.set_offsets(context, &group, offsets).await?;
+    ops.consumers
+        .set_offsets(context, &ops.groups, &group, offsets)
+        .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

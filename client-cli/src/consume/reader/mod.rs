@@ -4,6 +4,9 @@
 //! retried. Without `--follow` or `--count`, it succeeds only when each partition has reached an end offset that its
 //! leader has reported.
 
+mod group_polls;
+mod topic_changes;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -19,7 +22,7 @@ use trimaran_types::{KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use super::group::{self, Membership};
 use super::outage::{Outage, RETRY_PAUSE, is_unknown_topic};
 use super::positions::{Gap, Position};
-use super::requests::{self, Page, Resolved, Start, no_progress, offset_out_of_range};
+use super::requests::{self, Limitation, Page, Resolved, Start, no_progress, offset_out_of_range};
 use super::search::{self, SearchReport};
 use super::sink::Sink;
 use super::{CONCURRENT_OFFSET_REQUESTS, ConsumeArguments, StartPosition};
@@ -29,7 +32,6 @@ use crate::failure::{Failure, Result};
 use crate::group_member::GroupMember;
 use crate::output::{OutputFormat, Printer, notice};
 use crate::partition_reader::{ReadRecord, offsets, offsets_of_epoch};
-use crate::topic::describe;
 
 /// The default of `--timeout-s` without `--follow`.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -68,6 +70,9 @@ pub(super) async fn run(
     sink: Sink<'_>,
 ) -> Result {
     let partitions = initial_partitions(connection, arguments).await?;
+    if let Some(group) = &arguments.group {
+        group::check_offsets(connection, arguments, group).await?;
+    }
     let mut reader = Reader::new(connection, arguments, sink, &partitions);
     let mut signals = reader
         .group
@@ -147,8 +152,9 @@ struct Reader<'a> {
     /// The partitions that end before `--from`, and the error for the first.
     too_short: BTreeSet<PartitionIndex>,
     start_error: Option<Failure>,
-    has_reported_late_start: bool,
-    has_reported_short_end: bool,
+    reported: BTreeSet<Limitation>,
+    /// The offset of the last printed record of each partition.
+    printed: BTreeMap<PartitionIndex, Offset>,
     /// Whether a search or the group's poll is running.
     has_shared_request: bool,
     is_search_idle: bool,
@@ -191,8 +197,8 @@ impl<'a> Reader<'a> {
             served: BTreeSet::new(),
             too_short: BTreeSet::new(),
             start_error: None,
-            has_reported_late_start: false,
-            has_reported_short_end: false,
+            reported: BTreeSet::new(),
+            printed: BTreeMap::new(),
             has_shared_request: false,
             is_search_idle: false,
             partition_count: partitions.len(),
@@ -248,6 +254,14 @@ impl<'a> Reader<'a> {
                 self.sink.note_possible_transaction();
             }
             group.require_committed()?;
+        }
+        // An export that stops early may not have reached the marker of its last transaction.
+        let stops_early = self.sink.remaining() == 0 || self.arguments.end().is_some();
+        if stops_early
+            && self.arguments.is_uncommitted_export()
+            && !requests::are_committed(self.connection, &self.arguments.topic, &self.printed).await
+        {
+            self.sink.note_possible_transaction();
         }
         // The output may have been blocked for long enough to replace the topic.
         if !self.arguments.follow && self.started_at.elapsed() > WATCH_INTERVAL.0 {
@@ -375,28 +389,15 @@ impl<'a> Reader<'a> {
             self.too_short.insert(partition);
             self.start_error.get_or_insert_with(out_of_range);
         }
-        if resolved.end > bounds.end_offset
-            && !std::mem::replace(&mut self.has_reported_short_end, true)
-        {
-            notice(&format!(
-                "warning: {topic}-{partition} ends at offset {}, before --to",
-                bounds.end_offset
-            ));
-        }
-        if let StartPosition::BeforeEnd(count) = self.arguments.start()
-            && bounds.beginning_offset > Offset::ZERO
-            && bounds.end_offset.0.abs_diff(bounds.beginning_offset.0) < count
-            && !std::mem::replace(&mut self.has_reported_late_start, true)
-        {
-            notice(&format!(
-                "warning: {topic}-{partition} has fewer than {count} records, because those before offset {} were deleted",
-                bounds.beginning_offset
-            ));
+        for (cause, warning) in resolved.warnings(self.arguments, partition) {
+            if self.reported.insert(cause) {
+                notice(&format!("warning: {warning}"));
+            }
         }
         if let Some(group) = &mut self.group {
             group.check_log_start(partition, bounds.beginning_offset);
         }
-        if resolved.has_open_transaction {
+        if resolved.open_transaction.is_some() {
             self.sink.note_possible_transaction();
         }
         let first = resolved
@@ -520,6 +521,8 @@ impl<'a> Reader<'a> {
             }
         };
         let advanced = self.advance(&mut page)?;
+        // The records of a discarded span are examined again.
+        page.examined_records = page.examined_records.min(advanced);
         if let Some(report) = &mut self.report {
             report.add(&page, self.reading.values().chain(self.finished.values()));
         }
@@ -632,6 +635,11 @@ impl<'a> Reader<'a> {
             sleep(RETRY_PAUSE).await;
         }
         self.outage.remove(None);
+        self.printed.extend(
+            records
+                .iter()
+                .map(|record| (record.partition, record.offset)),
+        );
         let output = self.sink.format(&records)?;
         let write = || {
             let mut printer = Printer::to_stdout(OutputFormat::Table);
@@ -642,158 +650,6 @@ impl<'a> Reader<'a> {
             (None, Some(report)) => report.bar.suspend(write),
             (None, None) => write(),
         }
-    }
-
-    fn watch_topic(&mut self, pause: Duration) {
-        // The group's coordinator follows the topic for its members.
-        if self.group.is_some() && self.arguments.follow {
-            return;
-        }
-        let request = describe(self.connection, &self.arguments.topic);
-        self.requests.push(Box::pin(async move {
-            sleep(pause).await;
-            Event::Described(request.await)
-        }));
-    }
-
-    /// Returns whether the topic was created again, if the controllers can tell.
-    async fn check_topic(&mut self) -> Result<bool> {
-        match describe(self.connection, &self.arguments.topic).await {
-            Ok(topic) => self.follow_topic(&topic),
-            Err(_) => Ok(false),
-        }
-    }
-
-    /// Adopts added partitions with `--follow`, and starts again if the topic is a new one. Returns whether it is.
-    fn follow_topic(&mut self, topic: &TopicStatus) -> Result<bool> {
-        let previous_id = self.topic_id.replace(topic.topic_id);
-        let is_recreated = previous_id.is_some_and(|id| id != topic.topic_id);
-        let name = &topic.name;
-        if is_recreated && !self.arguments.follow {
-            let message = format!("topic '{name}' was deleted and created again while it was read");
-            return Err(Failure::failed(message).try_next("the same command again"));
-        }
-        if !self.arguments.follow {
-            return Ok(false);
-        }
-        if is_recreated {
-            notice(&format!(
-                "warning: topic '{name}' was created again; continuing at its first record"
-            ));
-            self.forget_partitions();
-        }
-        for status in &topic.partitions {
-            let partition = status.partition;
-            if self
-                .arguments
-                .partition
-                .is_some_and(|only| only != partition.0)
-                || self.reading.contains_key(&partition)
-            {
-                continue;
-            }
-            let start = self
-                .pending
-                .entry(partition)
-                .or_insert(StartPosition::Earliest.into());
-            let counts_from_end = matches!(
-                start.position,
-                StartPosition::Latest | StartPosition::BeforeEnd(_)
-            );
-            if counts_from_end && status.leader.is_none() {
-                start.offline_epoch.get_or_insert(status.leader_epoch);
-            }
-        }
-        self.partition_count = self.pending.len() + self.reading.len();
-        Ok(is_recreated)
-    }
-
-    fn forget_partitions(&mut self) {
-        self.requests.clear();
-        self.pending.clear();
-        self.reading.clear();
-        for partitions in [
-            &mut self.resolving,
-            &mut self.busy,
-            &mut self.served,
-            &mut self.too_short,
-        ] {
-            partitions.clear();
-        }
-        (self.has_shared_request, self.start_error) = (false, None);
-        self.outage.remove_if(|_| true);
-        self.watch_topic(WATCH_INTERVAL.0);
-    }
-
-    /// Commits, adopts the group's assignment, and starts its next poll.
-    async fn serve_group(&mut self) -> Result {
-        let is_waiting = self.has_shared_request || self.outage.is_paused(None);
-        let Some(group) = self.group.as_mut().filter(|_| !is_waiting) else {
-            return Ok(());
-        };
-        let prepared = match self.sink.remaining() {
-            0 => group.commit().await.map(|()| None),
-            _ => group.prepare_poll().await.map(Some),
-        };
-        let mut member = match prepared {
-            Ok(Some(member)) => member,
-            Ok(None) => return Ok(()),
-            Err(failure) => return self.outage.add(None, group.classify(failure)),
-        };
-        let assigned = group.assigned.clone();
-        self.pending
-            .retain(|partition, _| assigned.contains(partition));
-        self.reading
-            .retain(|partition, _| assigned.contains(partition));
-        self.outage
-            .remove_if(|subject| subject.is_some_and(|partition| !assigned.contains(&partition)));
-        for partition in assigned {
-            if !self.reading.contains_key(&partition) && !self.finished.contains_key(&partition) {
-                self.pending
-                    .insert(partition, StartPosition::Earliest.into());
-            }
-            self.settle(partition);
-        }
-        self.has_shared_request = true;
-        self.requests.push(Box::pin(async move {
-            let result = member.read(group::POLL_WAIT).await;
-            Event::GroupPolled(member, result)
-        }));
-        Ok(())
-    }
-
-    async fn apply_group_poll(
-        &mut self,
-        member: GroupMember<'a>,
-        result: Result<Vec<ReadRecord>>,
-    ) -> Result {
-        self.has_shared_request = false;
-        let group = self.group.as_mut().expect("only a member polls");
-        let mut records = match result {
-            Ok(records) => records,
-            Err(failure) => return self.outage.add(None, group.classify(failure)),
-        };
-        self.outage.remove(None);
-        let is_idle = records.is_empty();
-        group.check_continuity(&member, &records).await;
-        if group.receive(member, &mut records) {
-            self.sink.note_possible_transaction();
-        }
-        self.print(records).await?;
-        // A poll does not report the partitions that it cannot read.
-        for (&partition, position) in &self.reading {
-            match is_idle {
-                true => self.outage.add(
-                    Some(partition),
-                    no_progress(&self.arguments.topic, partition, position.next),
-                )?,
-                false => self.outage.remove(Some(partition)),
-            }
-        }
-        if !is_idle {
-            self.outage.note_progress();
-        }
-        Ok(())
     }
 }
 

@@ -1,0 +1,95 @@
+//! How the [`Reader`] follows added partitions and a topic that is created again.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+use trimaran_api::controller::TopicStatus;
+
+use super::{Event, Reader, WATCH_INTERVAL};
+use crate::consume::StartPosition;
+use crate::failure::{Failure, Result};
+use crate::output::notice;
+use crate::topic::describe;
+
+impl Reader<'_> {
+    pub(super) fn watch_topic(&mut self, pause: Duration) {
+        // The group's coordinator follows the topic for its members.
+        if self.group.is_some() && self.arguments.follow {
+            return;
+        }
+        let request = describe(self.connection, &self.arguments.topic);
+        self.requests.push(Box::pin(async move {
+            sleep(pause).await;
+            Event::Described(request.await)
+        }));
+    }
+
+    /// Returns whether the topic was created again, if the controllers can tell.
+    pub(super) async fn check_topic(&mut self) -> Result<bool> {
+        match describe(self.connection, &self.arguments.topic).await {
+            Ok(topic) => self.follow_topic(&topic),
+            Err(_) => Ok(false),
+        }
+    }
+
+    /// Adopts added partitions with `--follow`, and starts again if the topic is a new one. Returns whether it is.
+    pub(super) fn follow_topic(&mut self, topic: &TopicStatus) -> Result<bool> {
+        let previous_id = self.topic_id.replace(topic.topic_id);
+        let is_recreated = previous_id.is_some_and(|id| id != topic.topic_id);
+        let name = &topic.name;
+        if is_recreated && !self.arguments.follow {
+            let message = format!("topic '{name}' was deleted and created again while it was read");
+            return Err(Failure::failed(message).try_next("the same command again"));
+        }
+        if !self.arguments.follow {
+            return Ok(false);
+        }
+        if is_recreated {
+            notice(&format!(
+                "warning: topic '{name}' was created again; continuing at its first record"
+            ));
+            self.forget_partitions();
+        }
+        for status in &topic.partitions {
+            let partition = status.partition;
+            if self
+                .arguments
+                .partition
+                .is_some_and(|only| only != partition.0)
+                || self.reading.contains_key(&partition)
+            {
+                continue;
+            }
+            let start = self
+                .pending
+                .entry(partition)
+                .or_insert(StartPosition::Earliest.into());
+            let counts_from_end = matches!(
+                start.position,
+                StartPosition::Latest | StartPosition::BeforeEnd(_)
+            );
+            if counts_from_end && status.leader.is_none() {
+                start.offline_epoch.get_or_insert(status.leader_epoch);
+            }
+        }
+        self.partition_count = self.pending.len() + self.reading.len();
+        Ok(is_recreated)
+    }
+
+    fn forget_partitions(&mut self) {
+        self.requests.clear();
+        self.pending.clear();
+        self.reading.clear();
+        for partitions in [
+            &mut self.resolving,
+            &mut self.busy,
+            &mut self.served,
+            &mut self.too_short,
+        ] {
+            partitions.clear();
+        }
+        (self.has_shared_request, self.start_error) = (false, None);
+        self.outage.remove_if(|_| true);
+        self.watch_topic(WATCH_INTERVAL.0);
+    }
+}
