@@ -214,7 +214,17 @@ async fn lag_report_lists_the_entries_of_the_v3_api() {
         .await;
     assert!(response.status.is_success(), "{response:?}");
     let lags = broker.get(&format!("{group}/lags")).await.json();
-    let report = broker.get("/v1/groups/g/lag").await.json();
+    let mut report = broker.get("/v1/groups/g/lag").await.json();
+    // The group does not use the last partition, but nothing shows that it is empty.
+    let unknown = report["lags"].as_array_mut().unwrap().pop().unwrap();
+    assert_eq!(
+        json!([
+            unknown["partition_id"],
+            unknown["lag"],
+            report["is_incomplete"]
+        ]),
+        json!([2, null, true])
+    );
     assert_eq!(
         (&report["group"], &report["lags"]),
         (&json!("g"), &lags["data"])

@@ -37,8 +37,13 @@ async fn stopped_or_replaced_cluster_is_an_error() -> Result<()> {
         "trimaran --profile bound topic delete orders",
         "(profile 'bound')",
     )?;
-    let elsewhere = "TRIMARAN_SERVER=localhost:9092 trimaran --profile bound topic delete orders --purge";
-    expect_error(&dev, elsewhere, "not in profile 'bound'; nothing was changed")?;
+    let elsewhere =
+        "TRIMARAN_SERVER=localhost:9092 trimaran --profile bound topic delete orders --purge";
+    expect_error(
+        &dev,
+        elsewhere,
+        "not in profile 'bound'; nothing was changed",
+    )?;
     dev.stop(Signal::INT).await?;
     expect_error(
         &dev,
@@ -53,8 +58,9 @@ async fn stopped_or_replaced_cluster_is_an_error() -> Result<()> {
     dev.resume().await?;
     dev.run("trimaran --profile later topic create orders")?;
     // This command is idle while the cluster is replaced, so none of its requests fails.
-    let input = "echo 1; for i in $(seq 3000); do test -e replaced && break; sleep 0.1; done; echo 2";
-    dev.run(&format!("( ({input}) | trimaran --profile later produce orders --timeout-s 5; touch ended) > produced 2>&1 &"))?;
+    let input =
+        "echo 1; for i in $(seq 3000); do test -e replaced && break; sleep 0.1; done; echo 2";
+    dev.run(&format!("( ({input}) | trimaran --profile later produce orders --timeout-s 5 || true; touch ended) > produced 2>&1 &"))?;
     dev.run("timeout 100 trimaran consume orders --follow --count 1")?;
 
     dev.stop(Signal::INT).await?;

@@ -491,6 +491,11 @@ impl ReceiveAttempt<'_> {
             return Err(self.gap_error(member.name, gaps.to_vec()));
         }
         let after = follower.as_ref().map_or(&[][..], Follower::positions);
+        let confirmed = |start: Position| {
+            follower
+                .as_ref()
+                .map_or(start, |follower| follower.confirmed_start(start))
+        };
         let without_start = plan
             .read
             .positions
@@ -504,7 +509,11 @@ impl ReceiveAttempt<'_> {
         Ok(Some(MemberRead {
             unavailable_partitions,
             batch: result?,
-            moves: before.into_iter().zip(after.iter().copied()).collect(),
+            moves: before
+                .into_iter()
+                .map(confirmed)
+                .zip(after.iter().copied())
+                .collect(),
         }))
     }
 

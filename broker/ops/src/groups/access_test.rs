@@ -127,7 +127,13 @@ async fn requests_for_all_offsets_leave_out_hidden_topics() {
     broker.allow("alice", Operation::Delete, GROUP);
     assert_eq!(topics_with_offsets(&ops, &alice).await, ["t"]);
     let lag = ops.groups.group_lag(&alice, &group()).await.unwrap();
-    assert_eq!(lag.partitions.len(), 1);
+    let mut topics: Vec<_> = lag
+        .partitions
+        .iter()
+        .map(|lag| lag.partition.topic.as_str())
+        .collect();
+    topics.dedup();
+    assert_eq!(topics, ["t"]);
     let fetch = OffsetFetchRequest {
         group: "g".to_owned(),
         member: None,

@@ -3,6 +3,7 @@
 //! It reads a partition only from the leader that has confirmed its position, and checks the caller's access
 //! before it returns any record. While it waits, it holds no buffer and sends no request.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -104,6 +105,8 @@ pub struct Follower {
     is_new_watch: bool,
     checks: FuturesUnordered<BoxFuture<'static, CheckResult>>,
     gaps: Vec<Gap>,
+    /// The result of each partition's first check.
+    first_confirmed: BTreeMap<PartitionIndex, Position>,
     /// Set if the latest round lacked memory. The next one then reads less.
     throttled: Option<Box<OpError>>,
     metadata_changes: watch::Receiver<()>,
@@ -132,6 +135,7 @@ impl Follower {
             is_new_watch: true,
             checks: FuturesUnordered::new(),
             gaps: Vec::new(),
+            first_confirmed: BTreeMap::new(),
             throttled: None,
         }
     }
@@ -185,6 +189,14 @@ impl Follower {
     /// Returns the positions after the records that the follower has returned, sorted by partition.
     pub(crate) fn positions(&self) -> &[Position] {
         &self.cursor.positions
+    }
+
+    /// Returns a position at which this follower started, with the epochs that its check has found.
+    pub(crate) fn confirmed_start(&self, start: Position) -> Position {
+        let confirmed = self.first_confirmed.get(&start.partition).copied();
+        confirmed
+            .filter(|confirmed| confirmed.offset == start.offset)
+            .unwrap_or(start)
     }
 
     /// Returns the gaps that have made the follower fail.
@@ -421,6 +433,9 @@ impl Follower {
             .is_some_and(|topic| topic.is_compacted());
         match history.map(|history| confirm(self.cursor.positions[index], &history, is_compacted)) {
             Some(Ok(position)) => {
+                self.first_confirmed
+                    .entry(position.partition)
+                    .or_insert(position);
                 self.cursor.positions[index] = position;
                 self.states[index] = State::Confirmed;
             }
