@@ -13,7 +13,7 @@ use trimaran_api::controller::{
 use trimaran_api::paths;
 use trimaran_types::BrokerId;
 
-use crate::connection::Connection;
+use crate::connection::{Connection, ConnectionOptions};
 use crate::failure::Result;
 use crate::output::{Printer, age, table};
 
@@ -48,6 +48,14 @@ pub(crate) enum BrokerCommand {
 }
 
 impl BrokerCommand {
+    /// Connects to the cluster. For `can-stop`, a failure must not pass for a verdict.
+    pub(crate) fn connect(&self, options: &ConnectionOptions) -> Result<Connection> {
+        options.connect().map_err(|failure| match self {
+            Self::CanStop(_) => failure.with_exit_code(can_stop::EXIT_CODE_UNKNOWN),
+            _ => failure,
+        })
+    }
+
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         match self {
             Self::List => printer.result(&fetch_brokers(connection).await?, format_brokers),

@@ -7,7 +7,7 @@ use clap::Args;
 use tokio::time::Instant;
 use trimaran_diagnosis::{HealthState, Verdict};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, ConnectionOptions};
 use crate::diagnosis;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
@@ -32,7 +32,26 @@ pub(crate) struct HealthArguments {
 }
 
 impl HealthArguments {
-    pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
+    /// Runs the command. With `--wait`, it also waits for a stopped development cluster.
+    pub(crate) async fn connect_and_run(
+        self,
+        options: &ConnectionOptions,
+        printer: Printer,
+    ) -> Result {
+        let started = Instant::now();
+        loop {
+            let wait = self.wait.map(|wait| wait.saturating_sub(started.elapsed()));
+            match options.connect() {
+                Ok(connection) => return Self { wait }.run(&connection, printer).await,
+                Err(failure) if failure.is_transient() && wait > Some(Duration::ZERO) => {
+                    tokio::time::sleep(POLL_INTERVAL).await
+                }
+                Err(failure) => return Err(failure.with_exit_code(EXIT_CODE_UNKNOWN)),
+            }
+        }
+    }
+
+    async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let deadline = self.wait.map(|wait| Instant::now() + wait);
         let result = loop {
             let result = diagnosis::health(connection).await;

@@ -78,9 +78,10 @@ pub fn main() -> ExitCode {
     let matches = help::command_line().get_matches();
     let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let format = arguments.format();
+    arguments.connection.is_destructive = confirmation::is_destructive(&matches);
     // A program may parse the standard error as JSON.
     arguments.connection.names_cluster =
-        format == OutputFormat::Table && confirmation::is_destructive(&matches);
+        format == OutputFormat::Table && arguments.connection.is_destructive;
     let result = match arguments.command {
         // This replaces the current process, so no runtime may be started first.
         Command::Dev(dev) if dev.launches_node() => dev.launch_node(),
@@ -130,10 +131,13 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Whoami => whoami::run(&options.connect()?, printer).await,
             Command::Clients(clients) => clients.run(&options.connect()?, printer).await,
             Command::Quorum(quorum) => quorum.run(&options.connect()?, printer).await,
-            Command::Health(health) => health.run(&options.connect()?, printer).await,
+            Command::Health(health) => health.connect_and_run(options, printer).await,
             Command::Explain(explain) => explain.run(&options.connect()?, printer).await,
             Command::Features(features) => features.run(&options.connect()?, printer).await,
-            Command::Broker(broker) => broker.run(&options.connect()?, printer).await,
+            Command::Broker(broker) => {
+                let connection = broker.connect(options)?;
+                broker.run(&connection, printer).await
+            }
             Command::Transaction(command) => command.run(&options.connect()?, printer).await,
             Command::Elect(elect) => elect.run(&options.connect()?, printer).await,
             Command::Reassign(reassign) => reassign.run(&options.connect()?, printer).await,

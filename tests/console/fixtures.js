@@ -57,7 +57,11 @@ async function checkOnPhone(page, name) {
     const parts = document.querySelectorAll("dialog[open], .sidebar nav a, main > *");
     const outside = [...parts].filter((part) => part.getBoundingClientRect().right > innerWidth + 1);
     const isWide = document.documentElement.scrollWidth > innerWidth;
-    return [...(isWide ? ["the page"] : []), ...outside.map((part) => part.outerHTML.slice(0, 80))];
+    const spilling = [...document.querySelectorAll("main *")].filter(
+      (part) => part.scrollWidth > part.clientWidth + 1 && getComputedStyle(part).overflowX === "visible",
+    );
+    const causes = [...outside, ...(isWide ? [document.body, ...spilling] : [])];
+    return causes.map((part) => part.outerHTML.slice(0, 80));
   };
   await expect.poll(() => page.evaluate(findOverflow), { message: `${name} on a phone` }).toEqual([]);
   if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-phone.png` });

@@ -58,7 +58,12 @@ const COLUMNS = [
   { label: "State", sort: (group) => group.state, cell: (group) => html`<${GroupBadge} state=${group.state} />` },
   { label: "Topics", kind: "wrap muted", cell: topicNames },
   figures("Members", (group) => group.members, integer),
-  { label: "Lag", kind: "number", sort: (group) => group.total_lag, cell: (group) => partialTotal(group.total_lag, group.is_incomplete) },
+  {
+    label: "Lag",
+    kind: "number",
+    sort: (group) => group.total_lag,
+    cell: (group) => partialTotal(group.total_lag, group.is_incomplete),
+  },
   {
     label: "Trend",
     kind: "trend",

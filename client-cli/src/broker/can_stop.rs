@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const ROWS_MAX: usize = 20;
 const EXIT_CODE_UNSAFE: u8 = 1;
 const EXIT_CODE_INVALID: u8 = 2;
-const EXIT_CODE_UNKNOWN: u8 = 3;
+pub(super) const EXIT_CODE_UNKNOWN: u8 = 3;
 const EXIT_CODE_UNAVOIDABLE: u8 = 4;
 
 /// Arguments of `trimaran broker can-stop`.

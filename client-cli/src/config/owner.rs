@@ -171,10 +171,16 @@ pub(super) fn built_in_default(name: &str) -> Option<String> {
 /// Parses `NAME=VALUE`. The value may contain `=`, and a duration or size may have a unit.
 pub(crate) fn config_entry(text: &str) -> Result<ConfigEntry, String> {
     match text.split_once('=') {
-        Some((name, value)) if !name.trim().is_empty() => Ok(ConfigEntry {
-            name: name.trim().to_owned(),
-            value: Some(without_unit(name.trim(), value)?),
-        }),
+        Some((name, value)) if !name.trim().is_empty() => {
+            let plain = without_unit(name.trim(), value)?;
+            if plain != value {
+                crate::units::warn_about_setting(value);
+            }
+            Ok(ConfigEntry {
+                name: name.trim().to_owned(),
+                value: Some(plain),
+            })
+        }
         _ => Err("expected NAME=VALUE, for instance retention.ms=3600000".to_owned()),
     }
 }

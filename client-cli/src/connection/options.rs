@@ -53,6 +53,9 @@ pub(crate) struct ConnectionOptions {
     /// TRIMARAN_CERT_FILE].
     #[arg(long, global = true, value_name = "FILE")]
     cert_file: Option<PathBuf>,
+    /// Whether the command deletes or overwrites something.
+    #[arg(skip)]
+    pub(crate) is_destructive: bool,
     /// Whether to name the cluster before the command acts on it.
     #[arg(skip)]
     pub(crate) names_cluster: bool,
@@ -87,7 +90,7 @@ impl ConnectionOptions {
         if let Some(profile) = overrides
             .profile
             .as_ref()
-            .filter(|_| self.names_cluster && label.is_none())
+            .filter(|_| self.is_destructive && label.is_none())
         {
             let message = format!(
                 "--server or TRIMARAN_SERVER names a server that is not in profile '{profile}'; nothing was changed"

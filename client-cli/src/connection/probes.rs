@@ -9,6 +9,7 @@ use trimaran_api::client::{TlsFailure, http_client};
 use trimaran_api::paths;
 
 use super::{CONNECT_TIMEOUT, ServerAddress, Target};
+use crate::output::notice;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Kafka's ApiVersions request of version 0, with the correlation id 7 and without a client id.
@@ -85,5 +86,13 @@ async fn fetch_readiness(target: &Target) -> Option<Value> {
         .ok()?
         .get(url)
         .timeout(CONNECT_TIMEOUT);
-    request.send().await.ok()?.json().await.ok()
+    let response = request.send().await.inspect_err(|error| {
+        if let Some((server, failure)) = target.servers.first().zip(TlsFailure::of(error)) {
+            notice(&format!(
+                "warning: {} was tried too, but {failure}",
+                server.url()
+            ));
+        }
+    });
+    response.ok()?.json().await.ok()
 }

@@ -124,7 +124,7 @@ fn likely_other_meaning(text: &str) -> Option<&'static str> {
     match text.parse::<i64>().ok()? {
         19_700_101..=21_001_231 => Some("a date, so write it as in 2026-11-21"),
         TIME_LIKE_MIN..10_000_000_000 => Some("seconds, so append 000"),
-        19_700_101_000_000..=21_001_231_235_959 => {
+        197_001_010_000..=210_012_312_359 | 19_700_101_000_000..=21_001_231_235_959 => {
             Some("a date and a time, so write it as in 2026-11-21T10:00:00Z")
         }
         _ => None,
@@ -166,7 +166,9 @@ mod tests {
     #[test]
     fn doubtful_times_are_rejected_or_reported() {
         let now = Duration::from_secs(1_800_000_000);
-        assert!(parse_time_at("20270106060000", now).is_err());
+        for compact in ["202701060600", "20270106060000"] {
+            assert!(parse_time_at(compact, now).is_err(), "{compact}");
+        }
         for (text, is_doubtful) in [
             ("2026", true),
             ("2999-01-01", true),

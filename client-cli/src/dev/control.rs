@@ -98,7 +98,7 @@ pub(crate) fn reject_stopped_cluster(directory: &Path) -> Result {
         .display();
     Err(Failure::failed(format!("the development cluster in {stopped} is not running")).try_next(format!(
         "start it: trimaran dev --data {stopped}; name another cluster with --server or --profile; or delete it: trimaran dev reset --data {stopped}"
-    )))
+    )).transient())
 }
 
 /// Returns the directories of the clusters that a command in `directory` may mean, the nearest first.
@@ -106,8 +106,9 @@ fn candidate_directories(directory: &Path) -> Vec<PathBuf> {
     // A cluster with a damaged layout counts, so that its commands do not reach another.
     let has_cluster = |candidate: &PathBuf| !matches!(Layout::open(candidate), Ok(None));
     let named = std::env::var_os(super::DIRECTORY_VARIABLE).filter(|name| !name.is_empty());
-    if let Some(named) = named.map(PathBuf::from).filter(has_cluster) {
-        return vec![named];
+    // The directory of an ephemeral cluster is gone once that has stopped.
+    if let Some(named) = named {
+        return vec![named.into()];
     }
     // Any project may have a file with the layout's name.
     let own = Some(directory.join("")).filter(|own| matches!(Layout::open(own), Ok(Some(_))));

@@ -9,7 +9,8 @@ use super::Layout;
 use super::cluster::lock;
 use crate::confirmation::{is_interactive, require_confirmation};
 use crate::failure::{Failure, Result};
-use crate::output::Printer;
+use crate::output::{Printer, notice};
+use crate::profile::ProfileFile;
 
 pub(super) fn run(directory: &Path, yes: bool, mut printer: Printer) -> Result {
     let shown = directory.display();
@@ -37,6 +38,11 @@ pub(super) fn run(directory: &Path, yes: bool, mut printer: Printer) -> Result {
             }
             _ => {}
         }
+    }
+    if let Some(profile) = ProfileFile::load().ok().and_then(|file| file.default) {
+        notice(&format!(
+            "warning: without a development cluster, commands reach the default profile '{profile}'"
+        ));
     }
     printer.result(&json!({ "deleted": true }), |_| {
         format!("the development cluster in {shown} was deleted")

@@ -4,10 +4,10 @@ use serde::Serialize;
 use trimaran_api::paths;
 use trimaran_api::rest::groups::GroupStatus;
 use trimaran_api::rest::{GroupData, GroupMemberData, LagData, ResourceList};
-use trimaran_diagnosis::is_lag_incomplete;
+use trimaran_diagnosis::{LagFilter, is_lag_incomplete};
 
 use super::group_path;
-use super::lag::{HEADER, NO_OFFSETS_MESSAGE, format_total, lag_cells};
+use super::lag::{HEADER, NO_OFFSETS_MESSAGE, format_total, lag_cells, measure};
 use super::list::format_enum;
 use crate::connection::Connection;
 use crate::failure::Result;
@@ -33,7 +33,7 @@ pub(super) async fn describe(connection: &Connection, group: &str) -> Result<Gro
     let subresource = |part: &str| format!("{path}/{part}");
     let members: ResourceList<GroupMemberData> =
         connection.get(&subresource("consumers"), &[]).await?;
-    let lags: ResourceList<LagData> = connection.get(&subresource("lags"), &[]).await?;
+    let lags = measure(connection, group, LagFilter::default()).await?.lags;
     // A broker of an earlier release lacks this route, and counts nothing.
     let status: Option<GroupStatus> = connection
         .get(&paths::fill(paths::GROUP, &[&group]), &[])
@@ -44,8 +44,8 @@ pub(super) async fn describe(connection: &Connection, group: &str) -> Result<Gro
         skipped_offsets: status.map_or(0, |status| status.skipped_offsets),
         group: connection.get(&path, &[]).await?,
         members: members.data,
-        is_incomplete: is_lag_incomplete(&lags.data),
-        lags: lags.data,
+        is_incomplete: is_lag_incomplete(&lags),
+        lags,
     })
 }
 

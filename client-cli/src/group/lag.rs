@@ -70,37 +70,15 @@ impl LagArguments {
     }
 
     async fn measure(&self, connection: &Connection) -> Result<LagReport> {
-        let path = paths::fill(paths::GROUP_LAG, &[&escape_segment(&self.group)]);
-        let mut query = Vec::new();
-        query.extend(
-            self.topic
-                .as_ref()
-                .map(|topic| ("topic", topic.to_string())),
-        );
-        query.extend(self.partition.map(|index| ("partition", index.to_string())));
-        let report = match connection.get_optional(&path, &query).await {
-            Ok(Some(report)) => report,
-            Err(failure) if !failure.has_kafka_error(KafkaError::UnsupportedVersion) => {
-                return Err(failure);
-            }
-            // The broker or the group's coordinator may be of an earlier release.
-            Ok(None) | Err(_) => self.measure_through_v3(connection).await?,
-        };
-        if let Some(topic) = self.topic.as_ref().filter(|_| report.lags.is_empty()) {
-            return Err(self.no_offsets_error(connection, topic).await);
-        }
-        Ok(report)
-    }
-
-    /// Builds the report from the v3 API, which brokers of earlier releases serve too.
-    async fn measure_through_v3(&self, connection: &Connection) -> Result<LagReport> {
-        let path = format!("{}/lags", group_path(connection, &self.group).await?);
-        let all: ResourceList<LagData> = connection.get(&path, &[]).await?;
         let filter = LagFilter {
             topic: self.topic.clone(),
             partition: self.partition.map(PartitionIndex),
         };
-        Ok(LagReport::new(self.group.clone(), now(), all.data, &filter))
+        let report = measure(connection, &self.group, filter).await?;
+        if let Some(topic) = self.topic.as_ref().filter(|_| report.lags.is_empty()) {
+            return Err(self.no_offsets_error(connection, topic).await);
+        }
+        Ok(report)
     }
 
     /// Builds the error for a topic without lag entries: either the topic or partition does not
@@ -118,6 +96,36 @@ impl LagArguments {
                 self.group
             ))
             .try_next(format!("trimaran group lag {}", self.group)),
+        }
+    }
+}
+
+/// Fetches a group's lag in the partitions that `filter` selects.
+pub(super) async fn measure(
+    connection: &Connection,
+    group: &str,
+    filter: LagFilter,
+) -> Result<LagReport> {
+    let path = paths::fill(paths::GROUP_LAG, &[&escape_segment(group)]);
+    let mut query = Vec::from_iter(
+        filter
+            .topic
+            .as_ref()
+            .map(|topic| ("topic", topic.to_string())),
+    );
+    query.extend(
+        filter
+            .partition
+            .map(|index| ("partition", index.to_string())),
+    );
+    match connection.get_optional(&path, &query).await {
+        Ok(Some(report)) => Ok(report),
+        Err(failure) if !failure.has_kafka_error(KafkaError::UnsupportedVersion) => Err(failure),
+        // The broker or the group's coordinator may be of an earlier release, which serves the v3 API.
+        Ok(None) | Err(_) => {
+            let path = format!("{}/lags", group_path(connection, group).await?);
+            let all: ResourceList<LagData> = connection.get(&path, &[]).await?;
+            Ok(LagReport::new(group.to_owned(), now(), all.data, &filter))
         }
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct ResetArguments {
     /// Only this partition; default: all of them.
     #[arg(short, long)]
     partition: Option<u32>,
-    /// The next record to read: earliest, latest, an offset, -10 for ten records before the end, or a time
+    /// The next record to read: earliest, latest, an offset, -10 for ten offsets before the end, or a time
     /// such as 2026-11-21T10:00:00Z or -1h. An offset outside the log becomes its start or its end, with a warning.
     #[arg(long, required_unless_present_any = ["to_time", "shift"], allow_hyphen_values = true)]
     to: Option<StartPosition>,

@@ -15,7 +15,7 @@ use crate::files::{self, Readers};
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ProfileFile {
-    pub(super) default: Option<String>,
+    pub(crate) default: Option<String>,
     #[serde(default)]
     pub(super) profiles: BTreeMap<String, Profile>,
 }

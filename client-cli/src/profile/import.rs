@@ -3,17 +3,36 @@
 use std::path::Path;
 
 use trimaran_certificates::{KEYSTORE_CONVERSION, TRUSTSTORE_CONVERSION};
-use trimaran_config::Settings;
+use trimaran_config::{ConfigError, Settings, read_file};
+use trimaran_kafka_client::{Client, ClientConfig, Properties};
+use trimaran_types::ClusterId;
 
 use crate::connection::{Credentials, Login, Material, Overrides, Scheme, ServerAddress};
 use crate::failure::{Failure, Result};
-use crate::files;
 use crate::output::notice;
 
-/// Takes each setting that `own` lacks from the properties file at `path`.
-pub(super) fn fill_from_file(own: Overrides, path: &Path) -> Result<Overrides> {
+/// Reads a properties file. An error never quotes a line, which may have a password.
+pub(super) fn read(path: &Path) -> Result<Properties> {
+    read_file(path).map(Properties).map_err(|error| {
+        let cause = match error {
+            ConfigError::Syntax { line, .. } => format!("line {line} is not a property"),
+            ConfigError::PropertiesSyntax { .. } | ConfigError::Unreadable { .. } => {
+                error.to_string()
+            }
+            _ => "it is not a properties file".to_owned(),
+        };
+        Failure::failed(format!("cannot import {}: {cause}", path.display()))
+    })
+}
+
+/// Takes each setting that `own` lacks from the `properties` of the file at `path`.
+pub(super) fn fill_from_file(
+    own: Overrides,
+    path: &Path,
+    properties: &Properties,
+) -> Result<Overrides> {
     let guesses_ports = own.servers.is_empty();
-    let filled = fill(own, &files::read_value(path)?)
+    let filled = fill(own, &Settings::new(properties.0.clone(), &[]))
         .map_err(|cause| Failure::failed(format!("cannot import {}: {cause}", path.display())))?;
     if guesses_ports && !filled.servers.is_empty() {
         notice(
@@ -24,9 +43,24 @@ pub(super) fn fill_from_file(own: Overrides, path: &Path) -> Result<Overrides> {
     Ok(filled)
 }
 
-fn fill(mut own: Overrides, text: &str) -> Result<Overrides, String> {
-    // The parser's message may quote a line with a password.
-    let settings = Settings::parse(text, &[]).map_err(|_| "it is not a properties file")?;
+/// Fails if `bootstrap.servers` responds as another cluster than the one at the guessed HTTP port.
+pub(super) async fn check_cluster(properties: &Properties, cluster_id: ClusterId) -> Result {
+    let Ok(config) = ClientConfig::new(properties, None) else {
+        return Ok(());
+    };
+    let mut client = Client::new(config);
+    let metadata = tokio::time::timeout(super::BIND_TIMEOUT, client.metadata(Some(&[]))).await;
+    let kafka_id = metadata.ok().and_then(|metadata| metadata.ok()?.cluster_id);
+    match kafka_id.filter(|kafka_id| *kafka_id != cluster_id.to_string()) {
+        Some(kafka_id) => Err(Failure::failed(format!(
+            "bootstrap.servers is the cluster {kafka_id}, but the default HTTP port of its hosts is the cluster {cluster_id}"
+        ))
+        .try_next("the same command with --server, and the HTTP address of the first cluster")),
+        None => Ok(()),
+    }
+}
+
+fn fill(mut own: Overrides, settings: &Settings) -> Result<Overrides, String> {
     let get = |key: &str| settings.peek(key).filter(|value| !value.is_empty());
     let protocol = get("security.protocol")
         .unwrap_or_default()
@@ -156,6 +190,24 @@ fn jaas_value(text: &str) -> Option<(String, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn fill(own: Overrides, text: &str) -> Result<Overrides, String> {
+        super::fill(own, &Settings::parse(text, &[]).unwrap())
+    }
+
+    #[test]
+    fn latin_1_is_read_and_an_error_names_its_line_but_no_value() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("client.properties");
+        std::fs::write(&path, b"# M\xfcller\nclient.id=a\n").unwrap();
+        assert_eq!(read(&path).unwrap().get("client.id"), Some("a"));
+        std::fs::write(&path, "client.id=a\nssl.key.password=secret\\u12\n").unwrap();
+        let failure = read(&path).err().unwrap();
+        assert!(
+            failure.message().contains("line 2") && !failure.message().contains("secret"),
+            "{failure:?}"
+        );
+    }
 
     const SCRAM: &str = r#"
 bootstrap.servers=a:9092, a:9093,SASL_SSL://b:9092

@@ -4,7 +4,7 @@ mod file;
 mod import;
 
 use std::io::IsTerminal as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -116,10 +116,21 @@ impl ProfileArguments {
                     return Err(Failure::failed(format!("profile '{name}' already exists"))
                         .try_next("the same command with --force, to replace it"));
                 }
-                let mut profile = new_profile(options.overrides()?, import.as_deref())?;
+                let mut overrides = options.overrides()?;
+                let mut guessed_from = None;
+                if let Some(path) = import {
+                    let (properties, has_servers) =
+                        (import::read(&path)?, !overrides.servers.is_empty());
+                    overrides = import::fill_from_file(overrides, &path, &properties)?;
+                    guessed_from = Some(properties).filter(|_| !has_servers);
+                }
+                let mut profile = new_profile(overrides)?;
                 profile.binds_at_first_use = true;
                 file.profiles.insert(name.clone(), profile);
                 if let Some(cluster_id) = try_cluster_id(file.target(&name)?).await {
+                    if let Some(properties) = &guessed_from {
+                        Box::pin(import::check_cluster(properties, cluster_id)).await?;
+                    }
                     file.set_cluster_id(&name, cluster_id)?;
                 }
                 let view = ProfileView::new(&file, &name)?;
@@ -155,11 +166,8 @@ impl ProfileArguments {
     }
 }
 
-/// Builds a profile from the options and an imported file, and checks that its files are usable.
-fn new_profile(mut overrides: Overrides, import: Option<&Path>) -> Result<Profile> {
-    if let Some(path) = import {
-        overrides = import::fill_from_file(overrides, path)?;
-    }
+/// Builds a profile from the options, and checks that its files are usable.
+fn new_profile(mut overrides: Overrides) -> Result<Profile> {
     if overrides.servers.is_empty() {
         return Err(Failure::usage("a profile needs at least one server")
             .try_next("the same command with --server https://HOST:8082"));
@@ -342,7 +350,7 @@ mod tests {
     #[test]
     fn output_never_contains_the_password() {
         let mut file = ProfileFile::default();
-        let profile = new_profile(alice_at("a:1"), None).unwrap();
+        let profile = new_profile(alice_at("a:1")).unwrap();
         file.profiles.insert("prod".to_owned(), profile);
         let view = ProfileView::new(&file, "prod").unwrap();
         assert_eq!(view.row(), ["prod", "-", "alice", "https://a:1"]);
@@ -359,7 +367,7 @@ mod tests {
             (alice_at("http://a:1"), "not encrypted"),
             (missing_ca, "cannot read /nonexistent/ca.pem"),
         ] {
-            let failure = new_profile(overrides, None).unwrap_err();
+            let failure = new_profile(overrides).unwrap_err();
             assert!(failure.message().contains(expected), "{failure:?}");
         }
     }

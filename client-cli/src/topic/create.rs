@@ -46,6 +46,31 @@ impl CreateArguments {
             .await
     }
 
+    /// Returns a warning if a topic with little redundancy has fewer replicas than the cluster's default asks for.
+    pub(super) async fn replication_warning(
+        &self,
+        connection: &Connection,
+        created: &TopicData,
+    ) -> Option<String> {
+        let replicas = created.replication_factor;
+        if self.replication_factor.is_some() || replicas >= 3 {
+            return None;
+        }
+        let path = format!(
+            "v3/clusters/{}/broker-configs/default.replication.factor",
+            created.cluster_id
+        );
+        let setting: serde_json::Value = connection.get(&path, &[]).await.ok()?;
+        let default: usize = setting["value"]
+            .as_str()
+            .filter(|_| setting["is_default"] == false)?
+            .parse()
+            .ok()?;
+        (default > replicas).then(|| {
+            format!("warning: default.replication.factor is {default}, but only {replicas} of the brokers can take a replica")
+        })
+    }
+
     /// Describes how the existing topic differs from the options.
     pub(super) async fn differences(&self, connection: &Connection) -> Result<Vec<String>> {
         let existing: TopicV2 = connection

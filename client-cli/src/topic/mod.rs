@@ -154,6 +154,9 @@ async fn create_and_describe(
     if let Some(warning) = create::min_isr_warning(&arguments.configs, &data) {
         notice(&warning);
     }
+    if let Some(warning) = arguments.replication_warning(connection, &data).await {
+        notice(&warning);
+    }
     let created = match describe_created(connection, topic).await {
         Err(failure) if failure.is_not_authorized() => {
             let created = serde_json::json!({ "name": topic });

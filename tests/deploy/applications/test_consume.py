@@ -230,9 +230,9 @@ def test_group_with_an_offset_outside_the_log_skips_no_records(cluster: DevClust
 
 def test_lag_is_incomplete_while_a_partition_has_records_but_no_commit(cluster: DevCluster, topic: str) -> None:
     def are_totals_incomplete() -> set[bool]:
-        lag = json.loads(cluster.cli("group", "lag", topic, "--json"))
+        reports = [json.loads(cluster.cli("group", command, topic, "--json")) for command in ("lag", "describe")]
         with urllib.request.urlopen(f"{cluster.urls[0]}/v1/groups/{topic}") as response:
-            return {lag["is_incomplete"], json.load(response)["is_incomplete"]}
+            return {report["is_incomplete"] for report in [*reports, json.load(response)]}
 
     write(cluster, topic, ["v-0"])
     cluster.cli("consume", topic, "--group", topic)

@@ -50,6 +50,17 @@ async fn stopped_or_replaced_cluster_is_an_error() -> Result<()> {
         "trimaran topic delete orders --purge",
         "is not running",
     )?;
+    expect_error(
+        &dev,
+        "mkdir gone; TRIMARAN_DEV_DATA=gone/cluster trimaran topic list",
+        "gone/cluster is not running",
+    )?;
+    for command in ["health", "broker can-stop 1"] {
+        ensure!(
+            dev.shell(&format!("trimaran {command}"))?.status.code() == Some(3),
+            "{command}"
+        );
+    }
     dev.run("trimaran profile add later --server localhost:8082")?;
     {
         let _other_program = std::net::TcpListener::bind(("127.0.0.1", dev.base_port()))?;
@@ -64,7 +75,8 @@ async fn stopped_or_replaced_cluster_is_an_error() -> Result<()> {
     dev.run("timeout 100 trimaran consume orders --follow --count 1")?;
 
     dev.stop(Signal::INT).await?;
-    dev.run("touch .trimaran-dev/logs/notes.txt; trimaran dev reset; test -e .trimaran-dev/logs/notes.txt")?;
+    let reset = "touch .trimaran-dev/logs/notes.txt; trimaran dev reset; test -e .trimaran-dev/logs/notes.txt";
+    expect_output(&dev, reset, "commands reach the default profile 'bound'")?;
     dev.launch(&[&format!("--base-port={}", dev.base_port())])
         .await?;
     dev.run("trimaran topic create orders")?;
@@ -103,6 +115,21 @@ async fn positions_and_copies_are_exact_or_reported() -> Result<()> {
         "trimaran consume t --from 9",
         "1 of the partitions end before that offset",
     )?;
+
+    dev.run("trimaran config set default.replication.factor=3")?;
+    for (command, warning) in [
+        ("trimaran topic create few", "only 1 of the brokers"),
+        (
+            "trimaran config set --topic few retention.ms=30M",
+            "means months",
+        ),
+        (
+            r"printf 'name\na\n\nb\n' | trimaran produce few --format csv",
+            "such as line 3",
+        ),
+    ] {
+        expect_output(&dev, command, warning)?;
+    }
 
     let seek = |options: &str| format!("trimaran group seek g -t t -p 1 {options}");
     expect_error(&dev, &seek("--shift 1"), "no offset to shift")?;

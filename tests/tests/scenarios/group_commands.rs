@@ -224,7 +224,7 @@ async fn errors_name_missing_resources(cluster: &Cluster) -> Result<()> {
         ),
         (
             "group seek nobody --topic orders --to soon",
-            "-10 for ten records before the end",
+            "-10 for ten offsets before the end",
         ),
     ] {
         let arguments: Vec<&str> = line.split(' ').collect();

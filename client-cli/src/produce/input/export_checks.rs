@@ -38,7 +38,7 @@ impl ExportChecks {
         self.has_reversed_key = last_partition != partition && time < last_time;
         self.has_reversed_key.then_some(
             "follows a newer record with its key from another partition, so the copy ends with outdated values; \
-             sort the export first: jq -sc 'sort_by(.timestamp)[]'",
+             sort the export first: jq -nRr '[inputs] | sort_by(fromjson.timestamp)[]'",
         )
     }
 

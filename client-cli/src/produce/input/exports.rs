@@ -302,6 +302,12 @@ fn parse_web_record(text: &str) -> Result<CopiedRecord, String> {
 
 fn parse_queue_record(text: &str) -> Result<CopiedRecord, String> {
     let record: QueueRecord<'_> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    if matches!(record.format, Encoding::Json) && record.value.get() == "null" {
+        return Err(
+            "its value may be JSON's null or a tombstone, so export it with --format binary"
+                .to_owned(),
+        );
+    }
     let bytes = |part: &str, field: &RawValue, encoding: Encoding| {
         decode(part, field, (field.get() != "null").then_some(encoding))
     };

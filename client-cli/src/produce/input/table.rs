@@ -15,6 +15,7 @@ use super::exports::{CONSOLE_COLUMNS, parse_console_row};
 use super::header_line::{HeaderLine, LineEnd};
 use super::quotes::{QUOTES_FIX, StrictQuotes};
 use super::{BadLine, InputOptions, KeySource, RecordCallback, StopReason};
+use crate::output::notice;
 use crate::produce::bad_line::excerpt;
 
 /// Sentinel appended to the input. If a quote is never closed, the sentinel ends up in the last
@@ -110,7 +111,16 @@ pub(super) fn read<B: BufRead>(
     }
     // Under a title such as `Report,,`, a blank row must not become a record before the real header causes an error.
     let mut keeps_blank_rows = columns.iter().all(Option::is_some);
+    // In a table of one column, a blank line may be a row. `None` once that has been reported.
+    let mut next_line = Some(line + 1).filter(|_| columns.len() == 1 && !trims);
     while let Some(line) = rows.next()? {
+        if let Some(blank) = next_line.take_if(|next| *next < line) {
+            notice(&format!(
+                "warning: blank lines such as line {blank} are skipped; write an empty value as \"\""
+            ));
+        }
+        next_line =
+            next_line.map(|_| line + 1 + rows.fields.as_slice().matches('\n').count() as u64);
         if header.delimiter == b'\t' && !allows_any_field {
             check_not_merged(&rows.fields, columns.len(), char::from(line_end), line)?;
         }

@@ -412,7 +412,7 @@ fn observe_epochs(queue: &mut Queue, end: i64, starts: &[(i32, i64)], is_compact
 
 #[test]
 fn records_that_reuse_finished_offsets_are_delivered_after_a_failover() {
-    let cases: [(&[(i32, i64)], bool, i64); 6] = [
+    let cases: [(&[_], _, _); 6] = [
         (&[(0, 0), (2, 3), (3, 6)], false, 6),
         (&[(0, 0), (2, 3), (3, 4)], false, 4),
         (&[(0, 0), (2, 3), (3, 4)], true, 4),
