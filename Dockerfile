@@ -4,7 +4,7 @@
 # The runtime base: Debian or a derivative, with a C library at least as new as the builder's.
 ARG BASE=docker.io/library/debian:bookworm-slim
 # The Rust version must be that of rust-toolchain.toml, or rustup downloads a second toolchain.
-ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
+ARG BUILDER=docker.io/library/rust:1.100.1-bookworm
 # If this is not empty, the programs are copied from the build context instead of being compiled.
 ARG PREBUILT=
 

@@ -50,6 +50,21 @@ jobs:
         with:
           init-shell: none
 
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: tests/clients/go/go.mod
+          cache: false
+
       - name: Install Rust, and the keys with which debootstrap verifies Debian
         run: |
           rustup toolchain install

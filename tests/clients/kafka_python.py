@@ -4,6 +4,10 @@ import json
 import logging
 import os
 import sys
+import types
+
+# Version 2.0.2 imports `range` from its copy of six, whose import hook Python no longer calls.
+sys.modules["kafka.vendor.six.moves"] = types.SimpleNamespace(range=range)
 
 import kafka
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition

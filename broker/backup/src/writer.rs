@@ -206,7 +206,7 @@ impl Writer<'_> {
         };
         let is_restoring = owner.stage() == Some(RestoreStage::Running);
         self.ops.writer.lock().is_restoring = is_restoring;
-        Ok(Some(owner).filter(|_| !is_restoring))
+        Ok((!is_restoring).then_some(owner))
     }
 
     /// Reads a checkpoint, unless it is damaged.

@@ -135,7 +135,7 @@ pub(super) async fn resolve(
     };
     let mut open_transaction = None;
     let log_end = match arguments.is_uncommitted_export() {
-        true => Some(end.min(bounds.end_offset)).filter(|_| first < end),
+        true => (first < end).then_some(end.min(bounds.end_offset)),
         false if arguments.is_export_to_the_end() => Some(
             offsets(connection, topic, partition, Isolation::ReadUncommitted)
                 .await?

@@ -122,7 +122,7 @@ impl ProfileArguments {
                     let (properties, has_servers) =
                         (import::read(&path)?, !overrides.servers.is_empty());
                     overrides = import::fill_from_file(overrides, &path, &properties)?;
-                    guessed_from = Some(properties).filter(|_| !has_servers);
+                    guessed_from = (!has_servers).then_some(properties);
                 }
                 let mut profile = new_profile(overrides)?;
                 profile.binds_at_first_use = true;

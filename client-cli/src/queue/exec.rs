@@ -114,7 +114,7 @@ async fn extend_leases(worker: &Worker<'_>, held: &HeldReceipts, lease_ms: u32) 
                 // The leases have at most two thirds of their duration left.
                 tokio::time::sleep(Duration::from_millis(lease_ms.into()) * 2 / 3).await;
                 held.borrow_mut().clear();
-                return pending().await;
+                pending::<()>().await;
             }
             // A record that was finished during the request is no longer held.
             if held.borrow_mut().remove(&failure.receipt) {

@@ -136,7 +136,7 @@ pub(crate) async fn partition_resource_path(
 
 #[cfg(test)]
 mod tests {
-    use clap::{Args as _, FromArgMatches as _};
+    use clap::FromArgMatches as _;
 
     use super::*;
 

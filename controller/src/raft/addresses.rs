@@ -171,7 +171,7 @@ async fn resolve(node: &RaftNode, id: u64, member: &ControllerNode, is_inherited
     let announced = book.announced.borrow().get(&id).cloned();
     let current = book.address_of(id, member);
     let mut others = vec![configured];
-    others.extend(Some(&member.address).filter(|_| !is_inherited));
+    others.extend((!is_inherited).then_some(&member.address));
     others.extend(&announced);
     others.retain(|it| **it != current);
     others.dedup();

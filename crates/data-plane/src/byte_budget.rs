@@ -284,7 +284,7 @@ impl ByteShare {
             is_allowed(&self.budget, used).then_some(after)
         };
         let used_bytes = &self.budget.pool.used_bytes;
-        let result = used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits);
+        let result = used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, fits);
         if result.is_ok() {
             self.bytes = self.bytes.saturating_add(more);
             if let Some(account) = &self.budget.account_bytes {

@@ -370,7 +370,7 @@ mod tests {
                 stream.write_all(response.as_bytes()).await.unwrap();
                 stream.flush().await.unwrap();
             };
-            let proxies = Matcher::builder().build();
+            let proxies = Matcher::builder().build_lossy();
             let (document, ()) =
                 tokio::join!(get_through(&proxies, &url, &access, LONG, 100), respond);
             assert_eq!(document.ok(), expected.map(Bytes::from), "{rest}");
@@ -394,7 +394,7 @@ mod tests {
         };
         let proxies = Matcher::builder()
             .https(format!("http://{address}"))
-            .build();
+            .build_lossy();
         let url = format!("https://{address}/");
         let access = DocumentAccess {
             authorities: Some(Pki::new().0.certificate_pem().into()),
@@ -422,7 +422,7 @@ mod tests {
         bytes_max: usize,
     ) -> Result<Bytes, DocumentError> {
         get_through(
-            &Matcher::builder().build(),
+            &Matcher::builder().build_lossy(),
             url,
             &DocumentAccess::default(),
             timeout,
@@ -458,7 +458,7 @@ mod tests {
         };
         let fetch = async |query: &str| {
             get_through(
-                &Matcher::builder().build(),
+                &Matcher::builder().build_lossy(),
                 &format!("http://{own}/go{query}"),
                 &access,
                 LONG,
@@ -481,7 +481,7 @@ mod tests {
         let proxy = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxies = Matcher::builder()
             .https(format!("http://a:b@{}", proxy.local_addr().unwrap()))
-            .build();
+            .build_lossy();
         let relay = async {
             let mut client = proxy.accept().await.unwrap().0;
             let head = read_head(&mut client).await;

@@ -31,7 +31,7 @@ def is_retriable(status: int, text: str) -> bool:
     """Returns whether a failed request may succeed later. A proxy's error has no `retriable` field."""
     try:
         return bool(json.loads(text)["retriable"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return status >= 500 or status in (408, 429)
 
 

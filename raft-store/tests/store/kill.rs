@@ -142,7 +142,7 @@ async fn run_child_workload(path: &Path, term: u64) {
     report(format_args!("voted {term} ."));
     let state = log.get_log_state().await.unwrap();
     let mut next = state.last_log_id.map_or(0, |log_id| log_id.index + 1);
-    for step in 0_u64.. {
+    for step in 0..=u64::MAX {
         let mut waiting = Vec::new();
         for _ in 0..8 {
             let end = next + 1 + step % 5;

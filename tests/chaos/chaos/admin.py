@@ -1,8 +1,8 @@
 """Administration of a cluster of real processes, on any network."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any, Final
 
 import launcher
 from chaos import rest
@@ -11,20 +11,26 @@ from chaos.waiting import PATIENCE, RECOVERY_SECONDS, Unavailable, retry
 
 COMMAND_SECONDS = 10 * PATIENCE
 
-NodeType = TypeVar("NodeType", bound=launcher.Node, covariant=True)
 
-
-class ClusterAdmin(Generic[NodeType]):
+class ClusterAdmin[NodeType: launcher.Node]:
     """Controllers and brokers whose ids count from 1. A subclass configures them."""
 
     def __init__(
         self, directory: Path, controllers: Sequence[NodeType], brokers: Sequence[NodeType], bootstrap_servers: str
     ) -> None:
         self.directory = directory
-        self.controllers = controllers
-        self.brokers = brokers
-        self.nodes = [*controllers, *brokers]
+        self.controllers: Final[Sequence[NodeType]] = controllers
+        self.brokers: Final[Sequence[NodeType]] = brokers
+        self._nodes: Sequence[NodeType] = [*controllers, *brokers]
         self.endpoints = Endpoints(bootstrap_servers, [broker.http_address for broker in brokers])
+
+    @property
+    def nodes(self) -> Sequence[NodeType]:
+        return self._nodes
+
+    def retain_nodes(self, is_kept: Callable[[NodeType], bool]) -> None:
+        """Removes the other nodes from `nodes`."""
+        self._nodes = [node for node in self._nodes if is_kept(node)]
 
     def start(self) -> None:
         """Starts all nodes and waits until they are ready."""

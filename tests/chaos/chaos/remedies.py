@@ -80,7 +80,7 @@ class RemedyTrial:
     def _run_round(self) -> None:
         machines, snapshots = self._machines, self._options.directory / "data/snapshots"
         # A lost broker may have been retired.
-        self._cluster.nodes = [node for node in self._cluster.nodes if is_running(node)]
+        self._cluster.retain_nodes(is_running)
         time.sleep(PROGRESS_SECONDS)
         for node in self._cluster.nodes:
             machines.snapshot(node, snapshots / node.name)

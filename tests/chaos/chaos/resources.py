@@ -39,7 +39,7 @@ class Trend:
     resource: str
     levels: Sequence[float]
 
-    def is_growing(self, peers: Sequence["Trend"] = ()) -> bool:
+    def is_growing(self, peers: Sequence[Trend] = ()) -> bool:
         """Whether the last quarter is clearly above the first half, also of the `peers` whose role the node can take over."""
         earlier = max(max(trend.levels[:2]) for trend in (self, *peers) if trend.resource == self.resource)
         amount, share = TOLERANCES[self.resource]

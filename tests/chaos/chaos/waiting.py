@@ -3,9 +3,6 @@
 import os
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-Result = TypeVar("Result")
 
 RETRY_SECONDS = 0.2
 # A factor for the limits on recovery, HTTP requests and commands. The soak test raises it for its far larger cluster.
@@ -23,7 +20,7 @@ class Violation(Exception):
     """The cluster did something that a correct one never does."""
 
 
-def retry(goal: str, seconds: float, attempt: Callable[[], Result]) -> Result:
+def retry[Result](goal: str, seconds: float, attempt: Callable[[], Result]) -> Result:
     """Calls `attempt` until it does not raise `Unavailable`. Raises `Violation` if that takes longer than `seconds`."""
     deadline = time.monotonic() + seconds
     while True:

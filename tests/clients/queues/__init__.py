@@ -31,7 +31,7 @@ def passes(cluster: Cluster, name: str) -> bool:
         CHECKS[name][0](cluster)
     except (CheckFailed, CommandError) as error:
         failure = str(error)
-    except (OSError, ValueError, LookupError):
+    except OSError, ValueError, LookupError:
         failure = traceback.format_exc()
     outcome = f"FAILED: {failure}" if failure else "ok"
     print(f"queues: {name} ({time.monotonic() - start:.1f} s): {outcome}\n", end="", flush=True)

@@ -42,7 +42,7 @@ class Queue:
     def request(self, method: str, path: str = "", body: object = None, broker: int = 0) -> Any:
         return send(method, f"{self.brokers[broker]}/v1/queues/{self.name}{path}", body)
 
-    def configure(self, settings: Mapping[str, str]) -> "Queue":
+    def configure(self, settings: Mapping[str, str]) -> Queue:
         self.request("PUT", "/settings", settings)
         self.wait_for_settings(settings)
         return self

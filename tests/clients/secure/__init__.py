@@ -42,7 +42,7 @@ class Check:
             self.function(fixture)
         except (CheckFailed, CommandError) as error:
             failure = str(error)
-        except (OSError, ValueError, LookupError):
+        except OSError, ValueError, LookupError:
             failure = traceback.format_exc()
         outcome = f"FAILED: {failure}" if failure else "ok"
         print(f"secure: {self.name} ({time.monotonic() - start:.1f} s): {outcome}\n", end="", flush=True)

@@ -79,7 +79,7 @@ class Cluster:
     restartable: dict[int, BrokerProcess] = field(default_factory=dict)
 
     @staticmethod
-    def connect(name: str, bootstrap: str, broker_ids: Collection[int] = BROKER_IDS, admin: Login | None = None) -> "Cluster":
+    def connect(name: str, bootstrap: str, broker_ids: Collection[int] = BROKER_IDS, admin: Login | None = None) -> Cluster:
         """Waits until the cluster has all its brokers and its coordinators are loaded."""
         first = Cluster(name, {1: parse_address(bootstrap.split(",")[0])}, admin)
         deadline = time.monotonic() + START_SECONDS

@@ -21,7 +21,7 @@ class Connection:
     `authenticate` runs each time that it connects.
     """
 
-    def __init__(self, address: tuple[str, int], authenticate: Callable[["Connection"], None] | None = None) -> None:
+    def __init__(self, address: tuple[str, int], authenticate: Callable[[Connection], None] | None = None) -> None:
         self.address = address
         self._authenticate = authenticate
         self._socket: socket.socket | None = None

@@ -138,7 +138,7 @@ class ClassicMember:
         request = [{"MemberId": member, "Assignment": value} for member, value in (assignments or {}).items()]
         return self.group.s.start("SyncGroup", version, to=self.connection, Assignments=request, **self.sync_fields())
 
-    def join_alone(self, assigned: bytes = b"assigned") -> "ClassicMember":
+    def join_alone(self, assigned: bytes = b"assigned") -> ClassicMember:
         self.join()
         self.start_sync({self.id: assigned})()
         return self
@@ -175,7 +175,7 @@ class ConsumerMember:
                 self.assigned = response.Assignment.TopicPartitions
         return response
 
-    def join(self, *topics: str, version: int | None = None, **fields: Any) -> "ConsumerMember":
+    def join(self, *topics: str, version: int | None = None, **fields: Any) -> ConsumerMember:
         self.heartbeat(version, **{**join_fields(*topics), **fields})
         return self
 

@@ -56,7 +56,7 @@ def fetch_view(response: Message, keeps_empty: bool = False) -> Fields:
 class ShareGroup(Group):
     """A share group. Only the methods that say so leave their responses out of the comparison."""
 
-    def configure(self, settings: dict[str, str]) -> "ShareGroup":
+    def configure(self, settings: dict[str, str]) -> ShareGroup:
         """Changes settings without recording, and waits until every broker has them."""
         changes = changes_of(GROUP, self.id, *((name, SET, value) for name, value in settings.items()))
         if any(error_codes(response := self.s.call("IncrementalAlterConfigs", Resources=[changes]))):
@@ -69,7 +69,7 @@ class ShareGroup(Group):
         self.s.until("the group's settings", lambda: all(map(is_known_to, (1, 2, 3))))
         return self
 
-    def start_at(self, *topics: Fields) -> "ShareGroup":
+    def start_at(self, *topics: Fields) -> ShareGroup:
         """Sets start offsets without recording. Unlike a heartbeat, this returns once Kafka has initialised them."""
         request = partial(self.s.call, "AlterShareGroupOffsets", to=self.broker, GroupId=self.id, Topics=topics)
         self.s.until("the start offsets", lambda: not any(error_codes(request())))

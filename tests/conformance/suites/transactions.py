@@ -17,7 +17,7 @@ class Identity(NamedTuple):
     id: int
     epoch: int
 
-    def plus(self, epochs: int) -> "Identity":
+    def plus(self, epochs: int) -> Identity:
         return Identity(self.id, self.epoch + epochs)
 
     def fields(self) -> dict[str, int]:

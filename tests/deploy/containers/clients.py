@@ -18,7 +18,7 @@ class Security:
     kcat: dict[str, str] = field(default_factory=dict)
     java: dict[str, str] = field(default_factory=dict)
 
-    def __or__(self, other: "Security") -> "Security":
+    def __or__(self, other: Security) -> Security:
         protocol = {"security.protocol": "SASL_SSL"}
         return Security(self.kcat | other.kcat | protocol, self.java | other.java | protocol)
 

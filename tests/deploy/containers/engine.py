@@ -80,11 +80,11 @@ class Engine:
         """Runs a podman command that must succeed, and returns its output."""
         return run(*self.command("podman", *arguments), stdin=stdin).strip()
 
-    def start(self, *arguments: str | Path) -> "Container":
+    def start(self, *arguments: str | Path) -> Container:
         """Starts a container with the arguments of `podman run`."""
         return Container(self, self.podman("run", "--detach", "--pull=never", f"--cgroup-parent={CGROUP_PARENT}", *arguments))
 
-    def containers(self, *filters: str) -> list["Container"]:
+    def containers(self, *filters: str) -> list[Container]:
         """Lists running and stopped containers."""
         names = self.podman("ps", "--all", "--format={{.Names}}", *(f"--filter={text}" for text in filters))
         return [Container(self, name) for name in names.split()]

@@ -7,7 +7,6 @@ with Network(tmp_path) as network:
 """
 
 import contextlib
-import ctypes
 import ipaddress
 import os
 import subprocess
@@ -19,7 +18,6 @@ from support.programs import run
 
 SUBNET = ipaddress.IPv4Network("10.77.0.0/16")
 BRIDGE = "bridge0"
-CLONE_NEWNET = 0x40000000
 
 
 class Host:
@@ -64,11 +62,11 @@ class Host:
     def entered(self) -> Iterator[None]:
         """Opens the calling thread's new sockets on this host. Names are still resolved by the machine, so use addresses."""
         with open("/proc/thread-self/ns/net") as original, open(f"/proc/{self.pid}/ns/net") as target:
-            _set_network_namespace(target.fileno())
+            os.setns(target, os.CLONE_NEWNET)
             try:
                 yield
             finally:
-                _set_network_namespace(original.fileno())
+                os.setns(original, os.CLONE_NEWNET)
 
     def write_hosts(self, addresses: Mapping[str, str]) -> None:
         """Replaces this host's /etc/hosts with a mapping from names to addresses."""
@@ -159,9 +157,3 @@ class Network:
 
 def _ip(host: Host, *commands: str) -> None:
     run(*host.command("ip", "-batch", "-"), stdin="".join(f"{command}\n" for command in commands))
-
-
-def _set_network_namespace(descriptor: int) -> None:
-    # os.setns needs Python 3.12.
-    if ctypes.CDLL(None, use_errno=True).setns(descriptor, CLONE_NEWNET) != 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

@@ -2,12 +2,9 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def wait_until(description: str, probe: Callable[[], T | None], timeout: float = 120) -> T:
+def wait_until[T](description: str, probe: Callable[[], T | None], timeout: float = 120) -> T:
     """Calls `probe` until it returns a true value, and returns that value.
 
     An OSError or AssertionError from the probe means "not yet". The last one is reported after `timeout` seconds.

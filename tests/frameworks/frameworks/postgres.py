@@ -21,7 +21,7 @@ class Postgres:
         host, port = address.split(":")
         self.variables = {"PGHOST": host, "PGPORT": port, "PGUSER": USER, "PGPASSWORD": "unused", "PGDATABASE": "postgres"}
 
-    def run(self, *command: str) -> "subprocess.CompletedProcess[str]":
+    def run(self, *command: str) -> subprocess.CompletedProcess[str]:
         """Runs one of PostgreSQL's client programs."""
         return subprocess.run(command, env=os.environ | self.variables, capture_output=True, text=True, timeout=60)
 

@@ -29,7 +29,7 @@ class Load:
     def _on_result(self, number: int, sent: float, error: object) -> None:
         self._results.put((number, sent, time.monotonic(), error))
 
-    def wait(self, outstanding: int = 0) -> "Load":
+    def wait(self, outstanding: int = 0) -> Load:
         while self._sent - len(self.times) > outstanding:
             try:
                 number, sent, acknowledged, error = self._results.get(timeout=120)
@@ -40,14 +40,14 @@ class Load:
             self.times[number] = (sent, acknowledged)
         return self
 
-    def at_rate(self, rate: int, seconds: float, value: Callable[[int], bytes] = lambda _: VALUE) -> "Load":
+    def at_rate(self, rate: int, seconds: float, value: Callable[[int], bytes] = lambda _: VALUE) -> Load:
         started = time.monotonic()
         for number in range(int(rate * seconds)):
             time.sleep(max(0, started + number / rate - time.monotonic()))
             self.send(value(number))
         return self.wait()
 
-    def saturate(self, outstanding: int, seconds: float, value: bytes) -> "Load":
+    def saturate(self, outstanding: int, seconds: float, value: bytes) -> Load:
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             self.wait(outstanding - 1).send(value)

@@ -361,7 +361,7 @@ async fn stale_member_epoch_is_reported_to_producers_as_illegal_generation() {
             .with_transactional_id(tx("tx"))
             .with_group_id(GroupId(text("g")))
             .with_member_id(text(member))
-            .with_generation_id(joined.member_epoch - epoch_lag)
+            .with_generation_id_or_member_epoch(joined.member_epoch - epoch_lag)
             .with_producer_id(ProducerId(identity.0))
             .with_producer_epoch(identity.1)
             .with_topics(vec![topic]);

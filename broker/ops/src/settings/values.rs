@@ -108,7 +108,7 @@ pub(crate) fn describe_broker(
         .iter()
         .filter(|(name, _)| !file_defaults.contains_key(*name));
     for (name, value) in file_defaults.iter().chain(own) {
-        let visible = Some(value.as_str()).filter(|_| !is_sensitive(name));
+        let visible = (!is_sensitive(name)).then_some(value.as_str());
         values.add(name, visible, ConfigSource::StaticBrokerConfig);
     }
     for setting in broker_settings() {

@@ -199,8 +199,10 @@ impl BrokerConfig {
             rest_compat: settings.or("rest.compat", RestCompat::default())?,
             network_threads,
             topics: TopicDefaults {
-                partitions: Some(settings.bounded("num.partitions", 1, 1, 10_000)?)
-                    .filter(|_| settings.peek("num.partitions").is_some()),
+                partitions: settings
+                    .peek("num.partitions")
+                    .is_some()
+                    .then_some(settings.bounded("num.partitions", 1, 1, 10_000)?),
                 replication_factor: replication_factor(&settings, "default.replication.factor")?,
                 auto_create: settings.or("auto.create.topics.enable", true)?,
                 delete_enabled: settings.or("delete.topic.enable", true)?,

@@ -11,7 +11,7 @@ use crate::produce::bad_line::excerpt;
 const HEADER_BYTES_MAX: usize = 1024 * 1024;
 
 /// Field delimiters that spreadsheets commonly use.
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// The first line of a table that is not blank.
 pub(super) struct HeaderLine {

@@ -112,7 +112,7 @@ pub(super) fn read<B: BufRead>(
     // Under a title such as `Report,,`, a blank row must not become a record before the real header causes an error.
     let mut keeps_blank_rows = columns.iter().all(Option::is_some);
     // In a table of one column, a blank line may be a row. `None` once that has been reported.
-    let mut next_line = Some(line + 1).filter(|_| columns.len() == 1 && !trims);
+    let mut next_line = (columns.len() == 1 && !trims).then_some(line + 1);
     while let Some(line) = rows.next()? {
         if let Some(blank) = next_line.take_if(|next| *next < line) {
             notice(&format!(

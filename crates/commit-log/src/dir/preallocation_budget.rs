@@ -66,7 +66,7 @@ impl PreallocationBudget {
             (after <= self.limits.bytes_max).then_some(after)
         };
         self.used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add_within_limit)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, add_within_limit)
             .is_ok()
     }
 

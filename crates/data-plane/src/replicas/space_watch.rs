@@ -74,7 +74,7 @@ impl Replicas {
         let mut watch = SpaceWatch::default();
         let mut interval = tokio::time::interval(CHECK_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        for check in 1_u32.. {
+        for check in (1..=u32::MAX).cycle() {
             interval.tick().await;
             let alarm = &self.shared.alarms.out_of_space;
             let mut lacking = match alarm.take() {

@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn metadata_transaction_takes_effect_only_at_its_end() {
         let [begin, end, abort] = [23, 24, 25].map(|kind| vec![1, kind, 0, 0]);
-        let [a, b, c, d] = [b'a', b'b', b'c', b'd'].map(topic);
+        let [a, b, c, d] = b"abcd".map(topic);
         let mut metadata = KafkaMetadata::default();
         for value in [&begin, &a, &end, &begin, &b, &abort, &c, &begin, &d] {
             metadata.replay(value).unwrap();

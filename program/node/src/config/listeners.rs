@@ -552,7 +552,7 @@ impl Implied {
             address.host(),
             inter_node.listen.port()
         );
-        Some(note).filter(|_| !self.is_single_node && inter_node.advertised.is_none())
+        (!self.is_single_node && inter_node.advertised.is_none()).then_some(note)
     }
 }
 

@@ -20,7 +20,11 @@ impl Secrets {
     /// Adds a secret, which must be random enough that no part of it occurs by chance.
     pub(crate) fn add(&mut self, name: &str, value: &[u8]) {
         assert!(value.len() >= PART_BYTES, "{name} is too short");
-        let parts = value.chunks_exact(PART_BYTES);
+        let parts = value
+            .as_chunks::<PART_BYTES>()
+            .0
+            .iter()
+            .map(|part| part.as_slice());
         for part in parts.chain([&value[value.len() - PART_BYTES..]]) {
             let patterns = encodings(part).into_iter();
             self.patterns

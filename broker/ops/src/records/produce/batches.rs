@@ -127,7 +127,7 @@ impl RejectedBatch {
         // The appends of a request run on one task, so the load and the store do not race.
         let spend = |remaining: usize| Some(remaining.saturating_sub(records.len()));
         let (Ok(remaining) | Err(remaining)) =
-            budget.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend);
+            budget.try_update(Ordering::Relaxed, Ordering::Relaxed, spend);
         let records = records.take(remaining.max(1)).collect();
         Self { cause, records }
     }

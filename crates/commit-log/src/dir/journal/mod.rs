@@ -312,7 +312,7 @@ impl Journal {
         };
         let ordering = Ordering::Relaxed;
         self.buffered_bytes
-            .fetch_update(ordering, ordering, add_within_limit)
+            .try_update(ordering, ordering, add_within_limit)
             .is_ok()
     }
 

@@ -26,7 +26,7 @@ impl PageBudget {
         let ordering = Ordering::Relaxed;
         let taken = self
             .0
-            .fetch_update(ordering, ordering, |left| left.checked_sub(1));
+            .try_update(ordering, ordering, |left| left.checked_sub(1));
         taken
             .map(drop)
             .map_err(|_| io::ErrorKind::StorageFull.into())

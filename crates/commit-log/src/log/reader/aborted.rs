@@ -188,9 +188,10 @@ impl<'a> TxnIndexReader<'a> {
                 path: self.shared.path(SegmentFile::TxnIndex, self.base),
                 source,
             })?;
-        let entries: Vec<_> = raw
-            .chunks_exact(AbortedTransaction::BYTES)
-            .map_while(AbortedTransaction::decode)
+        let (chunks, _) = raw.as_chunks::<{ AbortedTransaction::BYTES }>();
+        let entries: Vec<_> = chunks
+            .iter()
+            .map_while(|chunk| AbortedTransaction::decode(chunk))
             .collect();
         if entries.len() == count {
             return Ok(entries);

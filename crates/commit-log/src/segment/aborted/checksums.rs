@@ -66,9 +66,10 @@ impl TxnIndexChecksum {
         };
         let mut raw = Vec::new();
         file.read_at(0, usize::try_from(bytes).unwrap_or(0), &mut raw)?;
-        let entries: Vec<_> = raw
-            .chunks_exact(AbortedTransaction::BYTES)
-            .map_while(AbortedTransaction::decode)
+        let (chunks, _) = raw.as_chunks::<{ AbortedTransaction::BYTES }>();
+        let entries: Vec<_> = chunks
+            .iter()
+            .map_while(|chunk| AbortedTransaction::decode(chunk))
             .collect();
         Ok((Self::from_entries(&entries) == self).then_some(entries))
     }

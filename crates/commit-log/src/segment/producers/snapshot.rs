@@ -67,7 +67,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<ProducerStates> {
         return None;
     }
     let mut states = ProducerStates::default();
-    for raw in entries.chunks_exact(ENTRY_BYTES) {
+    for raw in entries.as_chunks::<ENTRY_BYTES>().0 {
         let (id, entry) = parse_entry(raw)?;
         states.restore(id, entry);
     }
