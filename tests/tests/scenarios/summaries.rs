@@ -193,11 +193,12 @@ async fn check_topic_queries(rest: &Rest, broker: &str) -> Result<()> {
 
 async fn check_groups(rest: &Rest, broker: &str, archive_lag: Value) -> Result<()> {
     let summary = get(rest, broker, paths::SUMMARY_GROUPS).await?;
+    // Each group lacks an offset in a partition of `orders`.
     let expected = json!([
         { "id": "archive", "state": "EMPTY", "type": "CLASSIC", "members": 0,
-          "topics": [ORDERS, SINGLE], "total_lag": archive_lag },
+          "topics": [ORDERS, SINGLE], "total_lag": archive_lag, "is_incomplete": true },
         { "id": "billing", "state": "EMPTY", "type": "CLASSIC", "members": 0,
-          "topics": [ORDERS], "total_lag": 17 },
+          "topics": [ORDERS], "total_lag": 17, "is_incomplete": true },
     ]);
     let groups = summary["groups"].as_array().context("no groups")?;
     let (idle, others) = groups.split_last().context("no groups")?;

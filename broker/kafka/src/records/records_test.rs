@@ -278,7 +278,7 @@ async fn list_offsets_resolves_timestamps_and_special_values() {
             (-6, -1, -1),
         ] {
             let (error, offset, expected_timestamp) = match (timestamp, version) {
-                (-6, _) | (-3, ..7) => (KafkaError::UnsupportedVersion.code(), -1, -1),
+                (-6, ..11) | (-3, ..7) => (KafkaError::UnsupportedVersion.code(), -1, -1),
                 _ => (0, offset, expected_timestamp),
             };
             let response = client.call(version, &list_offsets(timestamp)).await;

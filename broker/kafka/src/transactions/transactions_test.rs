@@ -300,6 +300,7 @@ async fn offsets_take_effect_when_their_transaction_commits() {
             .with_committed_metadata(Some(text("note")));
         let topic = TxnOffsetCommitRequestTopic::default()
             .with_name(topic_name())
+            .with_topic_id(uuid(1))
             .with_partitions(vec![offset]);
         let request = TxnOffsetCommitRequest::default()
             .with_transactional_id(tx("tx"))

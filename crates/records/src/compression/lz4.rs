@@ -42,8 +42,10 @@ pub(super) fn compress(plain: &[u8]) -> Result<Vec<u8>, String> {
         .block_size(BlockSize::Max64KB)
         .block_mode(BlockMode::Independent);
     let mut encoder = FrameEncoder::with_frame_info(info, Vec::with_capacity(plain.len() / 2));
+    // Without the flush, a frame of one block would state its size, which Kafka's frames do not.
     encoder
         .write_all(plain)
+        .and_then(|()| encoder.flush())
         .map_err(|error| error.to_string())?;
     encoder.finish().map_err(|error| error.to_string())
 }

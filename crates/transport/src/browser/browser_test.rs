@@ -29,7 +29,7 @@ fn response(line: &str, host: &str, headers: &[(&str, &str)]) -> Response {
         .uri(path)
         .header("host", host);
     for (name, value) in headers {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     match policy().admit(&request.body(()).unwrap()) {
         Admission::Respond(response) => *response,
