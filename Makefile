@@ -29,6 +29,8 @@
 
 # The build directory is outside the clone, so that a second clone builds quickly.
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/trimaran/target
+# With this variable, Cargo compiles without its incremental cache, and so shares no crate with the other builds.
+unexport CI
 # The programs that the demo and the suites run.
 export TRIMARAN_BIN_DIR ?= $(CARGO_TARGET_DIR)/debug
 RELEASE_DIR := $(CARGO_TARGET_DIR)/release

@@ -46,7 +46,7 @@ async function measureSearch(cluster) {
   await cluster.cli(["produce", "search", file, "--key-field", "id"]);
   const pids = await brokerPids(cluster);
   const scan = async (filter) => {
-    for (let ranges; ranges?.length !== 0; ) {
+    for (let ranges; ranges?.length !== 0;) {
       ({ remaining: ranges } = await cluster.call("POST", "/v1/topics/search/search", { ranges, filters: [filter] }));
     }
   };
