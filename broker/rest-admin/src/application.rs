@@ -84,13 +84,18 @@ async fn index() -> HttpResult {
     })
 }
 
+fn reject_query(uri: &Uri) -> Result<(), ApiError> {
+    match uri.query() {
+        None | Some("") => Ok(()),
+        Some(_) => Err(bad_request(
+            "this route accepts no parameters in its query".to_owned(),
+        )),
+    }
+}
+
 /// Rejects what a client may mistake for a condition or a dry run, because the change would ignore it.
 fn reject_modifiers(uri: &Uri, headers: &HeaderMap) -> Result<(), ApiError> {
-    if uri.query().is_some_and(|query| !query.is_empty()) {
-        return Err(bad_request(
-            "this route accepts no parameters in its query".to_owned(),
-        ));
-    }
+    reject_query(uri)?;
     let unsupported = [
         header::IF_MATCH,
         header::IF_NONE_MATCH,
@@ -160,7 +165,8 @@ async fn delete_topic(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn list_groups(Caller { ops, context, .. }: Caller) -> HttpResult {
+async fn list_groups(Caller { ops, context, .. }: Caller, uri: Uri) -> HttpResult {
+    reject_query(&uri)?;
     let listed = ops.groups.list_groups(&context).await?.into_iter();
     let mut groups: Vec<_> = listed
         .map(|group| GroupListEntry {
@@ -172,7 +178,12 @@ async fn list_groups(Caller { ops, context, .. }: Caller) -> HttpResult {
     json_response(&GroupList { groups })
 }
 
-async fn describe_group(Caller { ops, context, .. }: Caller, path: PathParams) -> HttpResult {
+async fn describe_group(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    uri: Uri,
+) -> HttpResult {
+    reject_query(&uri)?;
     let group = group_id(&path.group)?;
     let description = ops.groups.describe_group(&context, &group).await?;
     let lag = ops.groups.group_lag(&context, &group).await?;

@@ -225,7 +225,7 @@ impl TransactionalProducer {
         Ok(())
     }
 
-    async fn commit_position(&self, identity: Identity, end: i64) -> Result<()> {
+    pub(super) async fn commit_position(&self, identity: Identity, end: i64) -> Result<()> {
         let offset = TxnOffsetCommitRequestPartition::default().with_committed_offset(end);
         let topic = TxnOffsetCommitRequestTopic::default()
             .with_name(text(TOPIC).into())

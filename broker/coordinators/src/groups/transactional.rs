@@ -13,7 +13,7 @@ use trimaran_api::replica::AppendResponse;
 use trimaran_coordinator::{OffsetCommit, ProducerIdentity, RejectedOffset};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_data_plane::replicas::MarkerWriter;
-use trimaran_records::{BatchProducer, EndMarker, TransactionEnd};
+use trimaran_records::{BatchProducer, EndMarker};
 use trimaran_replication::leader::Outcome;
 use trimaran_types::{KafkaError, LeaderEpoch, ProducerId, TopicIdPartition};
 
@@ -119,15 +119,14 @@ impl Request<Shard> for ApplyMarker {
                 Err(CoordinationError::StaleMarker)
             }
             Some(_) => {
-                let moved = (marker.end == TransactionEnd::Commit)
-                    .then(|| shard.advance_consumers(writer.producer));
+                let moved = shard.advance_consumers(writer.producer, marker.end);
                 shard
                     .pending_writes
                     .push(PendingWrite::Marker(writer, marker));
                 shard.decide(|groups, context| {
                     groups.complete_transaction(context, writer.producer, marker.end)
                 });
-                for name in moved.iter().flatten() {
+                for name in &moved {
                     shard.finish_hand_over_if_due(name);
                 }
                 Ok(())

@@ -87,6 +87,17 @@ impl Coordinator {
         Ok(())
     }
 
+    /// Returns the offsets of a group that open transactions would store by committing.
+    pub fn offsets_in_open_transactions<'a>(
+        &'a self,
+        group: &'a GroupId,
+    ) -> impl Iterator<Item = (&'a TopicPartition, &'a CommittedOffset)> {
+        let pending = self.groups.pending_offsets.iter();
+        pending.filter_map(move |((id, partition), offset)| {
+            (id == group).then_some((partition, offset))
+        })
+    }
+
     /// The partitions of a group for which an open transaction has written an offset.
     pub fn pending_offsets_of(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
         let unstable = self.groups.pending_offsets.unstable();

@@ -56,6 +56,12 @@ impl ConsumerProgress {
         }
     }
 
+    /// Returns whether the member has a partition, and would read it from before `offset` or from its start.
+    pub fn restarts_before(&self, id: TopicIdPartition, offset: Offset) -> bool {
+        let position = self.positions.get(&id);
+        position.is_some_and(|position| position.restart_at < Some(offset))
+    }
+
     /// Returns the positions that have moved without a delivery: to the start of a log, or past its markers.
     pub fn uncommitted_restarts(&self) -> OffsetsByPartition {
         let moved = self

@@ -78,6 +78,16 @@ impl ConsumerProgress {
         self.due = CheckpointDue::Now;
     }
 
+    /// Returns whether the consumer has a partition, and has read nothing of it beyond the group's offset.
+    pub fn stands_at_commit(&self, id: TopicIdPartition) -> bool {
+        let position = self.positions.get(&id);
+        position.is_some_and(|position| position.received == position.committed)
+            && !self
+                .deliveries
+                .iter()
+                .any(|delivery| delivery.ranges.contains_key(&id))
+    }
+
     /// Continues after an offset that a transaction has committed, for this consumer or for an earlier owner.
     pub fn record_transaction(&mut self, id: TopicIdPartition, offset: Offset) {
         self.record_commit(id, offset);
@@ -140,6 +150,18 @@ mod tests {
         }
         progress.reject_transaction(DeliveryId(2));
         assert_eq!(poll(&mut progress, 2, 3, 1), 15);
+    }
+
+    #[test]
+    fn consumer_stands_at_its_commit_until_it_reads() {
+        let mut progress = consumer();
+        assert!(progress.stands_at_commit(partition()));
+        poll(&mut progress, 0, 1, 5);
+        assert!(!progress.stands_at_commit(partition()));
+        poll(&mut progress, 1, 2, 0);
+        assert!(!progress.stands_at_commit(partition()));
+        progress.record_transaction(partition(), Offset(15));
+        assert!(progress.stands_at_commit(partition()));
     }
 
     #[test]

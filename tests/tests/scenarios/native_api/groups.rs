@@ -13,6 +13,7 @@ use super::client::{
     send_with_retries, values, wait_for_status,
 };
 use crate::scenarios::mirrors::run;
+use crate::scenarios::transactions::{TOPIC, TransactionalProducer};
 
 fn spec(brokers: u32) -> ClusterSpec {
     ClusterSpec::new(1, brokers)
@@ -355,12 +356,77 @@ async fn check_administration(cluster: &Cluster, worker: &Worker<'_>) -> Result<
         .await?;
     expect(delete(), 204).await?;
     expect(delete(), 404).await?;
+    expect(
+        worker.api.request(Method::GET, "/v1/groups?topic=grown"),
+        400,
+    )
+    .await?;
     let list = expect(worker.api.request(Method::GET, paths::GROUPS), 200).await?;
     ensure!(
         column(&list["groups"], "group") == json!(["grown", "inputs", "shared", "slow"]),
         "{list}"
     );
     Ok(())
+}
+
+#[test]
+fn successor_of_a_kafka_consumer_waits_for_its_transaction() {
+    scenario(&spec(1), async |cluster| {
+        create_topic(cluster, TOPIC, 1, &[]).await?;
+        let api = Api::new(cluster, 1)?;
+        let worker = Worker {
+            api: &api,
+            group: TOPIC,
+        };
+        api.write(TOPIC, json!([0, 1, 2, 3, 4, 5, 6, 7])).await?;
+        let producer = TransactionalProducer::new(cluster, TOPIC, true);
+        let stage = async |offset| {
+            until("a pending offset", TIMEOUT, async || {
+                let identity = producer.init_producer_id().await?;
+                producer.commit_position(identity, offset).await?;
+                Ok(Some(identity))
+            })
+            .await
+        };
+        for (offset, commits, expected) in [(2, true, json!([2])), (5, false, json!([3]))] {
+            let identity = stage(offset).await?;
+            worker
+                .receive(json!({ "member": "a", "wait_ms": 500 }), json!([]))
+                .await?;
+            let waiting = worker.receive(json!({ "member": "a", "max_records": 1 }), expected);
+            let (receipt, _) = tokio::try_join!(waiting, producer.end(identity, commits))?;
+            worker.change("acknowledge", &receipt, 204).await?;
+            worker.leave(&receipt).await?;
+        }
+
+        let identity = stage(6).await?;
+        let settings = json!({ "name": "b", "format": "json", "auto.commit.enable": false });
+        expect(
+            api.post_json(&format!("/consumers/{TOPIC}"), &settings),
+            200,
+        )
+        .await?;
+        let path = |action| format!("/consumers/{TOPIC}/instances/b/{action}");
+        expect(
+            api.post_json(&path("subscription"), &json!({ "topics": [TOPIC] })),
+            204,
+        )
+        .await?;
+        let poll = || expect(api.request(Method::GET, &path("records?timeout=500")), 200);
+        ensure!(poll().await? == json!([]));
+        // A commit of the old position would take precedence over the transaction's offset.
+        api.request(Method::POST, &path("offsets"))
+            .send()
+            .await?
+            .error_for_status()?;
+        producer.end(identity, true).await?;
+        let records = until("a poll with records", TIMEOUT, async || {
+            Ok(Some(poll().await?).filter(|records| *records != json!([])))
+        })
+        .await?;
+        ensure!(column(&records, "value") == json!([6, 7]), "{records}");
+        Ok(())
+    });
 }
 
 #[test]

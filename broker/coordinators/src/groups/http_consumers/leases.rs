@@ -155,6 +155,7 @@ impl Request<Shard> for StartLease {
         }
         let name = shard.select_member(&self);
         shard.join_under_lease(&name, &self)?;
+        shard.follow_commits(&name);
         let read = shard.start_read(&name, read_attempt(self.delivery))?;
         let plan = shard.add_epochs(&name, read);
         shard.after_lease_change(&name);
@@ -571,6 +572,29 @@ impl Shard {
         self.after_lease_change(name);
         self.finish_hand_over_if_due(name);
         self.checkpoint_if_due(name);
+    }
+
+    /// Moves a member past the offsets that another client has committed in its partitions, as a Kafka consumer
+    /// can shortly after it has lost one. The member could otherwise never acknowledge the records before them.
+    pub(super) fn follow_commits(&mut self, name: &ConsumerName) {
+        let Some(member) = self
+            .consumers
+            .get(name)
+            .filter(|member| member.lease.is_some())
+        else {
+            return;
+        };
+        let passed: Vec<_> = self
+            .offsets_by_id(&name.group)
+            .map(|(id, commit)| (id, commit.next_offset))
+            .filter(|(id, offset)| member.progress.restarts_before(*id, *offset))
+            .collect();
+        if let Some(member) = self.consumers.get_mut(name).filter(|_| !passed.is_empty()) {
+            for (id, offset) in passed {
+                member.progress.record_transaction(id, offset);
+            }
+            member.notify_changed();
+        }
     }
 
     /// Commits the positions that have moved without a delivery. The next plan repeats a commit that fails.

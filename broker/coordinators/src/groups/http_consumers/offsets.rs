@@ -67,9 +67,10 @@ impl Shard {
         let received = self.touch_consumer(name)?.progress.begin_commit(token)?;
         let (idle, committed) = self.split_idle_commits(name);
         let mut idle = idle.iter().peekable();
+        let awaited = self.awaited_partitions(name);
         let changed = received
             .iter()
-            .filter(|(id, _)| idle.next_if_eq(id).is_none());
+            .filter(|(id, _)| idle.next_if_eq(id).is_none() && !awaited.contains(id));
         let positions = changed.filter_map(|(id, next)| {
             // Committing an unchanged offset again does not erase its metadata.
             let unchanged = committed.get(id).filter(|it| it.next_offset == *next);
@@ -303,6 +304,9 @@ impl Shard {
             return;
         }
         let mut committed = self.committed_by_id(&name.group);
+        for id in self.awaited_partitions(name) {
+            committed.remove(&id);
+        }
         let renewed = member.progress.idle_partitions().filter_map(|(id, next)| {
             let metadata = committed
                 .remove(&id)

@@ -119,7 +119,7 @@ impl Shard {
         }
         Ok(ReadPlan {
             settings: consumer.settings.clone(),
-            positions: self.positions_in_turn(consumer),
+            positions: self.positions_in_turn(consumer, &self.awaited_partitions(name)),
             unknown_partitions,
             topics: match self.enforces_acls() {
                 true => self.consumer_scope(name)?.topics,
@@ -131,10 +131,15 @@ impl Shard {
     }
 
     /// Returns the partitions that the consumer may read, beginning after the last one that was served.
-    fn positions_in_turn(&self, consumer: &HttpConsumer) -> Vec<ConsumerPosition> {
+    fn positions_in_turn(
+        &self,
+        consumer: &HttpConsumer,
+        awaited: &BTreeSet<TopicIdPartition>,
+    ) -> Vec<ConsumerPosition> {
         let bounds = consumer.progress.read_bounds();
         let mut positions: Vec<ConsumerPosition> = Vec::with_capacity(bounds.size_hint().0);
-        for (id, next_offset, end) in bounds.filter(|(id, ..)| !consumer.is_handing_over(*id)) {
+        let is_readable = |id| !consumer.is_handing_over(id) && !awaited.contains(&id);
+        for (id, next_offset, end) in bounds.filter(|(id, ..)| is_readable(*id)) {
             let topic = match positions.last() {
                 Some(previous) if previous.id.topic_id == id.topic_id => {
                     Some(previous.topic.clone())
@@ -243,11 +248,14 @@ impl Shard {
         &mut self,
         name: &ConsumerName,
     ) -> Result<(ConsumerSettings, Vec<TopicIdPartition>), CoordinationError> {
+        // The heartbeat of this call may assign further partitions.
+        self.touch_consumer(name)?;
+        let awaited = self.awaited_partitions(name);
         let consumer = self.touch_consumer(name)?;
         let unknown = consumer
             .progress
             .read_bounds()
-            .filter(|(_, start, _)| start.is_none())
+            .filter(|(id, start, _)| start.is_none() && !awaited.contains(id))
             .map(|(id, ..)| id)
             .collect();
         Ok((consumer.settings.clone(), unknown))

@@ -2,6 +2,9 @@
 //!
 //! Staging writes pending offsets, and moves no position. The commit marker then moves the position of
 //! whichever consumer holds the partition by that time, so an abort needs no undoing.
+//!
+//! A Kafka consumer can give up a partition before the marker of its last transaction arrives. An HTTP member
+//! that takes over waits for that marker, as Kafka's consumers do with `require_stable`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,16 +12,18 @@ use std::sync::Arc;
 use trimaran_coordinator::{
     Committer, DeliveryId, GroupId, OffsetCommit, OffsetToCommit, PollConflict, ProducerIdentity,
 };
+use trimaran_records::TransactionEnd;
 use trimaran_types::{ProducerId, TopicIdPartition, TopicPartition};
 
 use super::ConsumerName;
+use super::consumer::HttpConsumer;
 use super::leases::Receipt;
 use super::requests::ConsumerAction;
 use crate::groups::shard::Shard;
 use crate::groups::transactional::{CommitInTransaction, TransactionalCommit};
 use crate::runtime::{CoordinationError, Request as _};
 
-/// The metadata of the staged offsets. The offsets of a Kafka client's transaction move no HTTP consumer.
+/// The metadata of the staged offsets, which tells them from those of a Kafka client's transaction.
 const OFFSET_METADATA: &str = trimaran_coordinator::CommittedOffset::TRANSACTION_METADATA;
 
 /// Adds the offsets after a poll to a transaction.
@@ -57,6 +62,7 @@ impl ConsumerAction for StagePoll {
         if pending.into_iter().any(|id| consumer.progress.holds(id)) {
             return Err(CoordinationError::PendingOffsets);
         }
+        shard.follow_commits(name);
         let offsets = match self.offsets(shard, name) {
             Ok(offsets) => offsets,
             Err(conflict) => {
@@ -125,33 +131,52 @@ impl Shard {
             .collect()
     }
 
-    /// Moves the consumers past the offsets that the producer's transaction commits, and returns their names.
+    /// Returns the partitions whose start an open transaction of a Kafka client has yet to decide. The consumer
+    /// neither reads nor commits them.
+    pub(super) fn awaited_partitions(&self, name: &ConsumerName) -> BTreeSet<TopicIdPartition> {
+        let Some(consumer) = self.consumers.get(name) else {
+            return BTreeSet::new();
+        };
+        self.groups
+            .offsets_in_open_transactions(&name.group)
+            .filter(|(_, offset)| offset.metadata != OFFSET_METADATA)
+            .filter_map(|(partition, _)| self.image.resolve_partition_id(partition))
+            .filter(|id| consumer.follows_kafka_transaction(*id))
+            .collect()
+    }
+
+    /// Wakes the consumers for which the producer's transaction has offsets. If it commits, this also moves them
+    /// past those offsets, and returns their names.
     ///
     /// The checkpoints must precede the marker in the log. A lost marker is written again, but a lost
     /// checkpoint would let the consumer commit the same records twice.
     pub(in crate::groups) fn advance_consumers(
         &mut self,
         producer: ProducerId,
+        end: TransactionEnd,
     ) -> BTreeSet<ConsumerName> {
         let mut moved = BTreeSet::new();
         for ((group, partition), offset) in self.groups.offsets_in_transaction(producer) {
-            let Some(topic_id) = offset
-                .topic_id
-                .filter(|_| offset.metadata == OFFSET_METADATA)
-            else {
+            let Some(topic_id) = offset.topic_id else {
                 continue;
             };
             let id = TopicIdPartition {
                 topic_id,
                 partition: partition.partition,
             };
+            let is_http = offset.metadata == OFFSET_METADATA;
             for (instance, consumer) in self.consumers.by_group.get_mut(group).into_iter().flatten()
             {
-                if consumer.progress.holds(id)
-                    && (consumer.is_member() || !consumer.settings.auto_commit)
-                {
+                let is_affected = match is_http {
+                    true => end == TransactionEnd::Commit && consumer.follows_http_transaction(id),
+                    false => consumer.follows_kafka_transaction(id),
+                };
+                if !is_affected {
+                    continue;
+                }
+                consumer.notify_changed();
+                if end == TransactionEnd::Commit {
                     consumer.progress.record_transaction(id, offset.next_offset);
-                    consumer.notify_changed();
                     moved.insert(ConsumerName {
                         group: group.clone(),
                         instance: instance.clone(),
@@ -164,5 +189,20 @@ impl Shard {
             self.checkpoint(name);
         }
         moved
+    }
+}
+
+impl HttpConsumer {
+    fn follows_http_transaction(&self, id: TopicIdPartition) -> bool {
+        self.progress.holds(id) && (self.is_member() || !self.settings.auto_commit)
+    }
+
+    /// A member under a lease always reads from the group's offset. Any other member keeps its position once it has
+    /// begun to read, as a Kafka consumer does.
+    fn follows_kafka_transaction(&self, id: TopicIdPartition) -> bool {
+        match self.lease {
+            Some(_) => self.progress.holds(id),
+            None => self.is_member() && self.progress.stands_at_commit(id),
+        }
     }
 }
