@@ -131,10 +131,16 @@ pub(crate) async fn serve<F: Future<Output = Response> + Send + 'static>(
         let expects_continue = handling
             .as_ref()
             .is_ok_and(|request| expects_continue(request.headers()));
-        let handling =
-            handling.map(|request| handle(to_http1_form(request, peer.for_stream(&stream.state))));
+        let (unread_sender, unread) = oneshot::channel();
+        let handling = handling.map(|request| {
+            handle(to_http1_form(
+                request,
+                peer.for_stream(&stream.state),
+                unread_sender,
+            ))
+        });
         streams.spawn(async move {
-            stream.run(handling, expects_continue).await;
+            stream.run(handling, expects_continue, unread).await;
             drop((own, further));
         });
     };
@@ -159,7 +165,11 @@ fn expects_continue(headers: &HeaderMap) -> bool {
 }
 
 /// Moves the authority into the `Host` header, where the handlers expect it.
-fn to_http1_form(request: Request<RecvStream>, peer: Peer) -> Request<Body> {
+fn to_http1_form(
+    request: Request<RecvStream>,
+    peer: Peer,
+    unread: oneshot::Sender<RecvStream>,
+) -> Request<Body> {
     let (mut head, stream) = request.into_parts();
     let target = std::mem::take(&mut head.uri).into_parts();
     if let Some(Ok(authority)) = target
@@ -175,7 +185,7 @@ fn to_http1_form(request: Request<RecvStream>, peer: Peer) -> Request<Body> {
     let body = match stream.is_end_stream() {
         true => Body::empty(),
         false => Body::new(RequestBody {
-            stream,
+            stream: Some((stream, unread)),
             remaining_bytes,
         }),
     };
@@ -184,8 +194,32 @@ fn to_http1_form(request: Request<RecvStream>, peer: Peer) -> Request<Body> {
 
 /// The body of a request, which opens the client's window as the handler reads it.
 struct RequestBody {
-    stream: RecvStream,
+    /// The stream, and where it goes if the handler does not read it to its end.
+    stream: Option<(RecvStream, oneshot::Sender<RecvStream>)>,
     remaining_bytes: Option<u64>,
+}
+
+impl Drop for RequestBody {
+    fn drop(&mut self) {
+        if let Some((stream, unread)) = self
+            .stream
+            .take()
+            .filter(|(stream, _)| !stream.is_end_stream())
+        {
+            // Sending fails only if the stream's task has ended.
+            let _ = unread.send(stream);
+        }
+    }
+}
+
+/// Discards the rest of a request's body. Some clients, such as httpx, read no response before they have sent all of it.
+async fn discard(unread: oneshot::Receiver<RecvStream>) {
+    let Ok(mut stream) = unread.await else {
+        return;
+    };
+    while let Some(Ok(data)) = stream.data().await
+        && stream.flow_control().release_capacity(data.len()).is_ok()
+    {}
 }
 
 impl HttpBody for RequestBody {
@@ -196,10 +230,11 @@ impl HttpBody for RequestBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
-        let Some(data) = ready!(self.stream.poll_data(cx)?) else {
+        let (stream, _) = self.stream.as_mut().expect("only `drop` takes the stream");
+        let Some(data) = ready!(stream.poll_data(cx)?) else {
             return Poll::Ready(None);
         };
-        self.stream.flow_control().release_capacity(data.len())?;
+        stream.flow_control().release_capacity(data.len())?;
         self.remaining_bytes = self
             .remaining_bytes
             .map(|bytes| bytes.saturating_sub(data.len() as u64));
@@ -248,6 +283,7 @@ impl Stream {
         mut self,
         handling: Result<impl Future<Output = Response>, Response>,
         expects_continue: bool,
+        unread: oneshot::Receiver<RecvStream>,
     ) {
         if expects_continue {
             let mut interim = http::Response::new(());
@@ -275,6 +311,8 @@ impl Stream {
                 .send_reset(error.reason().unwrap_or(Reason::CANCEL));
         }
         self.state.close();
+        // After the timeout, dropping the stream resets it.
+        let _ = timeout(self.write_timeout, discard(unread)).await;
     }
 
     async fn send_response(&mut self, response: Response) -> Result<(), h2::Error> {

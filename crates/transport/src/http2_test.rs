@@ -113,6 +113,30 @@ async fn open_streams_block_no_other_request() {
 }
 
 #[tokio::test]
+async fn client_can_finish_a_body_that_the_handler_does_not_read() {
+    let client = Client::connect(Limits::default(), Router::new()).await;
+    let request = Request::post(format!("https://{}/missing", client.server.address));
+    let mut sender = client.sender.clone().ready().await.unwrap();
+    let (response, mut stream) = sender
+        .send_request(request.body(()).unwrap(), false)
+        .unwrap();
+    let mut remaining = 1_500_000;
+    while remaining > 0 {
+        stream.reserve_capacity(remaining);
+        let capacity = timeout(LONG, std::future::poll_fn(|cx| stream.poll_capacity(cx))).await;
+        let capacity = capacity
+            .unwrap()
+            .expect("the server has reset the stream")
+            .unwrap();
+        remaining -= capacity;
+        stream
+            .send_data(vec![0; capacity].into(), remaining == 0)
+            .unwrap();
+    }
+    assert_eq!(response.await.unwrap().status(), StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
 async fn each_stream_counts_as_a_connection_until_it_ends() {
     let limits = Limits {
         connections_max: 2,

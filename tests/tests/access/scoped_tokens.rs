@@ -277,6 +277,7 @@ impl Clients<'_> {
             issue(&self.alice, scope("read")).await?
         );
         ensure!(values(&self.bearer.read(&target).await?) == json!([1, 2, 3, 4]));
+        ensure!(values(&self.bearer.read(&format!("{target}&last=2")).await?) == json!([3, 4]));
         for media_type in ["application/json", NDJSON, EVENTS] {
             for filter in ["", "&key=8", "&text=conf", "&key_format=json"] {
                 let request = self.bearer.get(&format!("{target}&wait_ms=0{filter}"));

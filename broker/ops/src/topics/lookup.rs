@@ -81,7 +81,7 @@ impl TopicOps {
             return Ok(resolved);
         }
         let lookup = query_controllers(self, name, LOOKUP_TIMEOUT).await;
-        if let ControllerLookup::Exists(topic_id) = lookup {
+        if let ControllerLookup::Exists { topic_id, .. } = lookup {
             let is_in_metadata = |image: &MetadataImage| image.topics.get(topic_id).is_some();
             self.metadata.wait_until(is_in_metadata).await;
         }
@@ -89,7 +89,7 @@ impl TopicOps {
             ControllerLookup::NotFound => {
                 not_found(Reason::UnknownTopic, format!("topic {name} does not exist"))
             }
-            ControllerLookup::Exists(_) | ControllerLookup::Inconclusive => {
+            ControllerLookup::Exists { .. } | ControllerLookup::Inconclusive => {
                 let message = format!("topic {name} is not in this broker's metadata yet");
                 not_found(Reason::UnknownTopic, message).with_retriable(true)
             }
@@ -110,7 +110,7 @@ impl TopicOps {
         let mut backoff = Backoff::from_millis(50, 1_000);
         let current = loop {
             match query_controllers(self, name, CATCH_UP_LOOKUP_TIMEOUT).await {
-                ControllerLookup::Exists(id) => break Some(id),
+                ControllerLookup::Exists { topic_id, .. } => break Some(topic_id),
                 ControllerLookup::NotFound => break None,
                 ControllerLookup::Inconclusive if Instant::now() >= deadline => {
                     return Err(unconfirmed());
@@ -125,6 +125,39 @@ impl TopicOps {
         agrees(&self.metadata.image())
             .then_some(())
             .ok_or_else(unconfirmed)
+    }
+
+    /// Waits for the partitions that a client has just added through another broker, and returns whether this
+    /// broker's metadata now has more than `known`. If no controller responds promptly, that metadata decides.
+    ///
+    /// # Errors
+    /// Returns a retriable error if this broker does not catch up.
+    pub(crate) async fn catch_up_on_partitions(&self, known: &TopicImage) -> OpResult<bool> {
+        let count_in = |image: &MetadataImage| {
+            image
+                .topics
+                .get(known.topic_id)
+                .map(TopicImage::partition_count)
+        };
+        if let ControllerLookup::Exists {
+            topic_id,
+            partition_count,
+        } = query_controllers(self, &known.name, LOOKUP_TIMEOUT).await
+            && topic_id == known.topic_id
+        {
+            let is_current = |image: &MetadataImage| {
+                count_in(image).is_none_or(|count| count >= partition_count)
+            };
+            self.metadata.wait_until(is_current).await;
+            if !self.metadata.with_image(is_current) {
+                let message = format!(
+                    "the new partitions of topic {} are not in this broker's metadata yet",
+                    known.name
+                );
+                return Err(not_found(Reason::UnknownPartition, message).with_retriable(true));
+            }
+        }
+        Ok(self.metadata.with_image(count_in) > Some(known.partition_count()))
     }
 
     /// Resolves a topic that a client is about to write to.
@@ -149,8 +182,11 @@ pub(crate) fn check_writable(topic: &str) -> OpResult<()> {
 
 /// The result of looking up a topic name at the controllers.
 enum ControllerLookup {
-    /// The topic exists and has this id.
-    Exists(TopicId),
+    /// The topic exists.
+    Exists {
+        topic_id: TopicId,
+        partition_count: usize,
+    },
     /// The topic does not exist.
     NotFound,
     /// The lookup was skipped, failed or timed out.
@@ -171,7 +207,10 @@ async fn query_controllers(
     let request = Request::get(path).timeout(timeout);
     let query = ops.controllers.client.call::<TopicStatus>(request);
     match tokio::time::timeout(timeout, query).await {
-        Ok(Ok(status)) => ControllerLookup::Exists(status.topic_id),
+        Ok(Ok(status)) => ControllerLookup::Exists {
+            topic_id: status.topic_id,
+            partition_count: status.partitions.len(),
+        },
         Ok(Err(CallError::Refused(error)))
             if error.body.kafka_error == Some(KafkaError::UnknownTopicOrPartition) =>
         {

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use http::{HeaderMap, HeaderName, header};
 use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 use trimaran_api::limits::Limit;
 use trimaran_api::rest::native::FieldFormat;
 use trimaran_api::{ApiError, describe_json_error};
@@ -562,7 +562,7 @@ fn split_lines(body: &[u8], is_json: bool) -> Result<Vec<&[u8]>, ApiError> {
             continue;
         }
         check_count(lines.len() + 1)?;
-        if is_json && let Err(error) = serde_json::from_slice::<IgnoredAny>(line) {
+        if is_json && let Err(error) = serde_json::from_slice::<&RawValue>(line) {
             let message = format!(
                 "line {number} is not one JSON value (see its column {}), although the content type is NDJSON; \
                  put each value on a line of its own, and send a file with curl's --data-binary instead of -d",

@@ -153,6 +153,29 @@ fn expected_cursor_never_holds_on_another_log() {
 }
 
 /// Returns a write with the key `a` that expects the cursor of `previous`.
+#[test]
+fn added_partitions_apply_at_a_broker_whose_metadata_is_behind() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        create_topic(cluster, "t", 1, &[]).await?;
+        let (current, behind) = (Api::new(cluster, 1)?, Api::new(cluster, 2)?);
+        let before = current.read("t").await?;
+        cluster.node_mut(NodeName::Broker(2))?.pause()?;
+        let growth = current.request(Method::PATCH, "/v1/topics/t");
+        expect(growth.json(&json!({ "partitions": 2 })), 200).await?;
+        let transaction = json!({ "records": [{ "topic": "t", "partition": 1, "value": 2 }] });
+        let succeed = async |request| check_status(send_with_retries(request).await?, 200).await;
+        // The requests compete with the metadata that has been waiting for the broker.
+        tokio::try_join!(
+            expect_mismatch(&behind, &before, "partitions_added"),
+            succeed(behind.post("t?partition=1").json(&1)),
+            succeed(behind.get("t?partition=1")),
+            succeed(behind.post_json("/v1/transactions", &transaction)),
+            async { cluster.node_mut(NodeName::Broker(2))?.resume() },
+        )?;
+        Ok(())
+    });
+}
+
 fn append_after(api: &Api, previous: &Value) -> RequestBuilder {
     api.post("t?key=a")
         .query(&[("expected_cursor", previous["cursor"].as_str())])

@@ -227,6 +227,11 @@ async fn check_ndjson(cluster: &Cluster, api: &Api) -> Result<()> {
         let error = expect(post(body), 400).await?;
         ensure!(error["details"]["line"] == line, "{error}");
     }
+    let latin_1 = api
+        .post("lines")
+        .header("content-type", NDJSON)
+        .body(&b"1\n\"\xe9\"\n"[..]);
+    ensure!(expect(latin_1, 400).await?["details"]["line"] == 2);
     expect(
         post("\u{feff}1\r\n\r\n2\r\n").header("prefer", "return=minimal"),
         204,

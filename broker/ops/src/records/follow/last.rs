@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::native::FieldFormat;
 use trimaran_api::rest::search::{
-    SearchDirection, SearchFilter, SearchRange, SearchRequest, SearchResponse,
+    SearchDirection, SearchFilter, SearchRange, SearchRecord, SearchRequest, SearchResponse,
 };
 use trimaran_types::{KafkaError, Offset, PartitionIndex};
 
@@ -68,7 +68,12 @@ impl RecordOps {
             for range in &found.ranges {
                 starts.entry(range.partition).or_insert(range.end);
             }
-            for record in &found.records {
+            // The filter also matches the key in quotes, which the token does not cover.
+            let key_size = context.fixed_key().map(str::len);
+            let is_in_scope = |record: &&SearchRecord| {
+                key_size.is_none() || record.key.as_ref().map(|key| key.size) == key_size
+            };
+            for record in found.records.iter().filter(is_in_scope) {
                 let start = starts.entry(record.partition).or_insert(record.offset);
                 *start = record.offset.min(*start);
                 missing = missing.saturating_sub(1);

@@ -97,7 +97,15 @@ impl RecordOps {
                     topic = Box::pin(self.topic_of_cursor(topic, &cursor)).await?;
                     cursor
                 }
-                None => Box::pin(self.start_cursor(context, &topic, &request)).await?,
+                None => {
+                    let last = request.partitions.as_ref().and_then(BTreeSet::last);
+                    if last.is_some_and(|last| topic.partition(*last).is_err())
+                        && Box::pin(self.topics.catch_up_on_partitions(topic.topic())).await?
+                    {
+                        topic = self.topics.resolve_topic(&request.topic).await?;
+                    }
+                    Box::pin(self.start_cursor(context, &topic, &request)).await?
+                }
             };
             Ok(Follower::new(
                 Arc::clone(self),

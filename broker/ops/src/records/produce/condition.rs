@@ -16,7 +16,7 @@ use crate::{OpError, OpResult, Reason, RequestContext};
 pub(super) struct ExpectedCursor(Cursor);
 
 impl RecordOps {
-    /// Parses the cursor, and lets this broker's metadata catch up with the one that has issued it.
+    /// Parses the cursor, and lets this broker's metadata catch up with its issuer and with any added partitions.
     pub(super) async fn expected_cursor(
         &self,
         topic: &TopicName,
@@ -29,6 +29,9 @@ impl RecordOps {
             OpError::new(KafkaError::InvalidRequest, message)
         })?;
         let resolved = self.topics.resolve_topic(topic).await?;
+        if cursor.is_whole_topic {
+            self.topics.catch_up_on_partitions(resolved.topic()).await?;
+        }
         match Box::pin(self.topic_of_cursor(resolved, &cursor)).await {
             Err(error) if error.is_retriable => Err(error),
             // The check of the condition reports any other mismatch.

@@ -174,6 +174,15 @@ impl RecordOps {
                 Err(error) if error.code == KafkaError::TopicAuthorizationFailed => {
                     return Err(error);
                 }
+                Err(error)
+                    if Box::pin(
+                        self.has_grown(&error, std::slice::from_ref(&post.target.topic)),
+                    )
+                    .await? =>
+                {
+                    let (options, body) = (post.options.clone(), post.body.clone());
+                    return self.post_records(context, topic, options, body).await;
+                }
                 Err(error) => Box::pin(self.find_stored_attempt(&post))
                     .await
                     .ok_or(error)?,
@@ -210,6 +219,17 @@ impl RecordOps {
             let (results, cursor) = Box::pin(appending).await?;
             Ok(PostOutcome { results, cursor })
         })
+    }
+
+    /// Returns whether `error` is about an unknown partition, and one of the topics has gained partitions since.
+    async fn has_grown(&self, error: &OpError, topics: &[ResolvedTopic]) -> OpResult<bool> {
+        let mut has_grown = false;
+        if error.code == KafkaError::UnknownTopicOrPartition {
+            for topic in topics {
+                has_grown |= self.topics.catch_up_on_partitions(topic.topic()).await?;
+            }
+        }
+        Ok(has_grown)
     }
 
     /// Returns the lookups of a request that the topic rejects now, if it was stored under an earlier limit or schema.
@@ -463,13 +483,20 @@ impl RecordOps {
         body: Bytes,
     ) -> OpResult<Vec<PartitionWrite>> {
         let bytes = body.len();
-        let mut targets = Vec::with_capacity(topics.len());
-        for topic in &topics {
-            targets.push(self.target(context, topic, bytes / topics.len()).await?);
-        }
-        let prepare =
-            move |schemas: Option<&mut RecordSchemas>| prepare_topics(&targets, &body, schemas);
-        let prepared = self.run_preparation(context, bytes, prepare).await?;
+        let prepared = loop {
+            let mut targets = Vec::with_capacity(topics.len());
+            for topic in &topics {
+                targets.push(self.target(context, topic, bytes / topics.len()).await?);
+            }
+            let known: Vec<_> = targets.iter().map(|target| target.topic.clone()).collect();
+            let body = body.clone();
+            let prepare =
+                move |schemas: Option<&mut RecordSchemas>| prepare_topics(&targets, &body, schemas);
+            match self.run_preparation(context, bytes, prepare).await {
+                Err(error) if Box::pin(self.has_grown(&error, &known)).await? => {}
+                result => break result?,
+            }
+        };
         let mut writes = Vec::new();
         for (topic, prepared) in topics.into_iter().zip(prepared) {
             for assigned in prepared.partitions {
