@@ -8,7 +8,7 @@ use crate::failure::{Failure, Result};
 use crate::output::notice;
 
 /// The commands that can destroy records, progress or access.
-const DESTRUCTIVE_COMMANDS: [&str; 27] = [
+const DESTRUCTIVE_COMMANDS: [&str; 31] = [
     "acl remove",
     "backup purge",
     "broker remove",
@@ -17,6 +17,7 @@ const DESTRUCTIVE_COMMANDS: [&str; 27] = [
     "elect",
     "features downgrade",
     "group delete",
+    "group remove-member",
     "group reset-offsets",
     "mirror delete",
     "mirror failover",
@@ -27,15 +28,18 @@ const DESTRUCTIVE_COMMANDS: [&str; 27] = [
     "queue seek",
     "quorum recover",
     "quorum remove",
+    "quota remove",
     "restore",
     "schema delete",
     "token revoke",
     "topic alter",
     "topic delete",
     "topic delete-records",
+    "topic undelete",
     "transaction abort",
     "transaction commit",
     "user delete",
+    "user password",
 ];
 
 /// Returns whether the command must name the cluster that it acts on.

@@ -83,13 +83,23 @@ impl<'a> GroupMember<'a> {
 
     /// Commits the offset of the next record to read in each partition.
     pub(crate) async fn commit(&self, next_offsets: BTreeMap<PartitionIndex, Offset>) -> Result {
+        self.commit_with_metadata(next_offsets, |_| String::new())
+            .await
+    }
+
+    /// Like [`Self::commit`], and stores each partition's `metadata` with its offset.
+    pub(crate) async fn commit_with_metadata(
+        &self,
+        next_offsets: BTreeMap<PartitionIndex, Offset>,
+        metadata: impl Fn(PartitionIndex) -> String,
+    ) -> Result {
         let offsets = next_offsets
             .into_iter()
             .map(|(partition, offset)| ConsumerOffset {
                 topic: self.topic.clone(),
                 partition,
                 offset,
-                metadata: String::new(),
+                metadata: metadata(partition),
             });
         let body = CommitBody {
             offsets: None,
@@ -130,15 +140,13 @@ impl<'a> GroupMember<'a> {
     }
 
     /// Returns the offsets that the group has committed in the topic.
-    pub(crate) async fn committed(&self) -> Result<BTreeMap<PartitionIndex, Offset>> {
+    pub(crate) async fn committed(&self) -> Result<BTreeMap<PartitionIndex, ConsumerOffset>> {
         let path = format!("{}/offsets", self.path);
         let committed: CommittedOffsets = self.connection.get(&path, &[]).await?;
-        let offsets = committed.offsets.iter();
+        let offsets = committed.offsets.into_iter();
         let offsets =
             offsets.filter(|entry| entry.topic == *self.topic && entry.offset >= Offset::ZERO);
-        Ok(offsets
-            .map(|entry| (entry.partition, entry.offset))
-            .collect())
+        Ok(offsets.map(|entry| (entry.partition, entry)).collect())
     }
 
     /// Leaves the group, so that its partitions are reassigned without waiting for the session

@@ -7,10 +7,12 @@ use base64::engine::general_purpose::STANDARD;
 use reqwest::header::HeaderMap;
 use serde_json::Value;
 use trimaran_api::client::CallError;
-use trimaran_api::headers::{LEADER_EPOCH, NEXT_OFFSET};
+use trimaran_api::headers::{LEADER_EPOCH, NEXT_OFFSET, TOPIC_ID};
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{FetchedRecord, OffsetsAtTimeV2, OffsetsOfEpochV2, OffsetsV2};
-use trimaran_types::{KafkaError, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName};
+use trimaran_types::{
+    KafkaError, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName,
+};
 
 use crate::connection::{Connection, RequestError};
 use crate::failure::{Failure, Result};
@@ -82,6 +84,7 @@ pub(crate) struct PartitionReader<'a> {
     next_offset: Offset,
     isolation: Isolation,
     leader_epoch: Option<LeaderEpoch>,
+    topic_id: Option<TopicId>,
 }
 
 impl<'a> PartitionReader<'a> {
@@ -99,6 +102,7 @@ impl<'a> PartitionReader<'a> {
             next_offset,
             isolation: Isolation::ReadUncommitted,
             leader_epoch: None,
+            topic_id: None,
         }
     }
 
@@ -115,6 +119,11 @@ impl<'a> PartitionReader<'a> {
     /// Returns the epoch of the leader that served the last read. Brokers of earlier releases do not report it.
     pub(crate) fn leader_epoch(&self) -> Option<LeaderEpoch> {
         self.leader_epoch
+    }
+
+    /// Returns the id of the topic of the last read. Brokers of earlier releases do not report it.
+    pub(crate) fn topic_id(&self) -> Option<TopicId> {
+        self.topic_id
     }
 
     /// Returns the next records, or none if none arrive within `wait`.
@@ -157,6 +166,9 @@ impl<'a> PartitionReader<'a> {
         let epoch = response_headers.get(LEADER_EPOCH);
         self.leader_epoch =
             epoch.and_then(|header| header.to_str().ok()?.parse().ok().map(LeaderEpoch));
+        self.topic_id = response_headers
+            .get(TOPIC_ID)
+            .and_then(|header| header.to_str().ok()?.parse().ok());
         Ok(records)
     }
 

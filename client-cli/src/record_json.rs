@@ -270,10 +270,13 @@ fn parse_datum(
     kind: Option<Option<DataType>>,
     base64: Option<String>,
 ) -> Result<Option<Datum>, String> {
-    if let Some(base64) = base64 {
-        return decode_base64(field, &base64).map(|bytes| Some(Datum::Bytes(bytes)));
-    }
     let input = input.unwrap_or(RawValue::NULL);
+    if let Some(base64) = base64 {
+        let exact = decode_base64(field, &base64)?;
+        if kind.is_none() || !is_edited(input, &exact) {
+            return Ok(Some(Datum::Bytes(exact)));
+        }
+    }
     let type_mismatch =
         |expected: &str| format!("{field} is not {expected}, which {field}_type requires");
     let bytes = match kind {
@@ -291,6 +294,16 @@ fn parse_datum(
         },
     };
     Ok(Some(Datum::Bytes(bytes)))
+}
+
+/// Returns whether `shown` is no longer the JSON of the exported bytes. A tool such as jq may change only its layout.
+fn is_edited(shown: &RawValue, exact: &[u8]) -> bool {
+    let Ok(original) = serde_json::from_slice::<&RawValue>(exact) else {
+        return false;
+    };
+    let parse = |json: &RawValue| serde_json::from_str::<serde_json::Value>(json.get()).ok();
+    one_line(original).get() != shown.get()
+        && parse(original).is_none_or(|original| Some(original) != parse(shown))
 }
 
 fn decode_base64(field: &str, base64: &str) -> Result<Vec<u8>, String> {
@@ -405,6 +418,25 @@ mod tests {
                         "{text}"
                     );
                 }
+            }
+        }
+    }
+
+    #[test]
+    fn edited_json_replaces_the_exported_bytes() {
+        let original = b"{\"id\": 1, \"email\": \"a\"}\n";
+        let exported = record(Some(original), Some(original));
+        let text = serde_json::to_string(&json(&exported, DataFormats::default())).unwrap();
+        for (edit, expected) in [
+            (r#"{"email":"a","id":1}"#, &original[..]),
+            (r#"{"id":1}"#, br#"{"id":1}"#),
+        ] {
+            let copied = parse_record(&text.replace(r#"{"id": 1, "email": "a"}"#, edit)).unwrap();
+            for datum in [copied.key, copied.value] {
+                assert!(
+                    matches!(datum, Some(Datum::Bytes(bytes)) if bytes == expected),
+                    "{edit}"
+                );
             }
         }
     }

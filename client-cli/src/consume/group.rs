@@ -9,6 +9,7 @@ use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{GroupOffsetData, ResourceList};
 use trimaran_types::{KafkaError, Offset, PartitionIndex};
 
+use super::marks::Marks;
 use super::positions::Position;
 use super::{CONCURRENT_OFFSET_REQUESTS, ConsumeArguments, StartPosition};
 use crate::connection::Connection;
@@ -25,7 +26,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval of the requests that keep this member alive while its output is blocked.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long to wait for a partition without `--follow`. A killed instance of this command expires before that.
-const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long the committed offsets are compared with the logs before the first poll.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The REST error code for a consumer that has expired.
@@ -56,6 +57,7 @@ pub(super) struct Membership<'a> {
     polled: Offsets,
     /// The log start offsets below which deleted records were reported.
     reported_starts: Offsets,
+    marks: Marks<'a>,
 }
 
 impl<'a> Membership<'a> {
@@ -78,6 +80,7 @@ impl<'a> Membership<'a> {
             assigned_at: Instant::now(),
             polled: Offsets::new(),
             reported_starts: Offsets::new(),
+            marks: Marks::new(connection, group, &arguments.topic),
         }
     }
 
@@ -87,14 +90,36 @@ impl<'a> Membership<'a> {
         self.commit().await?;
         if self.is_idle && (self.may_have_passed_offsets || !self.arguments.follow) {
             member.commit_all().await?;
+            if self.may_have_passed_offsets {
+                self.restore_marks(&member).await?;
+            }
             self.may_have_passed_offsets = false;
         }
         if !self.arguments.follow {
-            self.committed = member.committed().await?;
+            let committed = member.committed().await?.into_values();
+            self.committed = committed
+                .map(|entry| (entry.partition, entry.offset))
+                .collect();
             self.assigned = member.partitions().await?.into_iter().collect();
             self.check_assignment()?;
         }
         Ok(member)
+    }
+
+    /// Commits the marks again that a commit past transaction markers has erased.
+    async fn restore_marks(&self, member: &GroupMember<'a>) -> Result {
+        let metadata = |partition| self.marks.metadata(partition);
+        for (partition, entry) in member.committed().await? {
+            if entry.metadata.is_empty() && !metadata(partition).is_empty() {
+                // The group rejects this if the partition has moved to another member.
+                drop(
+                    member
+                        .commit_with_metadata([(partition, entry.offset)].into(), metadata)
+                        .await,
+                );
+            }
+        }
+        Ok(())
     }
 
     async fn join(&mut self) -> Result<GroupMember<'a>> {
@@ -150,7 +175,11 @@ impl<'a> Membership<'a> {
         else {
             return Ok(());
         };
-        match member.commit(self.uncommitted.clone()).await {
+        let metadata = |partition| self.marks.metadata(partition);
+        match member
+            .commit_with_metadata(self.uncommitted.clone(), metadata)
+            .await
+        {
             Ok(()) => {
                 let committed = std::mem::take(&mut self.uncommitted);
                 self.rejected
@@ -190,12 +219,18 @@ impl<'a> Membership<'a> {
         failure.transient()
     }
 
-    /// Warns if the group has skipped deleted records to reach those of a poll.
+    /// Fails if the group has skipped replaced records to reach those of a poll, and warns about deleted ones.
     pub(super) async fn check_continuity(
         &mut self,
         member: &GroupMember<'a>,
         records: &[ReadRecord],
-    ) {
+    ) -> Result {
+        self.check_jumps(member, records).await;
+        self.marks.advance(records).await
+    }
+
+    /// Compares the records that do not continue the previous poll with the group's offsets.
+    async fn check_jumps(&mut self, member: &GroupMember<'a>, records: &[ReadRecord]) {
         let mut firsts = Offsets::new();
         for record in records {
             firsts.entry(record.partition).or_insert(record.offset);
@@ -205,10 +240,17 @@ impl<'a> Membership<'a> {
             return;
         }
         // The records must be printed even if these requests fail. `health` then still reports the gap.
-        let committed = member.committed().await.unwrap_or_default();
+        let Ok(committed) = member.committed().await else {
+            return;
+        };
         let (topic, isolation) = (&self.arguments.topic, self.arguments.isolation.into());
         for (partition, first) in firsts {
-            if let Some(&next) = committed.get(&partition).filter(|next| **next < first)
+            let entry = committed.get(&partition);
+            self.marks.adopt(
+                partition,
+                entry.map(|entry| (entry.offset, entry.metadata.as_str())),
+            );
+            if let Some(next) = entry.map(|entry| entry.offset).filter(|next| *next < first)
                 && let Ok(log) = offsets(self.connection, topic, partition, isolation).await
             {
                 let start = log.beginning_offset;
@@ -299,6 +341,24 @@ impl<'a> Membership<'a> {
         }
     }
 
+    /// Returns whether one of the topic's `count` partitions has another member, and is not known to be finished.
+    pub(super) async fn others_have_unread_records(&self, count: usize) -> bool {
+        let (topic, isolation) = (&self.arguments.topic, self.arguments.isolation.into());
+        let is_unread = async |partition| {
+            let Ok(log) = offsets(self.connection, topic, partition, isolation).await else {
+                return true;
+            };
+            let position = Position::new(log.beginning_offset, Some(log.end_offset));
+            self.next_offset(partition, &position) < log.end_offset
+        };
+        let partitions = (0..).take(count).map(PartitionIndex);
+        let checks =
+            stream::iter(partitions.filter(|partition| !self.assigned.contains(partition)))
+                .map(is_unread)
+                .buffer_unordered(CONCURRENT_OFFSET_REQUESTS);
+        checks.any(std::future::ready).await
+    }
+
     /// Returns whether the group has passed offsets after the last polled record of a partition.
     pub(super) fn has_passed_offsets(&self) -> bool {
         self.polled
@@ -330,7 +390,7 @@ impl<'a> Membership<'a> {
     }
 }
 
-/// Fails if the group has an offset outside the log, from which this command would skip existing records.
+/// Fails if the group has an offset outside the log or after replaced records, from which this command would skip existing records.
 /// Whatever cannot be checked in time is left to the reader, which waits for it.
 pub(super) async fn check_offsets(
     connection: &Connection,
@@ -340,6 +400,11 @@ pub(super) async fn check_offsets(
     let topic = &arguments.topic;
     let check = async |entry: GroupOffsetData| {
         let (partition, next) = (entry.partition_id, entry.next_offset);
+        let mut marks = Marks::new(connection, group, topic);
+        marks.adopt(partition, Some((next, &entry.metadata)));
+        if let Err(failure) = marks.check(partition).await {
+            return Some(failure);
+        }
         let log = offsets(connection, topic, partition, Isolation::ReadUncommitted)
             .await
             .ok()?;

@@ -6,6 +6,7 @@
 mod decode;
 mod filter;
 mod group;
+mod marks;
 mod outage;
 mod positions;
 mod reader;
@@ -44,12 +45,12 @@ pub(crate) struct ConsumeArguments {
     #[arg(short, long)]
     pub(crate) partition: Option<u32>,
     /// Start position in each partition: earliest, latest, an offset, -10 for ten offsets before
-    /// the end, or a time in the format of --from-time.
+    /// the end, or a time such as 2026-11-21T10:00:00Z or -1h. A number is always an offset.
     #[arg(short, long, default_value = "earliest", allow_hyphen_values = true)]
     pub(crate) from: StartPosition,
     /// Start each partition at its first record at or after this time, or at the end if there is
     /// none. Accepts ISO 8601 (2026-11-21T10:00:00Z, 2026-11-21T11:00+01:00), milliseconds since
-    /// 1970, or a relative time (-1h, -90s).
+    /// 1970, or a relative time (-1h, -90s). A date or time without a zone is in UTC.
     #[arg(
         long,
         value_name = "TIME",

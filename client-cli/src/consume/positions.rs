@@ -148,6 +148,7 @@ mod tests {
         OffsetsOfEpochV2 {
             bounds,
             epoch_end_offset: epoch_end.map(Offset),
+            leader_epoch: None,
         }
     }
 

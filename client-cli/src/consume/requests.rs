@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::OffsetsV2;
-use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, TopicName};
+use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 
 use super::positions::Span;
 use super::{CONCURRENT_OFFSET_REQUESTS, ConsumeArguments, StartPosition};
@@ -103,6 +103,7 @@ pub(super) struct Page {
     /// The records in the spans, including those that no filter matches.
     pub(super) examined_records: u64,
     pub(super) failures: Vec<(PartitionIndex, Failure)>,
+    pub(super) topic_id: Option<TopicId>,
 }
 
 pub(super) async fn resolve(
@@ -195,6 +196,7 @@ pub(super) async fn poll(
         records,
         spans: BTreeMap::from([(partition, span)]),
         failures: Vec::new(),
+        topic_id: reader.topic_id(),
     })
 }
 

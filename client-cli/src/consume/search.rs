@@ -62,6 +62,7 @@ pub(super) async fn scan(
         spans: spans(&response),
         examined_records: response.scanned_records,
         failures: failures.collect(),
+        topic_id: response.topic_id,
     })
 }
 

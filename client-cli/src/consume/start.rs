@@ -116,7 +116,14 @@ fn doubt_about(text: &str, time: Timestamp, now: Duration) -> Option<&'static st
         return Some("counts milliseconds since 1970; write a year as in 2026-01-01");
     }
     let since_1970 = Duration::from_millis(u64::try_from(time.0).ok()?);
-    (since_1970 > now + CLOCK_SKEW_MAX).then_some("is in the future")
+    if since_1970 > now + CLOCK_SKEW_MAX {
+        return Some("is in the future");
+    }
+    let (_, time_of_day) = text
+        .split_once(['T', 't', ' '])
+        .filter(|_| !text.starts_with('-'))?;
+    (!time_of_day.contains(['Z', 'z', '+', '-', '\u{2212}']))
+        .then_some("has no zone, and is read as UTC; append Z or an offset such as +01:00")
 }
 
 /// Recognises the numbers that would otherwise pass for a time in early 1970.
@@ -132,13 +139,16 @@ fn likely_other_meaning(text: &str) -> Option<&'static str> {
 }
 
 /// Rejects an offset beyond `end` that is probably a time. Moving to the end instead would skip the backlog.
-pub(crate) fn reject_time_as_offset(offset: Offset, end: Offset, remedy: &str) -> Result {
-    if offset > end && offset.0 >= TIME_LIKE_MIN {
+pub(crate) fn reject_time_as_offset(offset: Offset, end: Offset) -> Result {
+    let (year, month, day) = (offset.0 / 10_000, offset.0 / 100 % 100, offset.0 % 100);
+    let is_date = matches!((year, month, day), (1970..=2100, 1..=12, 1..=31));
+    if offset > end && (offset.0 >= TIME_LIKE_MIN || is_date) {
         let message = format!(
             "{offset} is beyond the end offset {end}, and looks like a time; nothing was changed"
         );
-        return Err(Failure::usage(message)
-            .try_next(format!("for a time, {remedy}; for the end, --to latest")));
+        return Err(
+            Failure::usage(message).try_next("for a time, --to-time; for the end, --to latest")
+        );
     }
     Ok(())
 }
@@ -173,6 +183,10 @@ mod tests {
             ("2026", true),
             ("2999-01-01", true),
             ("2026-01-01", false),
+            ("2026-01-01 10:00", true),
+            ("2026-01-01T10:00Z", false),
+            ("2026-01-01T10:00-05:00", false),
+            ("-1h 30m", false),
             ("-1h", false),
             ("0", false),
         ] {
@@ -181,6 +195,22 @@ mod tests {
                 doubt_about(text, time, now).is_some(),
                 is_doubtful,
                 "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_time_beyond_the_end_is_rejected_as_an_offset() {
+        for (offset, end, is_rejected) in [
+            (1_795_252_558_605, 9, true),
+            (20_261_121, 9, true),
+            (20_261_121, 30_000_000, false),
+            (20_000_000, 9, false),
+        ] {
+            assert_eq!(
+                reject_time_as_offset(Offset(offset), Offset(end)).is_err(),
+                is_rejected,
+                "{offset}"
             );
         }
     }

@@ -152,10 +152,10 @@ pub(super) fn print_next_steps(
         "\nThe cluster runs until Ctrl-C. In another terminal, in this directory:\n  trimaran \
          consume {TOPIC} --count 3 --format json\n  trimaran topic describe {TOPIC}\n  \
          {curl}/topics/{TOPIC}\n  trimaran dev kill broker-1 --data {}\nKafka clients: \
-         bootstrap.servers={}\nFrom elsewhere: export TRIMARAN_SERVER={}",
+         bootstrap.servers={}\nFrom elsewhere: {}",
         directory.display(),
         cluster.layout().bootstrap_servers(),
-        cluster.layout().broker_addresses().join(","),
+        crate::dev::export_command(directory),
     ))?;
     printer.flush()
 }

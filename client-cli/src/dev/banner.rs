@@ -4,8 +4,6 @@ use std::path::Path;
 
 use super::layout::Layout;
 use super::node_name::DevNodeName;
-use super::security::SecurityFiles;
-use crate::connection::ServerAddress;
 
 /// The commands to try in a cluster that has a bucket.
 const TIERED_COMMANDS: [&str; 3] = [
@@ -45,7 +43,7 @@ pub(super) fn instructions(layout: &Layout, data: &Path) -> String {
     lines.push("\nTry, in another terminal:".to_owned());
     let mut commands = Vec::new();
     if !is_default {
-        commands.push(export_command(layout, security.as_ref()));
+        commands.push(export_command(data));
     }
     commands.extend(
         [
@@ -89,22 +87,13 @@ pub(crate) fn curl_command(layout: &Layout) -> String {
     }
 }
 
-/// Returns the command that selects the cluster in any directory.
-fn export_command(layout: &Layout, security: Option<&SecurityFiles>) -> String {
-    let Some(files) = security else {
-        return format!(
-            "export TRIMARAN_SERVER={}",
-            layout.broker_addresses().join(",")
-        );
-    };
-    let servers = layout.broker_target().servers;
-    let urls: Vec<String> = servers.iter().map(ServerAddress::url).collect();
+/// Returns the command that selects the cluster in any directory. An address could later lead to another cluster.
+pub(crate) fn export_command(data: &Path) -> String {
+    let absolute = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     format!(
-        "export TRIMARAN_SERVER={} TRIMARAN_CA_FILE={} TRIMARAN_USER={} TRIMARAN_PASSWORD_FILE={}",
-        urls.join(","),
-        shell_word(&files.ca_file),
-        files.user,
-        shell_word(&files.password_file)
+        "export {}={}",
+        super::DIRECTORY_VARIABLE,
+        shell_word(&absolute)
     )
 }
 
@@ -138,7 +127,7 @@ mod tests {
         let text = instructions(&layout, &data);
         assert!(text.contains(r"/it'\''s/client/kcat.conf' -C"), "{text}");
         assert!(text.contains("curl.conf' https://127.0.0.1:"), "{text}");
-        assert!(text.contains("export TRIMARAN_SERVER=https://"), "{text}");
+        assert!(text.contains("export TRIMARAN_DEV_DATA='/"), "{text}");
         let password = crate::files::read_value(&layout.security().unwrap().password_file);
         assert!(!text.contains(&password.unwrap()));
     }

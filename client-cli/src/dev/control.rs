@@ -84,10 +84,9 @@ pub(crate) fn running_targets(directory: &Path) -> Vec<Target> {
 /// Fails if `directory` has a development cluster. The caller has found none running, and would otherwise reach another cluster.
 pub(crate) fn reject_stopped_cluster(directory: &Path) -> Result {
     // The demo's directory is only left behind for inspection.
+    let left_behind = directory.join(crate::demo::DEFAULT_DIRECTORY);
     let mut candidates = candidate_directories(directory).into_iter();
-    let Some(stopped) =
-        candidates.find(|candidate| !candidate.ends_with(crate::demo::DEFAULT_DIRECTORY))
-    else {
+    let Some(stopped) = candidates.find(|candidate| *candidate != left_behind) else {
         return Ok(());
     };
     let stopped = stopped
@@ -120,6 +119,14 @@ fn candidate_directories(directory: &Path) -> Vec<PathBuf> {
         candidates.extend(enclosing_cluster(directory));
     }
     candidates
+}
+
+/// Returns the directory that the option `--data` means. Its default also finds the cluster of a parent directory.
+pub(super) fn project_cluster(data: PathBuf) -> PathBuf {
+    if data != Path::new(super::DEFAULT_DIRECTORY) || data.exists() {
+        return data;
+    }
+    enclosing_cluster(Path::new(".")).unwrap_or(data)
 }
 
 /// Returns the user's own cluster in the nearest parent of `directory`. The home directory is not a project.

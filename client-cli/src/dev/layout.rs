@@ -415,15 +415,6 @@ impl Layout {
         addresses.collect::<Vec<_>>().join(",")
     }
 
-    /// Returns the address of every broker's client listener.
-    pub(crate) fn broker_addresses(&self) -> Vec<String> {
-        self.file
-            .brokers
-            .iter()
-            .map(|entry| on_loopback(entry.client_port))
-            .collect()
-    }
-
     /// Returns whether the cluster uses TLS, logins and ACLs.
     pub(crate) const fn is_secure(&self) -> bool {
         self.file.format == SECURE_FORMAT_VERSION

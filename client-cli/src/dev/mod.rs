@@ -28,7 +28,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-pub(crate) use banner::curl_command;
+pub(crate) use banner::{curl_command, export_command};
 pub(crate) use cluster::Cluster;
 pub(crate) use control::{reject_stopped_cluster, running_targets};
 pub(crate) use layout::{Layout, LayoutOptions};
@@ -205,11 +205,13 @@ impl DevArguments {
                 (data, Request::Start { node })
             }
             Some(DevCommand::Reset { data, yes }) => return reset::run(&data, yes, printer),
-            Some(DevCommand::AddBroker { data }) => return add_broker::run(&data, printer).await,
+            Some(DevCommand::AddBroker { data }) => {
+                return add_broker::run(&control::project_cluster(data), printer).await;
+            }
             Some(DevCommand::Status { data }) => (data, Request::Status),
             Some(DevCommand::Node { .. }) => return Err(Failure::usage("no node to launch here")),
         };
-        let nodes = control_client::send_request(&data, request).await?;
+        let nodes = control_client::send_request(&control::project_cluster(data), request).await?;
         printer.result(&nodes, |nodes| format_status(nodes))
     }
 }

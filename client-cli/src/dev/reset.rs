@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::Layout;
 use super::cluster::lock;
+use super::control::project_cluster;
 use crate::confirmation::{is_interactive, require_confirmation};
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, notice};
@@ -15,6 +16,14 @@ use crate::profile::ProfileFile;
 pub(super) fn run(directory: &Path, yes: bool, mut printer: Printer) -> Result {
     let shown = directory.display();
     let Some(layout) = Layout::open(directory)? else {
+        let enclosing = project_cluster(directory.to_owned());
+        if enclosing != directory {
+            let message = format!(
+                "the development cluster belongs to a parent directory, not to {shown}; nothing was deleted"
+            );
+            return Err(Failure::failed(message)
+                .try_next(format!("trimaran dev reset --data {}", enclosing.display())));
+        }
         return printer.result(&json!({ "deleted": false }), |_| {
             format!("there is no development cluster in {shown}")
         });

@@ -108,7 +108,7 @@ impl ResetArguments {
                         Offset(bounds.end_offset.0.saturating_sub_unsigned(count))
                     }
                     (None, _) => {
-                        reject_time_as_offset(after, bounds.end_offset, "--to-time")?;
+                        reject_time_as_offset(after, bounds.end_offset)?;
                         after
                     }
                 };

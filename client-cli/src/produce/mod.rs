@@ -157,6 +157,8 @@ impl ProduceArguments {
         options.limit = RecordLimit::for_topic(topic.as_ref());
         let mut expiry = topic.as_ref().and_then(expiry_of);
         let partitions = topic.map(|topic| partition_count(&topic.partitions));
+        options.export_checks.get_mut().partition_count =
+            partitions.filter(|_| partition.is_none());
         Batches::start(partitions, move |on_record| {
             options.read(input, &mut |line, mut record| {
                 record.partition = partition.or(record.partition);

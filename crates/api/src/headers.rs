@@ -64,6 +64,9 @@ pub const NEXT_OFFSET: &str = "kafka-next-offset";
 /// In a response with a partition's records: the epoch of the leader that has read them.
 pub const LEADER_EPOCH: &str = "kafka-leader-epoch";
 
+/// In a response with a partition's records: the id of their topic, which a new topic of the same name does not have.
+pub const TOPIC_ID: &str = "kafka-topic-id";
+
 /// In a request to the v2 API: the REST proxy whose responses the client expects.
 pub const REST_COMPAT: &str = "kafka-rest-compat";
 

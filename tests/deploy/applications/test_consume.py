@@ -179,10 +179,53 @@ def test_followers_report_replaced_and_deleted_records_and_a_new_topic(own_clust
             cluster.cli("dev", "start", "broker-2")
             write(cluster, "t", ["c-4", "c-5", "c-6"])
             cluster.cli("topic", "delete-records", "t", "--partition=0", "--before=6")
-        with missed_by_followers("was created again", ["0 0 d-0"]):
+        # The new log is longer than the old one, so only the topic's id shows the change.
+        with missed_by_followers("was created again", [f"0 {offset} d-{offset}" for offset in range(9)]):
             cluster.cli("topic", "delete", "t", "--yes", "--purge")
             create_on(cluster, [2])
-            write(cluster, "t", ["d-0"])
+            write(cluster, "t", [f"d-{offset}" for offset in range(9)])
+
+
+def committed_offsets(cluster: DevCluster, group: str) -> list[int | None]:
+    with urllib.request.urlopen(f"{cluster.urls[2]}/v1/groups/{group}") as response:
+        return [partition["offset"] for partition in json.load(response)["partitions"]]
+
+
+def test_group_fails_at_replaced_records_until_it_returns_to_them(own_cluster: DevCluster) -> None:
+    cluster = own_cluster
+    create_on(cluster, [1, 2])
+    write(cluster, "t", ["a-0"])
+    # This creates the groups' topic while all brokers run.
+    assert cluster.cli(*arguments("t", "group", "stopped")) == "0 0 a-0\n"
+    cluster.cli("health", "--wait=100s")
+    cluster.cli("dev", "kill", "broker-2")
+    write(cluster, "t", ["lost-1", "lost-2"])
+    assert cluster.cli(*arguments("t", "group", "stopped")) == "0 1 lost-1\n0 2 lost-2\n"
+    with follower(cluster, "t", "group") as running:
+        wait_for_lines(running, ["0 0 a-0", "0 1 lost-1", "0 2 lost-2"])
+        wait_until("the last record is committed", lambda: committed_offsets(cluster, "t-following") == [3])
+        running.send_signal(signal.SIGSTOP)
+        cluster.cli("dev", "kill", "broker-1")
+        cluster.cli("dev", "start", "broker-2")
+        write(cluster, "t", ["b-1", "b-2", "b-3"])
+        running.send_signal(signal.SIGCONT)
+        assert running.wait(120) == 1 and "--partition 0 --to 1" in running.read_log(), running.log_tail()
+    with pytest.raises(CommandError, match="--partition 0 --to 1"):
+        cluster.cli(*arguments("t", "group", "stopped"))
+    cluster.cli("group", "seek", "t-stopped", "--topic=t", "--partition=0", "--to=1")
+    assert cluster.cli(*arguments("t", "group", "stopped")) == "0 1 b-1\n0 2 b-2\n0 3 b-3\n"
+
+
+def test_group_reads_the_partitions_of_a_killed_command(cluster: DevCluster, topic: str) -> None:
+    cluster.cli("topic", "alter", topic, "--partitions=4")
+    write(cluster, topic, ["first-record"])
+    with follower(cluster, topic, "group") as killed:
+        killed.wait_until("reading", killed.log.with_suffix(".out").read_text)
+        killed.kill()
+    values = [f"v-{number}" for number in range(40)]
+    write(cluster, topic, values)
+    output = cluster.cli(*arguments(topic, "group", "following"))
+    assert set(values) <= {line.split()[2] for line in output.splitlines()}
 
 
 def test_range_ends_at_an_offset_or_a_time(cluster: DevCluster, topic: str) -> None:

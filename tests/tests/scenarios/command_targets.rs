@@ -32,6 +32,15 @@ async fn stopped_or_replaced_cluster_is_an_error() -> Result<()> {
         "serves the Kafka protocol",
     )?;
     expect_error(&dev, "trimaran dev reset", "already running")?;
+    // The cluster of the home directory belongs to no project.
+    let in_subdirectory =
+        |command: &str| format!("mkdir -p src; cd src; HOME=/nonexistent {command}");
+    expect_output(&dev, &in_subdirectory("trimaran dev status"), "broker-1")?;
+    expect_error(
+        &dev,
+        &in_subdirectory("trimaran dev reset"),
+        "belongs to a parent directory",
+    )?;
     expect_output(
         &dev,
         "trimaran --profile bound topic delete orders",
@@ -134,6 +143,11 @@ async fn positions_and_copies_are_exact_or_reported() -> Result<()> {
     let seek = |options: &str| format!("trimaran group seek g -t t -p 1 {options}");
     expect_error(&dev, &seek("--shift 1"), "no offset to shift")?;
     expect_error(&dev, &seek("--to 1795252558605"), "looks like a time")?;
+    expect_error(
+        &dev,
+        "trimaran consume t --to 1795252558605",
+        "looks like a time",
+    )?;
     expect_output(&dev, &seek("--to 11"), "so the group continues at 10")?;
     expect_output(
         &dev,
@@ -145,6 +159,21 @@ async fn positions_and_copies_are_exact_or_reported() -> Result<()> {
     dev.run("curl -fsS 'localhost:8082/v1/topics/t/records?max_records=10' -H 'Accept: application/x-ndjson' | trimaran produce copy")?;
     let export = |topic| dev.run(&format!("trimaran consume {topic} --format json"));
     ensure!(export("copy")? == export("t")?);
+    expect_output(
+        &dev,
+        "trimaran consume t --format json > t.txt; trimaran produce copy t.txt",
+        "looks like an export",
+    )?;
+    let page =
+        "curl -fsS 'localhost:8082/topics/t/partitions/1/records?offset=0' | trimaran produce copy";
+    expect_output(&dev, page, "looks like records of the REST Proxy API")?;
+    dev.run("trimaran topic create keyed -p 2; seq 20 | sed 's/.*/&:v/' | trimaran produce keyed --format text --key-separator : --partition 1")?;
+    let copy = "trimaran consume keyed --format json | trimaran produce copy";
+    expect_output(&dev, copy, "moves from partition 1 to 0")?;
+    ensure!(
+        !dev.run(&format!("{copy} --partition 1 2>&1"))?
+            .contains("warning")
+    );
     let old = r#"echo '{"value": 1, "timestamp": 5}' | trimaran produce copy --format record"#;
     expect_output(&dev, old, "retention will soon delete")
 }

@@ -109,8 +109,8 @@ impl RecordOps {
         visible_offsets(self, id, query.timestamp, query.isolation, Route::AnyLeader).await
     }
 
-    /// Returns the offset at which the epochs after `epoch` begin in a partition, or `None` if some leaders cannot tell.
-    /// A reader that was further in that epoch has read records that the log has lost.
+    /// Returns the offset at which the epochs after `epoch` begin in a partition, and its leader's epoch, or `None` if some
+    /// leaders cannot tell. A reader that was further in that epoch has read records that the log has lost.
     ///
     /// # Errors
     /// Fails like [`RecordOps::query_offsets`].
@@ -120,7 +120,7 @@ impl RecordOps {
         topic: &TopicName,
         partition: PartitionIndex,
         epoch: LeaderEpoch,
-    ) -> OpResult<Option<Offset>> {
+    ) -> OpResult<Option<(Offset, LeaderEpoch)>> {
         self.authorizer
             .require_on_topic(context, Operation::Describe, topic.as_str())?;
         let id = self
@@ -133,9 +133,8 @@ impl RecordOps {
         }
         let history = self.router.history(id).await?;
         let later = history.epochs.iter().find(|(known, _)| *known > epoch);
-        Ok(Some(
-            later.map_or(history.offsets.log_end, |(_, start)| *start),
-        ))
+        let end = later.map_or(history.offsets.log_end, |(_, start)| *start);
+        Ok(Some((end, history.offsets.leader_epoch)))
     }
 
     /// Authorises calls of [`RecordOps::list_offset`] for a topic, which need not exist.

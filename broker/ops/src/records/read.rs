@@ -13,7 +13,7 @@ use trimaran_records::{BatchHeader, decompression_effort};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX, REQUEST_RECORDS_MAX};
 use trimaran_types::{
-    Backoff, KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicIdPartition, TopicName,
+    Backoff, KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicIdPartition, TopicName,
 };
 
 use super::RecordOps;
@@ -107,6 +107,8 @@ pub struct RecordPage {
     pub high_watermark: Offset,
     /// The epoch of the leader that has read the records.
     pub leader_epoch: LeaderEpoch,
+    /// The id of the records' topic.
+    pub topic_id: TopicId,
 }
 
 impl RecordOps {
@@ -275,6 +277,7 @@ impl RecordOps {
             },
             high_watermark,
             leader_epoch,
+            topic_id: id.topic_id,
         })
     }
 }

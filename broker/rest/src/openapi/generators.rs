@@ -23,23 +23,42 @@ pub(super) fn simplify(schema: &mut Schema) {
         .and_then(Value::as_array)
         .cloned()
         .unwrap_or_default();
-    let names: Option<Vec<_>> = choices.iter().map(|it| it["const"].as_str()).collect();
-    if let Some(names) = names.filter(|it| !it.is_empty()) {
-        let meanings = names
-            .iter()
-            .zip(&choices)
-            .filter_map(|(name, it)| Some(format!("- `{name}`: {}", it["description"].as_str()?)));
-        let about = schema
-            .get("description")
-            .and_then(Value::as_str)
-            .map(str::to_owned);
-        let description: Vec<_> = about.into_iter().chain(meanings).collect();
+    let (names, others): (Vec<_>, Vec<_>) = choices
+        .into_iter()
+        .partition(|choice| choice["const"].is_string());
+    if !names.is_empty() && others.is_empty() {
+        let about = schema.get("description").and_then(Value::as_str);
+        let merged = string_enum(about, &names);
         schema.remove("oneOf");
-        schema.insert("type".to_owned(), "string".into());
-        schema.insert("enum".to_owned(), names.into());
-        schema.insert("description".to_owned(), description.join("\n").into());
+        schema.ensure_object().extend(merged);
+    } else if names.len() > 1 {
+        // openapi-generator ignores `const`, so a string would match several choices.
+        let choices = std::iter::once(string_enum(None, &names).into()).chain(others);
+        schema.insert("oneOf".to_owned(), choices.collect::<Vec<Value>>().into());
     }
     transform_subschemas(&mut simplify, schema);
+}
+
+/// Returns the schema that allows the constant of each choice. Its description lists their meanings after `about`.
+fn string_enum(about: Option<&str>, choices: &[Value]) -> serde_json::Map<String, Value> {
+    let meanings = choices.iter().filter_map(|choice| {
+        Some(format!(
+            "- `{}`: {}",
+            choice["const"].as_str()?,
+            choice["description"].as_str()?
+        ))
+    });
+    let description: Vec<_> = about
+        .map(str::to_owned)
+        .into_iter()
+        .chain(meanings)
+        .collect();
+    let names = choices.iter().map(|choice| choice["const"].clone());
+    serde_json::Map::from_iter([
+        ("type".to_owned(), "string".into()),
+        ("enum".to_owned(), names.collect()),
+        ("description".to_owned(), description.join("\n").into()),
+    ])
 }
 
 /// Like [`simplify`], and also adds [`REQUEST_SUFFIX`] to references. It removes defaults, because

@@ -52,9 +52,11 @@ pub(crate) async fn offsets(caller: Caller, path: PathParams, query: QueryArgs) 
                 .ops
                 .records
                 .query_epoch_end(&caller.context, &topic, partition, epoch);
+            let (epoch_end_offset, leader_epoch) = Box::pin(end).await?.unzip();
             serde_json::to_vec(&OffsetsOfEpochV2 {
                 bounds,
-                epoch_end_offset: Box::pin(end).await?,
+                epoch_end_offset,
+                leader_epoch,
             })
         }
         (Some(_), _) => serde_json::to_vec(&OffsetsAtTimeV2 {

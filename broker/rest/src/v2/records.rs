@@ -8,7 +8,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use trimaran_api::ApiError;
-use trimaran_api::headers::{LEADER_EPOCH, NEXT_OFFSET};
+use trimaran_api::headers::{LEADER_EPOCH, NEXT_OFFSET, TOPIC_ID};
 use trimaran_api::replica::{Isolation, UnknownIsolation};
 use trimaran_api::rest::EmbeddedFormat;
 use trimaran_broker_ops::App;
@@ -63,6 +63,8 @@ pub(crate) async fn records(
     response
         .headers_mut()
         .insert(LEADER_EPOCH, page.leader_epoch.0.into());
+    let topic_id = HeaderValue::try_from(page.topic_id.to_string()).expect("an id is base64");
+    response.headers_mut().insert(TOPIC_ID, topic_id);
     Ok(response)
 }
 

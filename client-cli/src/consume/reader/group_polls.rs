@@ -45,6 +45,16 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
+    /// Returns whether to wait for unread partitions of other members, one of which may be a killed command.
+    pub(super) async fn awaits_other_members(&self) -> bool {
+        let Some(group) = &self.group else {
+            return false;
+        };
+        self.sink.remaining() > 0
+            && self.started_at.elapsed() < group::ASSIGNMENT_TIMEOUT
+            && group.others_have_unread_records(self.partition_count).await
+    }
+
     pub(super) async fn apply_group_poll(
         &mut self,
         member: GroupMember<'a>,
@@ -58,7 +68,7 @@ impl<'a> Reader<'a> {
         };
         self.outage.remove(None);
         let is_idle = records.is_empty();
-        group.check_continuity(&member, &records).await;
+        group.check_continuity(&member, &records).await?;
         if group.receive(member, &mut records) {
             self.sink.note_possible_transaction();
         }

@@ -25,7 +25,7 @@ use super::positions::{Gap, Position};
 use super::requests::{self, Limitation, Page, Resolved, Start, no_progress, offset_out_of_range};
 use super::search::{self, SearchReport};
 use super::sink::Sink;
-use super::{CONCURRENT_OFFSET_REQUESTS, ConsumeArguments, StartPosition};
+use super::{CONCURRENT_OFFSET_REQUESTS, ConsumeArguments, StartPosition, reject_time_as_offset};
 use crate::connection::Connection;
 use crate::dev::Signals;
 use crate::failure::{Failure, Result};
@@ -211,7 +211,7 @@ impl<'a> Reader<'a> {
         self.watch_topic(Duration::ZERO);
         loop {
             self.serve_group().await?;
-            if self.is_done() {
+            if self.is_done() && !self.awaits_other_members().await {
                 return self.conclude().await;
             }
             self.outage.check()?;
@@ -380,6 +380,9 @@ impl<'a> Reader<'a> {
     fn begin(&mut self, partition: PartitionIndex, resolved: &Resolved) -> Result {
         let (topic, bounds) = (&self.arguments.topic, &resolved.bounds);
         let out_of_range = || offset_out_of_range(topic, partition, resolved.first, bounds);
+        if let Some(StartPosition::At(end)) = self.arguments.end() {
+            reject_time_as_offset(end, bounds.end_offset)?;
+        }
         if resolved.first < bounds.beginning_offset && self.report.is_none() {
             return Err(out_of_range());
         }
@@ -520,6 +523,12 @@ impl<'a> Reader<'a> {
                     .try_for_each(|partition| self.outage.add(Some(*partition), failure.clone()));
             }
         };
+        if page
+            .topic_id
+            .is_some_and(|id| *self.topic_id.get_or_insert(id) != id)
+        {
+            return self.discard_page_of_other_topic(partitions).await;
+        }
         let advanced = self.advance(&mut page)?;
         // The records of a discarded span are examined again.
         page.examined_records = page.examined_records.min(advanced);

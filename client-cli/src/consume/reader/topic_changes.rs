@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use trimaran_api::controller::TopicStatus;
+use trimaran_types::PartitionIndex;
 
 use super::{Event, Reader, WATCH_INTERVAL};
 use crate::consume::StartPosition;
@@ -30,6 +31,24 @@ impl Reader<'_> {
             Ok(topic) => self.follow_topic(&topic),
             Err(_) => Ok(false),
         }
+    }
+
+    /// Handles a page of another topic with the same name. Either that topic is new, or the broker's metadata is outdated.
+    pub(super) async fn discard_page_of_other_topic(
+        &mut self,
+        partitions: &[PartitionIndex],
+    ) -> Result {
+        if self.check_topic().await? {
+            return Ok(());
+        }
+        let message = format!(
+            "a broker has served another topic with the name '{}'",
+            self.arguments.topic
+        );
+        let failure = Failure::failed(message).transient();
+        partitions
+            .iter()
+            .try_for_each(|partition| self.outage.add(Some(*partition), failure.clone()))
     }
 
     /// Adopts added partitions with `--follow`, and starts again if the topic is a new one. Returns whether it is.

@@ -5,6 +5,8 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use trimaran_types::{PartitionIndex, Timestamp};
 
+use crate::produce::RecordRef;
+
 /// The number of keys whose order is checked, which take about 100 MB.
 const KEYS_MAX: usize = 3_000_000;
 
@@ -14,6 +16,8 @@ pub(in crate::produce) struct ExportChecks {
     hasher: RandomState,
     /// The source partition and the timestamp of each key's last record, by the key's hash.
     keys: HashMap<u64, (PartitionIndex, Timestamp)>,
+    /// The number of partitions to which the keys are assigned, unless that is unknown or the user has chosen one.
+    pub(in crate::produce) partition_count: Option<u32>,
     has_reversed_key: bool,
     has_records: bool,
     has_cursor_line: bool,
@@ -40,6 +44,23 @@ impl ExportChecks {
             "follows a newer record with its key from another partition, so the copy ends with outdated values; \
              sort the export first: jq -nRr '[inputs] | sort_by(fromjson.timestamp)[]'",
         )
+    }
+
+    /// Returns a warning for the first record whose key selects another partition than its `source`.
+    pub(super) fn check_placement(
+        &mut self,
+        record: RecordRef<'_>,
+        source: PartitionIndex,
+    ) -> Option<String> {
+        let count = self.partition_count.filter(|count| source.0 < *count)?;
+        let target = record
+            .target_partition(count)
+            .filter(|target| *target != source)?;
+        self.partition_count = None;
+        Some(format!(
+            "moves from partition {source} to {target}, where Kafka's Java client would put its key; \
+             to keep the partitions, copy each with --partition"
+        ))
     }
 
     /// Notes a page of the HTTP API, or with `None` a line of a stream that has only a cursor.

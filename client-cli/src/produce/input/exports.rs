@@ -197,16 +197,26 @@ impl InputOptions {
             .key
             .as_deref()
             .filter(|_| matches!(self.keys, KeySource::None));
-        let warning = self
-            .export_checks
-            .borrow_mut()
-            .add_record(key.map(RawValue::get), partition.zip(timestamp));
-        if let Some(warning) = warning {
+        let mut checks = self.export_checks.borrow_mut();
+        let reversal = checks.add_record(key.map(RawValue::get), partition.zip(timestamp));
+        let placement = key
+            .and(partition)
+            .and_then(|source| checks.check_placement(record.borrowed(), source));
+        for warning in reversal.into_iter().chain(placement.as_deref()) {
             notice(&format!("warning: line {line} {warning}"));
         }
         let headers = headers.into_iter().chain(self.headers.iter().cloned());
         Ok(record.with_headers(headers).with_timestamp(timestamp))
     }
+}
+
+/// Returns whether `text` is a record of the REST Proxy API, or an array that begins with one.
+pub(super) fn is_rest_proxy_record(text: &str) -> bool {
+    let value = serde_json::from_str::<serde_json::Value>(text).unwrap_or_default();
+    let record = value.get(0).unwrap_or(&value);
+    ["topic", "partition", "offset", "key", "value"]
+        .iter()
+        .all(|name| record.get(name).is_some())
 }
 
 /// Parses a row of the console's CSV download.

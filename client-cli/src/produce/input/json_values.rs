@@ -5,10 +5,11 @@ use std::io::BufRead;
 
 use serde_json::value::RawValue;
 
-use super::exports::ExportForm;
+use super::exports::{ExportForm, is_rest_proxy_record};
 use super::json_source::{Rest, elements, value};
 use super::text_lines::TextLines;
 use super::{BadLine, InputFormat, InputOptions, KeySource, RecordCallback, StopReason};
+use crate::output::notice;
 use crate::produce::bad_line::excerpt;
 
 /// Reads values to the end of the input.
@@ -121,7 +122,16 @@ impl RecordEmitter<'_, '_> {
 
     fn emit(&mut self, line: u64, value: Box<RawValue>) -> Result<(), StopReason> {
         let export = *self.export.get_or_insert_with(|| match self.plan.format {
-            None => ExportForm::detect(value.get()),
+            None => {
+                let form = ExportForm::detect(value.get());
+                if form.is_none() && is_rest_proxy_record(value.get()) {
+                    notice(
+                        "note: the input looks like records of the REST Proxy API, which name no format, so each is stored whole; \
+                         to restore them, export the topic with /v1 or 'trimaran consume --format json'",
+                    );
+                }
+                form
+            }
             Some(InputFormat::Record) => {
                 ExportForm::detect(value.get()).or(Some(ExportForm::Command))
             }

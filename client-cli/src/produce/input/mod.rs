@@ -28,6 +28,7 @@ use super::{BadLine, DataFormat, Datum, Header, ProduceRecord, RecordRef};
 use crate::output::notice;
 use decoded::DecodedText;
 use export_checks::ExportChecks;
+use exports::ExportForm;
 use text_lines::TextLines;
 
 /// The format of the input.
@@ -148,6 +149,9 @@ impl InputOptions {
             InputFormat::Csv => table::read(text, self, None, on_record),
             InputFormat::Tsv => table::read(text, self, Some(b'\t'), on_record),
             InputFormat::Text => {
+                if text.fill_buf().is_ok_and(starts_with_export) {
+                    self.warn_about_unrestored_export();
+                }
                 line_parts::read(TextLines::new(text, self.limit), self, false, on_record)
             }
             InputFormat::Json if self.parts.is_used() => {
@@ -211,6 +215,14 @@ impl InputOptions {
         };
         Ok(record.with_headers(self.headers.iter().cloned()))
     }
+}
+
+fn starts_with_export(start: &[u8]) -> bool {
+    let line = start
+        .split(|byte| *byte == b'\n')
+        .next()
+        .unwrap_or_default();
+    str::from_utf8(line).is_ok_and(|line| ExportForm::detect(line.trim()).is_some())
 }
 
 #[cfg(test)]

@@ -207,8 +207,19 @@ impl<R: Read> Rows<R> {
         })?;
         self.count += 1;
         let last = self.fields.iter().next_back().unwrap_or_default();
-        if !is_row || self.fields.len() == 1 && last == END_SENTINEL {
+        if !is_row {
             return Ok(None);
+        }
+        if self.fields.len() == 1 && last == END_SENTINEL {
+            let is_end = self
+                .rows
+                .read_record(&mut self.fields)
+                .is_ok_and(|is_row| !is_row);
+            return is_end.then_some(None).ok_or_else(|| BadLine::Table {
+                line: start_line,
+                cause: "the row has only control characters".to_owned(),
+                fix: "remove the row",
+            });
         }
         let line_breaks = self.fields.as_slice().matches('\n').count() as u64;
         // The parser stops after the first byte of a line ending, and counts lines by LF.
@@ -354,6 +365,15 @@ mod tests {
     }
 
     const TABLE: &str = "id,name,price\n1,Müller,1.50\n007,\"a, \"\"b\"\"\",2\n";
+
+    #[test]
+    fn row_that_equals_the_sentinel_does_not_end_the_table() {
+        let (count, error) = parse_invalid(&format!("a,b\n1,2\n{END_SENTINEL}\n3,4\n"));
+        assert!(
+            count == 1 && error.to_string().contains("line 3"),
+            "{error}"
+        );
+    }
 
     #[test]
     fn each_row_is_an_object_of_strings() {

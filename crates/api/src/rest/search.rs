@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use trimaran_types::replica::Isolation;
 use trimaran_types::schemas::{SchemaId, SchemaType};
-use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
+use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
 /// One step of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -160,6 +160,9 @@ pub struct SearchResponse {
     /// For each of `ranges`, the epoch of the leader that has reported it. Earlier releases omit it.
     #[serde(default)]
     pub leader_epochs: Vec<LeaderEpoch>,
+    /// The id of the topic that was scanned. Earlier releases omit it.
+    #[serde(default)]
+    pub topic_id: Option<TopicId>,
 }
 
 /// The reason why a request stopped scanning.

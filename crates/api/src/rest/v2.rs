@@ -71,6 +71,9 @@ pub struct OffsetsOfEpochV2 {
     /// The first offset of a later epoch, or else the log end offset. It is null before `metadata.version` 11.
     #[serde(default)]
     pub epoch_end_offset: Option<Offset>,
+    /// The epoch of the current leader, which is null whenever `epoch_end_offset` is.
+    #[serde(default)]
+    pub leader_epoch: Option<trimaran_types::LeaderEpoch>,
 }
 
 /// Response to an offsets request with `?timestamp=`: the offset bounds and the matching record.

@@ -82,7 +82,7 @@ observed["read"] = [
 observed["lag"] = get_v1_groups_group.sync(name, client=client).lag
 observed["lists_group"] = name in [entry.group for entry in get_v1_groups.sync(client=client).groups]
 (moved,) = post_v1_groups_group_seek.sync(
-    name, client=client, body=models.GroupSeekBodyInput(topic=name, to="earliest")
+    name, client=client, body=models.GroupSeekBodyInput(topic=name, to=models.GroupPositionInputType0.EARLIEST)
 ).partitions
 observed["moved"] = [moved.before, moved.after]
 delete_v1_groups_group.sync(name, client=client)

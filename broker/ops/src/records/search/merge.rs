@@ -252,6 +252,7 @@ impl Merge {
             stopped_by: SearchStop::End,
             errors: Vec::new(),
             leader_epochs: Vec::new(),
+            topic_id: None,
         };
         let mut can_continue = false;
         for Source { cursor, .. } in self.sources {

@@ -104,6 +104,7 @@ impl RecordOps {
         let effort = CodecWork::json_effort(merge.match_bytes());
         let mut response = merge.finish();
         response.leader_epochs = search.leaders.epochs_of(&response.ranges);
+        response.topic_id = Some(search.topic_id);
         add_unresolved(&mut response, unresolved);
         for record in &response.records {
             search.count(record.partition, 1, 0);
