@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, stream};
 use tokio::time::{Instant, timeout};
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{GroupOffsetData, ResourceList};
-use trimaran_types::{KafkaError, Offset, PartitionIndex};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicId};
 
 use super::marks::Marks;
 use super::positions::Position;
@@ -45,6 +45,12 @@ pub(super) struct Membership<'a> {
     uncommitted: Offsets,
     /// The ends of printed records whose commit was rejected. They are not printed again if they return to this member.
     rejected: Offsets,
+    /// The topic's id before the running poll, before that of the printed records, and before those in `rejected`.
+    pub(super) polled_topic: Option<TopicId>,
+    printed_topic: Option<TopicId>,
+    rejected_topic: Option<TopicId>,
+    /// With `--from latest`, the number of partitions at the command's start, until the group has an offset in each.
+    partitions_to_skip: Option<usize>,
     /// Whether the member may have passed offsets without records, such as transaction markers, since its last commit.
     may_have_passed_offsets: bool,
     /// Whether the last poll returned no records.
@@ -65,6 +71,7 @@ impl<'a> Membership<'a> {
         connection: &'a Connection,
         arguments: &'a ConsumeArguments,
         group: &'a str,
+        partition_count: usize,
     ) -> Self {
         Self {
             connection,
@@ -73,6 +80,11 @@ impl<'a> Membership<'a> {
             member: None,
             uncommitted: Offsets::new(),
             rejected: Offsets::new(),
+            polled_topic: None,
+            printed_topic: None,
+            rejected_topic: None,
+            partitions_to_skip: (arguments.from == StartPosition::Latest)
+                .then_some(partition_count),
             may_have_passed_offsets: false,
             is_idle: false,
             assigned: BTreeSet::new(),
@@ -86,13 +98,12 @@ impl<'a> Membership<'a> {
 
     /// Joins if necessary, commits the printed records and learns the group's progress. Returns the member for the next poll.
     pub(super) async fn prepare_poll(&mut self) -> Result<GroupMember<'a>> {
-        let member = self.join().await?;
+        self.join().await?;
         self.commit().await?;
+        self.finish_skipping().await?;
+        let member = self.join().await?;
         if self.is_idle && (self.may_have_passed_offsets || !self.arguments.follow) {
-            member.commit_all().await?;
-            if self.may_have_passed_offsets {
-                self.restore_marks(&member).await?;
-            }
+            self.commit_positions(&member).await?;
             self.may_have_passed_offsets = false;
         }
         if !self.arguments.follow {
@@ -106,17 +117,38 @@ impl<'a> Membership<'a> {
         Ok(member)
     }
 
-    /// Commits the marks again that a commit past transaction markers has erased.
-    async fn restore_marks(&self, member: &GroupMember<'a>) -> Result {
+    /// Leaves once `--from latest` has taken effect. The next member resets to the earliest offset, so that it skips
+    /// neither the records of an added partition nor those that follow deleted ones.
+    async fn finish_skipping(&mut self) -> Result {
+        let (Some(count), Some(member)) = (self.partitions_to_skip, &self.member) else {
+            return Ok(());
+        };
+        let committed = member.committed().await?;
+        if (0..)
+            .take(count)
+            .all(|index| committed.contains_key(&PartitionIndex(index)))
+        {
+            member.clone().leave().await?;
+            (self.member, self.partitions_to_skip, self.is_idle) = (None, None, false);
+        }
+        Ok(())
+    }
+
+    /// Commits the positions, which may have passed transaction markers, and restores the marks that this erases.
+    async fn commit_positions(&mut self, member: &GroupMember<'a>) -> Result {
+        for (partition, entry) in member.committed().await? {
+            if self.marks.metadata(partition).is_empty() {
+                self.marks
+                    .adopt(partition, Some((entry.offset, &entry.metadata)));
+            }
+        }
+        member.commit_all().await?;
         let metadata = |partition| self.marks.metadata(partition);
         for (partition, entry) in member.committed().await? {
             if entry.metadata.is_empty() && !metadata(partition).is_empty() {
-                // The group rejects this if the partition has moved to another member.
-                drop(
-                    member
-                        .commit_with_metadata([(partition, entry.offset)].into(), metadata)
-                        .await,
-                );
+                let offsets = [(partition, entry.offset)].into();
+                // The group rejects this if the partition belongs to another member.
+                drop(member.commit_with_metadata(offsets, metadata).await);
             }
         }
         Ok(())
@@ -126,9 +158,9 @@ impl<'a> Membership<'a> {
         if let Some(member) = &self.member {
             return Ok(member.clone());
         }
-        let reset = match self.arguments.from {
-            StartPosition::Latest => "latest",
-            _ => "earliest",
+        let reset = match self.partitions_to_skip {
+            Some(_) => "latest",
+            None => "earliest",
         };
         let (topic, isolation) = (&self.arguments.topic, self.arguments.isolation.into());
         let joining = GroupMember::join(
@@ -198,9 +230,27 @@ impl<'a> Membership<'a> {
     }
 
     fn reject_uncommitted(&mut self) {
+        if self.has_uncommitted() && self.rejected_topic != self.printed_topic {
+            self.rejected.clear();
+            self.rejected_topic = self.printed_topic;
+        }
         for (partition, end) in std::mem::take(&mut self.uncommitted) {
             let known = self.rejected.entry(partition).or_insert(end);
             *known = end.max(*known);
+        }
+    }
+
+    /// Returns whether some of a poll's records would be omitted, because their offsets were printed before.
+    pub(super) fn has_printed_any(&self, records: &[ReadRecord]) -> bool {
+        records
+            .iter()
+            .any(|record| Some(&record.offset) < self.rejected.get(&record.partition))
+    }
+
+    /// Forgets the printed offsets unless they are known to belong to `topic`. A new topic has other records there.
+    pub(super) fn retain_rejected_in(&mut self, topic: Option<TopicId>) {
+        if topic.is_none() || self.rejected_topic != topic {
+            self.rejected.clear();
         }
     }
 
@@ -246,16 +296,19 @@ impl<'a> Membership<'a> {
         let (topic, isolation) = (&self.arguments.topic, self.arguments.isolation.into());
         for (partition, first) in firsts {
             let entry = committed.get(&partition);
-            self.marks.adopt(
-                partition,
-                entry.map(|entry| (entry.offset, entry.metadata.as_str())),
-            );
+            // The own mark also covers the printed records that the group has not accepted.
+            if !self.rejected.contains_key(&partition) {
+                self.marks.adopt(
+                    partition,
+                    entry.map(|entry| (entry.offset, entry.metadata.as_str())),
+                );
+            }
             if let Some(next) = entry.map(|entry| entry.offset).filter(|next| *next < first)
                 && let Ok(log) = offsets(self.connection, topic, partition, isolation).await
             {
                 let start = log.beginning_offset;
                 self.report_deleted(partition, next, start.min(first));
-                if next < start && start < first && self.arguments.from == StartPosition::Latest {
+                if next < start && start < first && self.partitions_to_skip.is_some() {
                     notice(&format!(
                         "warning: because of --from latest, the group continues in {topic}-{partition} at offset {first}, not {start}"
                     ));
@@ -295,6 +348,7 @@ impl<'a> Membership<'a> {
         records: &mut Vec<ReadRecord>,
     ) -> bool {
         self.member = Some(member);
+        self.printed_topic = self.polled_topic;
         self.is_idle = records.is_empty();
         self.may_have_passed_offsets |= !records.is_empty();
         let mut has_gaps = false;
@@ -333,11 +387,11 @@ impl<'a> Membership<'a> {
         let committed = self.committed.get(&partition).copied();
         match (
             committed.filter(|offset| *offset >= log.start),
-            self.arguments.from,
+            self.partitions_to_skip,
         ) {
             (Some(offset), _) => offset,
-            (None, StartPosition::Latest) => log.end.unwrap_or(log.start),
-            (None, _) => log.start,
+            (None, Some(_)) => log.end.unwrap_or(log.start),
+            (None, None) => log.start,
         }
     }
 
@@ -401,7 +455,7 @@ pub(super) async fn check_offsets(
     let check = async |entry: GroupOffsetData| {
         let (partition, next) = (entry.partition_id, entry.next_offset);
         let mut marks = Marks::new(connection, group, topic);
-        marks.adopt(partition, Some((next, &entry.metadata)));
+        marks.adopt_listed(&entry);
         if let Err(failure) = marks.check(partition).await {
             return Some(failure);
         }

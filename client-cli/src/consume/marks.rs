@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use tokio::time::timeout;
-use trimaran_api::rest::OffsetsOfEpochV2;
+use trimaran_api::rest::{GroupOffsetData, OffsetsOfEpochV2};
 use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, TopicName};
 
 use super::CONCURRENT_OFFSET_REQUESTS;
@@ -74,6 +74,17 @@ impl<'a> Marks<'a> {
             Some(mark) => self.marks.insert(partition, mark),
             None => self.marks.remove(&partition),
         };
+    }
+
+    /// Like [`Self::adopt`], but also accepts the epoch that a worker of `/v1/groups` has committed.
+    pub(super) fn adopt_listed(&mut self, entry: &GroupOffsetData) {
+        let (partition, end) = (entry.partition_id, entry.next_offset);
+        self.adopt(partition, Some((end, &entry.metadata)));
+        self.marks.extend(
+            entry
+                .record_epoch
+                .map(|epoch| (partition, Mark { epoch, end })),
+        );
     }
 
     /// Returns the metadata for a commit in a partition, which is empty if that has no mark.

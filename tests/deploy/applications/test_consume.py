@@ -2,6 +2,7 @@
 
 import contextlib
 import csv
+import itertools
 import json
 import os
 import random
@@ -10,6 +11,7 @@ import subprocess
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, Producer, TopicPartition
@@ -96,8 +98,9 @@ def start(cluster: DevCluster, node: str) -> None:
 
 def check_offline_partition_is_no_success(cluster: DevCluster, form: str, node: str) -> None:
     wait_until("a partition is offline", lambda: "WITHOUT LEADER" in cluster.cli("topic", "describe", "single"))
-    with pytest.raises(CommandError, match="cannot read single"):
-        cluster.cli(*arguments("single", form, f"without-{node}"), "--timeout-s=0")
+    for options in ([], ["--follow"]):
+        with pytest.raises(CommandError, match="cannot read single"):
+            cluster.cli(*arguments("single", form, f"without-{node}-{len(options)}"), "--timeout-s=0", *options)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -186,6 +189,17 @@ def test_followers_report_replaced_and_deleted_records_and_a_new_topic(own_clust
             write(cluster, "t", [f"d-{offset}" for offset in range(9)])
 
 
+def post(cluster: DevCluster, path: str, body: dict[str, object]) -> Any:
+    request = urllib.request.Request(cluster.urls[2] + path, json.dumps(body).encode(), {"Content-Type": "application/json"})
+    with wait_until(f"{path} succeeds", lambda: urllib.request.urlopen(request)) as response:
+        return json.load(response)
+
+
+def health(cluster: DevCluster) -> str:
+    with urllib.request.urlopen(f"{cluster.urls[2]}/v1/health") as response:
+        return str(json.load(response))
+
+
 def committed_offsets(cluster: DevCluster, group: str) -> list[int | None]:
     with urllib.request.urlopen(f"{cluster.urls[2]}/v1/groups/{group}") as response:
         return [partition["offset"] for partition in json.load(response)["partitions"]]
@@ -201,19 +215,60 @@ def test_group_fails_at_replaced_records_until_it_returns_to_them(own_cluster: D
     cluster.cli("dev", "kill", "broker-2")
     write(cluster, "t", ["lost-1", "lost-2"])
     assert cluster.cli(*arguments("t", "group", "stopped")) == "0 1 lost-1\n0 2 lost-2\n"
+    receipt = post(cluster, "/v1/groups/t-worker/receive", {"topic": "t"})["receipt"]
+    post(cluster, "/v1/groups/t-worker/receive", {"topic": "t", "acknowledge": receipt, "wait_ms": 0})
     with follower(cluster, "t", "group") as running:
         wait_for_lines(running, ["0 0 a-0", "0 1 lost-1", "0 2 lost-2"])
         wait_until("the last record is committed", lambda: committed_offsets(cluster, "t-following") == [3])
         running.send_signal(signal.SIGSTOP)
         cluster.cli("dev", "kill", "broker-1")
         cluster.cli("dev", "start", "broker-2")
-        write(cluster, "t", ["b-1", "b-2", "b-3"])
+        write(cluster, "t", ["b-1"])
+        advice = "group seek t-worker --topic t --partition 0 --to 1"
+        wait_until("health advises a seek", lambda: advice in health(cluster))
+        write(cluster, "t", ["b-2", "b-3"])
         running.send_signal(signal.SIGCONT)
         assert running.wait(120) == 1 and "--partition 0 --to 1" in running.read_log(), running.log_tail()
-    with pytest.raises(CommandError, match="--partition 0 --to 1"):
-        cluster.cli(*arguments("t", "group", "stopped"))
+    for group in ("stopped", "worker"):
+        with pytest.raises(CommandError, match="--partition 0 --to 1"):
+            cluster.cli(*arguments("t", "group", group))
     cluster.cli("group", "seek", "t-stopped", "--topic=t", "--partition=0", "--to=1")
     assert cluster.cli(*arguments("t", "group", "stopped")) == "0 1 b-1\n0 2 b-2\n0 3 b-3\n"
+
+
+def test_group_prints_a_new_topic_whole_after_a_rejected_commit(cluster: DevCluster, topic: str) -> None:
+    write(cluster, topic, [f"old-{number}-{'x' * 1000}" for number in range(100)])
+    command = [str(program("trimaran")), "consume", topic, f"--group={topic}", "--follow"]
+    environment = isolated_environment(cluster.directory)
+    with subprocess.Popen(
+        ["timeout", "120", *command], cwd=cluster.directory, env=environment, stdout=subprocess.PIPE
+    ) as process:
+        assert process.stdout
+        # The records exceed the pipe's capacity, so the command commits them only after the topic is gone.
+        process.stdout.readline()
+        cluster.cli("topic", "delete", topic, "--yes", "--purge")
+        cluster.cli("topic", "create", topic, "--partitions=1")
+        values = [f"new-{number}" for number in range(150)]
+        write(cluster, topic, values)
+        lines = (line.decode().strip() for line in process.stdout if line.startswith(b"new"))
+        assert [*itertools.takewhile(lambda line: line != values[-1], lines)] == values[:-1]
+        process.terminate()
+
+
+def test_from_latest_applies_only_to_the_start_of_a_group(cluster: DevCluster, topic: str) -> None:
+    write(cluster, topic, ["before-start"])
+    with follower(cluster, topic, "group", "--from=latest") as running:
+        wait_until("the start is committed", lambda: committed_offsets(cluster, f"{topic}-following") == [1])
+        write(cluster, topic, ["after-start"])
+        wait_for_lines(running, ["0 1 after-start"])
+        wait_until("the record is committed", lambda: committed_offsets(cluster, f"{topic}-following") == [2])
+        write(cluster, topic, ["after-commit"])
+        wait_for_lines(running, ["0 1 after-start", "0 2 after-commit"])
+        running.send_signal(signal.SIGSTOP)
+        cluster.cli("topic", "alter", topic, "--partitions=2")
+        cluster.cli("produce", topic, "--partition=1", "--format=text", stdin="in-new-partition")
+        running.send_signal(signal.SIGCONT)
+        running.wait_until("at the end", lambda: "1 0 in-new-partition" in running.log.with_suffix(".out").read_text())
 
 
 def test_group_reads_the_partitions_of_a_killed_command(cluster: DevCluster, topic: str) -> None:

@@ -164,6 +164,8 @@ async fn positions_and_copies_are_exact_or_reported() -> Result<()> {
         "trimaran consume t --format json > t.txt; trimaran produce copy t.txt",
         "looks like an export",
     )?;
+    let edited = "trimaran consume t --format json | jq -c 'del(.offset)' | trimaran produce copy";
+    expect_output(&dev, edited, "an export with added or removed fields")?;
     let page =
         "curl -fsS 'localhost:8082/topics/t/partitions/1/records?offset=0' | trimaran produce copy";
     expect_output(&dev, page, "looks like records of the REST Proxy API")?;

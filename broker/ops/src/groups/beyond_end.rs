@@ -12,13 +12,14 @@ use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_broker_coordinators::groups::{GroupSnapshot, SnapshotGroups};
 use trimaran_coordinator::GroupId;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::{Offset, TopicPartition};
+use trimaran_types::{LeaderEpoch, Offset, TopicPartition};
 
 use super::GroupOps;
 use super::metrics::query_leaders;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(1);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of problems in a broker's report.
 const REPORTED_MAX: usize = 20;
 
@@ -30,6 +31,8 @@ pub(crate) type OffsetsBeyondEnd = BTreeMap<(GroupId, TopicPartition), OffsetBey
 pub(crate) struct OffsetBeyondEnd {
     committed: Offset,
     log_end: Offset,
+    /// Where the records begin that the group has not read. Some may have been written before the first check.
+    first_unread: Offset,
 }
 
 /// What the checks have learned about the logs since the last change of a leader epoch.
@@ -94,9 +97,44 @@ impl GroupOps {
             .into_iter()
             .map(|((partition, ()), offsets)| (partition, offsets.log_end))
             .collect();
-        let mut findings = self.offsets_beyond_end.lock();
-        *findings = find_beyond_end(&groups, &ends, &findings);
+        let mut findings = find_beyond_end(&groups, &ends, &self.offsets_beyond_end.lock());
+        for ((group, partition), finding) in findings.iter_mut().take(REPORTED_MAX) {
+            let snapshot = groups
+                .iter()
+                .find(|snapshot| snapshot.description.group_id == *group);
+            let epoch = snapshot.and_then(|snapshot| snapshot.offsets.get(partition)?.leader_epoch);
+            if let Some(start) = self.start_of_replacements(&image, partition, epoch).await {
+                finding.first_unread = finding.first_unread.min(start);
+            }
+        }
+        *self.offsets_beyond_end.lock() = findings;
         progress.checked.extend(ends.into_keys());
+    }
+
+    /// Returns where the log continues after the epoch of a commit, or after an unclean election, whichever is first.
+    async fn start_of_replacements(
+        &self,
+        image: &MetadataImage,
+        partition: &TopicPartition,
+        committed_epoch: Option<i32>,
+    ) -> Option<Offset> {
+        let id = image.resolve_partition_id(partition)?;
+        let after_commit = committed_epoch
+            .filter(|epoch| *epoch >= 0)
+            .map(|epoch| LeaderEpoch(epoch.saturating_add(1)));
+        let first_epoch = after_commit
+            .into_iter()
+            .chain(image.partition(id)?.history.unclean_epoch)
+            .min()?;
+        let history = timeout(LEADER_TIMEOUT, self.router.history(id))
+            .await
+            .ok()?
+            .ok()?;
+        let (_, start) = history
+            .epochs
+            .iter()
+            .find(|(epoch, _)| *epoch >= first_epoch)?;
+        Some(history.offsets.log_start.max(*start))
     }
 
     /// Returns the groups that this broker coordinates, or `None` if a coordinator does not respond.
@@ -136,7 +174,16 @@ fn find_beyond_end(
             let ends = unchanged.map(|it| it.log_end).into_iter();
             let lowest_end = ends.chain(log_ends.get(partition).copied()).min();
             if let Some(log_end) = lowest_end.filter(|end| *end < committed) {
-                findings.insert(key, OffsetBeyondEnd { committed, log_end });
+                let first_unread =
+                    unchanged.map_or(log_end, |finding| finding.first_unread.min(log_end));
+                findings.insert(
+                    key,
+                    OffsetBeyondEnd {
+                        committed,
+                        log_end,
+                        first_unread,
+                    },
+                );
             }
         }
     }
@@ -146,13 +193,17 @@ fn find_beyond_end(
 impl OffsetBeyondEnd {
     /// Returns a note, because a client may also commit such an offset on purpose.
     fn problem(self, group: &GroupId, name: &TopicPartition) -> Problem {
-        let Self { committed, log_end } = self;
+        let Self {
+            committed,
+            log_end,
+            first_unread,
+        } = self;
         let (group, topic, partition) = (group.as_str(), &name.topic, name.partition.0);
         Problem {
             kind: kinds::OFFSET_BEYOND_END.to_owned(),
             severity: Severity::Note,
             summary: format!(
-                "group {group} would skip the records of {name} from offset {log_end} to {}",
+                "group {group} would skip the records of {name} from offset {first_unread} to {}",
                 committed.plus(-1)
             ),
             cause: format!(
@@ -161,7 +212,7 @@ impl OffsetBeyondEnd {
             ),
             remedy: format!(
                 "stop the group's consumers, then: trimaran group seek {group} --topic {topic} \
-                 --partition {partition} --to {log_end}"
+                 --partition {partition} --to {first_unread}"
             ),
             partitions: 1,
         }

@@ -23,13 +23,17 @@ impl<'a> Reader<'a> {
             Ok(None) => return Ok(()),
             Err(failure) => return self.outage.add(None, group.classify(failure)),
         };
+        group.polled_topic = self.topic_id;
         let assigned = group.assigned.clone();
         self.pending
             .retain(|partition, _| assigned.contains(partition));
         self.reading
             .retain(|partition, _| assigned.contains(partition));
-        self.outage
-            .remove_if(|subject| subject.is_some_and(|partition| !assigned.contains(&partition)));
+        if !self.arguments.follow {
+            self.outage.remove_if(|subject| {
+                subject.is_some_and(|partition| !assigned.contains(&partition))
+            });
+        }
         for partition in assigned {
             if !self.reading.contains_key(&partition) && !self.finished.contains_key(&partition) {
                 self.pending
@@ -67,6 +71,13 @@ impl<'a> Reader<'a> {
             Err(failure) => return self.outage.add(None, group.classify(failure)),
         };
         self.outage.remove(None);
+        if group.has_printed_any(&records) {
+            let topic = self.confirm_topic().await?;
+            self.group
+                .iter_mut()
+                .for_each(|group| group.retain_rejected_in(topic));
+        }
+        let group = self.group.as_mut().expect("only a member polls");
         let is_idle = records.is_empty();
         group.check_continuity(&member, &records).await?;
         if group.receive(member, &mut records) {

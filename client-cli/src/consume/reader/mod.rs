@@ -173,7 +173,7 @@ impl<'a> Reader<'a> {
         let group = arguments
             .group
             .as_deref()
-            .map(|group| Membership::new(connection, arguments, group));
+            .map(|group| Membership::new(connection, arguments, group, partitions.len()));
         let selected = partitions.iter().filter(|_| group.is_none());
         let timeout = arguments.timeout_s.map(Duration::from_secs);
         Self {
@@ -208,6 +208,9 @@ impl<'a> Reader<'a> {
     }
 
     async fn read(&mut self) -> Result {
+        if self.group.is_some() {
+            self.confirm_topic().await?;
+        }
         self.watch_topic(Duration::ZERO);
         loop {
             self.serve_group().await?;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use trimaran_api::controller::TopicStatus;
-use trimaran_types::PartitionIndex;
+use trimaran_types::{PartitionIndex, TopicId};
 
 use super::{Event, Reader, WATCH_INTERVAL};
 use crate::consume::StartPosition;
@@ -12,12 +12,11 @@ use crate::failure::{Failure, Result};
 use crate::output::notice;
 use crate::topic::describe;
 
+/// How long a member of a group waits for its topic's id.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
+
 impl Reader<'_> {
     pub(super) fn watch_topic(&mut self, pause: Duration) {
-        // The group's coordinator follows the topic for its members.
-        if self.group.is_some() && self.arguments.follow {
-            return;
-        }
         let request = describe(self.connection, &self.arguments.topic);
         self.requests.push(Box::pin(async move {
             sleep(pause).await;
@@ -31,6 +30,15 @@ impl Reader<'_> {
             Ok(topic) => self.follow_topic(&topic),
             Err(_) => Ok(false),
         }
+    }
+
+    /// Like [`Self::check_topic`], but returns the topic's id, unless the controllers do not report it promptly.
+    pub(super) async fn confirm_topic(&mut self) -> Result<Option<TopicId>> {
+        let description = describe(self.connection, &self.arguments.topic);
+        let Ok(Ok(topic)) = timeout(CONFIRMATION_TIMEOUT, description).await else {
+            return Ok(None);
+        };
+        self.follow_topic(&topic).map(|_| self.topic_id)
     }
 
     /// Handles a page of another topic with the same name. Either that topic is new, or the broker's metadata is outdated.
@@ -67,6 +75,13 @@ impl Reader<'_> {
             notice(&format!(
                 "warning: topic '{name}' was created again; continuing at its first record"
             ));
+        }
+        // The group's coordinator follows the topic for its members.
+        if self.group.is_some() {
+            self.note_offline_partitions(topic)?;
+            return Ok(is_recreated);
+        }
+        if is_recreated {
             self.forget_partitions();
         }
         for status in &topic.partitions {
@@ -93,6 +108,21 @@ impl Reader<'_> {
         }
         self.partition_count = self.pending.len() + self.reading.len();
         Ok(is_recreated)
+    }
+
+    /// The polls of a group do not report the partitions that they cannot read.
+    fn note_offline_partitions(&mut self, topic: &TopicStatus) -> Result {
+        for status in &topic.partitions {
+            let partition = Some(status.partition);
+            if status.leader.is_some() {
+                self.outage.remove(partition);
+                continue;
+            }
+            let failure =
+                Failure::failed(format!("{}-{} has no leader", topic.name, status.partition));
+            self.outage.add(partition, failure.transient())?;
+        }
+        Ok(())
     }
 
     fn forget_partitions(&mut self) {

@@ -210,13 +210,21 @@ impl InputOptions {
     }
 }
 
-/// Returns whether `text` is a record of the REST Proxy API, or an array that begins with one.
-pub(super) fn is_rest_proxy_record(text: &str) -> bool {
-    let value = serde_json::from_str::<serde_json::Value>(text).unwrap_or_default();
+/// Returns a note if `text`, which is no export, resembles one.
+pub(super) fn note_about_near_export(text: &str) -> Option<&'static str> {
+    let value = serde_json::from_str::<serde_json::Value>(text).ok()?;
     let record = value.get(0).unwrap_or(&value);
-    ["topic", "partition", "offset", "key", "value"]
-        .iter()
-        .all(|name| record.get(name).is_some())
+    let has_all = |names: &[&str]| names.iter().all(|name| record.get(name).is_some());
+    if has_all(&["key_type", "value_type"]) {
+        return Some(
+            "note: the input looks like an export with added or removed fields, so each entry is stored whole; \
+             to restore its records, use --format record",
+        );
+    }
+    has_all(&["topic", "partition", "offset", "key", "value"]).then_some(
+        "note: the input looks like records of the REST Proxy API, which name no format, so each is stored whole; \
+         to restore them, export the topic with /v1 or 'trimaran consume --format json'",
+    )
 }
 
 /// Parses a row of the console's CSV download.

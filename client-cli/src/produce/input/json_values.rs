@@ -5,7 +5,7 @@ use std::io::BufRead;
 
 use serde_json::value::RawValue;
 
-use super::exports::{ExportForm, is_rest_proxy_record};
+use super::exports::{ExportForm, note_about_near_export};
 use super::json_source::{Rest, elements, value};
 use super::text_lines::TextLines;
 use super::{BadLine, InputFormat, InputOptions, KeySource, RecordCallback, StopReason};
@@ -124,11 +124,12 @@ impl RecordEmitter<'_, '_> {
         let export = *self.export.get_or_insert_with(|| match self.plan.format {
             None => {
                 let form = ExportForm::detect(value.get());
-                if form.is_none() && is_rest_proxy_record(value.get()) {
-                    notice(
-                        "note: the input looks like records of the REST Proxy API, which name no format, so each is stored whole; \
-                         to restore them, export the topic with /v1 or 'trimaran consume --format json'",
-                    );
+                if let Some(note) = form
+                    .is_none()
+                    .then(|| note_about_near_export(value.get()))
+                    .flatten()
+                {
+                    notice(note);
                 }
                 form
             }

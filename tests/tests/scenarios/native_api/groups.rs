@@ -13,7 +13,7 @@ use super::client::{
     send_with_retries, values, wait_for_status,
 };
 use crate::scenarios::mirrors::run;
-use crate::scenarios::transactions::{TOPIC, TransactionalProducer};
+use crate::scenarios::transactions::{Identity, TOPIC, TransactionalProducer};
 
 fn spec(brokers: u32) -> ClusterSpec {
     ClusterSpec::new(1, brokers)
@@ -380,16 +380,8 @@ fn successor_of_a_kafka_consumer_waits_for_its_transaction() {
         };
         api.write(TOPIC, json!([0, 1, 2, 3, 4, 5, 6, 7])).await?;
         let producer = TransactionalProducer::new(cluster, TOPIC, true);
-        let stage = async |offset| {
-            until("a pending offset", TIMEOUT, async || {
-                let identity = producer.init_producer_id().await?;
-                producer.commit_position(identity, offset).await?;
-                Ok(Some(identity))
-            })
-            .await
-        };
         for (offset, commits, expected) in [(2, true, json!([2])), (5, false, json!([3]))] {
-            let identity = stage(offset).await?;
+            let identity = stage_offset(&producer, offset).await?;
             worker
                 .receive(json!({ "member": "a", "wait_ms": 500 }), json!([]))
                 .await?;
@@ -399,7 +391,7 @@ fn successor_of_a_kafka_consumer_waits_for_its_transaction() {
             worker.leave(&receipt).await?;
         }
 
-        let identity = stage(6).await?;
+        let identity = stage_offset(&producer, 6).await?;
         let settings = json!({ "name": "b", "format": "json", "auto.commit.enable": false });
         expect(
             api.post_json(&format!("/consumers/{TOPIC}"), &settings),
@@ -427,6 +419,50 @@ fn successor_of_a_kafka_consumer_waits_for_its_transaction() {
         ensure!(column(&records, "value") == json!([6, 7]), "{records}");
         Ok(())
     });
+}
+
+#[test]
+fn open_kafka_transaction_delays_only_its_own_partition() {
+    scenario(&spec(1), async |cluster| {
+        create_topic(cluster, TOPIC, 2, &[]).await?;
+        let api = Api::new(cluster, 1)?;
+        for partition in 0..2 {
+            api.write(
+                &format!("{TOPIC}?partition={partition}"),
+                json!([partition]),
+            )
+            .await?;
+        }
+        let mut producer = TransactionalProducer::new(cluster, TOPIC, true);
+        producer.timeout_ms = 600_000;
+        stage_offset(&producer, 1).await?;
+        let worker = Worker {
+            api: &api,
+            group: TOPIC,
+        };
+        let receipt = worker.receive(json!({}), json!([1])).await?;
+        let transaction = api.post_json(paths::TRANSACTIONS, &json!({ "acknowledge": receipt }));
+        check_status(send_with_retries(transaction).await?, 200).await?;
+        until("the offset of the other partition", TIMEOUT, async || {
+            let group = worker.describe().await?;
+            ensure!(
+                column(&group["partitions"], "offset") == json!([null, 1]),
+                "{group}"
+            );
+            Ok(Some(()))
+        })
+        .await
+    });
+}
+
+/// Begins a transaction that commits `offset` in partition 0, and leaves it open.
+async fn stage_offset(producer: &TransactionalProducer, offset: i64) -> Result<Identity> {
+    until("a pending offset", TIMEOUT, async || {
+        let identity = producer.init_producer_id().await?;
+        producer.commit_position(identity, offset).await?;
+        Ok(Some(identity))
+    })
+    .await
 }
 
 #[test]

@@ -51,7 +51,9 @@ impl ConsumerAction for StagePoll {
             // The response to an earlier attempt was lost.
             return Ok(TransactionalCommit::Written(Vec::new()));
         }
-        let pending = shard.partitions_in_transactions(&name.group);
+        let mut pending = shard.partitions_in_transactions(&name.group);
+        // A partition that the consumer has not begun to read does not delay its other ones.
+        let awaited = shard.awaited_partitions(name);
         let consumer = shard.touch_consumer(name)?;
         if consumer.settings.auto_commit {
             return Err(CoordinationError::CommitsAutomatically);
@@ -59,6 +61,7 @@ impl ConsumerAction for StagePoll {
         if consumer.lease.is_some() != self.receipt.is_some() {
             return Err(CoordinationError::OtherConsumerApi);
         }
+        pending.retain(|id| !awaited.contains(id) || !consumer.progress.stands_at_commit(*id));
         if pending.into_iter().any(|id| consumer.progress.holds(id)) {
             return Err(CoordinationError::PendingOffsets);
         }

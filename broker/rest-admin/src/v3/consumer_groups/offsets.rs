@@ -25,6 +25,10 @@ pub(crate) async fn offsets(GroupPath { caller, group, .. }: GroupPath) -> HttpR
         topic_name: partition.topic,
         partition_id: partition.partition,
         next_offset: committed.next_offset,
+        record_epoch: committed
+            .leader_epoch
+            .filter(|_| committed.is_native())
+            .map(trimaran_types::LeaderEpoch),
         metadata: committed.metadata,
         committed_at: committed.committed_at,
     });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use trimaran_types::{ClusterId, Offset, PartitionIndex, Timestamp, TopicName};
+use trimaran_types::{ClusterId, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::{Link, Metadata, lenient};
 
@@ -246,6 +246,9 @@ pub struct GroupOffsetData {
     pub metadata: String,
     /// The commit timestamp in milliseconds.
     pub committed_at: Timestamp,
+    /// The leader epoch of the record before `next_offset`, if a request under `/v1` has committed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record_epoch: Option<LeaderEpoch>,
 }
 
 /// Body of `PUT …/offsets`. Unknown fields are rejected with 422.
