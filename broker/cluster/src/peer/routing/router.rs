@@ -14,10 +14,11 @@ use trimaran_api::replica::{
 };
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::rpc::CallError;
+use trimaran_data_plane::partition::batch_bytes_max;
 use trimaran_data_plane::replicas::Replicas;
 use trimaran_metadata::MetadataImage;
 use trimaran_records::RecordBatch;
-use trimaran_types::{BrokerEpoch, BrokerId, Offset, TopicIdPartition};
+use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, Offset, TopicIdPartition};
 
 use super::locate::{Failure, retry_until_deadline};
 use super::remote::{Callee, Remote};
@@ -80,13 +81,7 @@ impl PartitionRouter {
     }
 
     /// Starts watching the bounds of `partitions` at their leaders.
-    ///
-    /// The future completes once the watch has received every change from before this call, except from
-    /// leaders that are unreachable.
-    pub fn watch(
-        &self,
-        partitions: impl Iterator<Item = TopicIdPartition>,
-    ) -> (BoundsWatch, BoxFuture<'static, ()>) {
+    pub fn watch(&self, partitions: impl Iterator<Item = TopicIdPartition>) -> BoundsWatch {
         self.watches.watch(partitions)
     }
 
@@ -135,6 +130,11 @@ impl PartitionRouter {
                     ..failure
                 }
             }
+            // The leader applies a raised limit a moment after this broker has seen it.
+            failure if failure.error.kafka_error() == KafkaError::MessageTooLarge => Failure {
+                may_retry: fit_their_topic(&self.image.borrow(), partition, batches),
+                ..failure
+            },
             failure => failure,
         };
         let appended = retry_until_deadline(
@@ -395,6 +395,18 @@ impl PartitionRouter {
 
 fn broker_epoch(image: &MetadataImage, broker: BrokerId) -> Option<BrokerEpoch> {
     Some(image.brokers.get(broker)?.broker_epoch)
+}
+
+/// Returns whether `image` allows batches of these sizes in the partition.
+fn fit_their_topic(
+    image: &MetadataImage,
+    partition: TopicIdPartition,
+    batches: &[RecordBatch],
+) -> bool {
+    image.topics.get(partition.topic_id).is_some_and(|topic| {
+        let bytes_max = batch_bytes_max(image, &topic.name);
+        batches.iter().all(|batch| batch.bytes().len() <= bytes_max)
+    })
 }
 
 /// Classifies a failed append, which is retriable only if it certainly wrote nothing.

@@ -4,9 +4,10 @@ use trimaran_api::rpc::Connector;
 use trimaran_api::{ApiError, with_outcome};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_metadata::{MetadataRecord, Snapshot};
+use trimaran_records::{BatchBuilder, TimestampType};
 use trimaran_replication::leader::Outcome;
-use trimaran_test_replicas::{TestReplicas, image, partition, uuid};
-use trimaran_types::KafkaError;
+use trimaran_test_replicas::{TestReplicas, image, image_with, partition, uuid};
+use trimaran_types::Timestamp;
 
 use super::*;
 
@@ -158,4 +159,39 @@ fn reads_are_retried_after_timeouts_and_leadership_errors() {
     };
     assert_eq!(may_retry(KafkaError::NotLeaderOrFollower), [true; 2]);
     assert_eq!(may_retry(KafkaError::OffsetOutOfRange), [false; 2]);
+}
+
+#[tokio::test]
+async fn append_waits_for_a_leader_that_has_yet_to_apply_a_raised_size_limit() {
+    let limited_to = |bytes| image_with("t", &[Some(1)], &[("max.message.bytes", bytes)]);
+    let local = TestReplicas::new().await;
+    local.host(&limited_to("100")).await;
+    let (sender, images) = watch::channel(Arc::new(limited_to("100")));
+    let cluster_id = trimaran_types::ClusterId::from_uuid(uuid(1));
+    let peers = PeerClient::new(Connector::new(Duration::from_secs(10)), cluster_id);
+    let router = PartitionRouter::new(BrokerId(1), images, local.replicas(), peers);
+    let append = || {
+        let mut builder = BatchBuilder::new(TimestampType::CreateTime);
+        builder
+            .push(Timestamp(1), None, Some(&[0; 200]), &[])
+            .unwrap();
+        let deadline = Instant::now() + Duration::from_secs(600);
+        router.append(
+            partition(1, 0),
+            vec![builder.build().unwrap()],
+            RequiredAcks::All,
+            deadline,
+        )
+    };
+    assert_eq!(
+        append().await.unwrap_err().kafka_error(),
+        KafkaError::MessageTooLarge
+    );
+    sender.send_replace(Arc::new(limited_to("1000")));
+    // The leader gets the append before the new limit.
+    let raise = local.reassign(partition(1, 0), |assignment| {
+        Arc::make_mut(&mut assignment.settings).log.batch_bytes_max = 1_000;
+    });
+    let (appended, ()) = tokio::join!(biased; append(), raise);
+    assert_eq!(appended.unwrap().base_offset, Some(Offset::ZERO));
 }
