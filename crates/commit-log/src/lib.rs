@@ -23,7 +23,8 @@ mod segment;
 pub use dir::SetAsideDir;
 pub use dir::context::{LogContext, OPEN_FILES_DEFAULT, TAILS_BYTES_DEFAULT};
 pub use dir::flusher::{
-    FLUSH_THREADS_DEFAULT, FlushRequest, FlushToken, Flusher, OnFlushed, SyncEvent,
+    CompletedFlushes, FLUSH_THREADS_DEFAULT, FlushRequest, FlushToken, Flusher, OnFlushed,
+    SyncEvent,
 };
 pub use dir::journal::{
     JOURNAL_BYTES_DEFAULT, JOURNAL_BYTES_MAX, JOURNAL_BYTES_MIN, Journal, JournalEntry,

@@ -14,6 +14,8 @@ use crate::blocking::{self, BlockingTaskError};
 const INLINE_BYTES_MAX: usize = 4 * 1024;
 /// The number of JSON bytes that cost as much CPU time as one byte of compression.
 const JSON_BYTES_PER_CODEC_BYTE: usize = 16;
+/// The same for the body of a produce request, so that one of 256 KiB is parsed inline.
+const BODY_BYTES_PER_CODEC_BYTE: usize = 64;
 /// The maximum number of concurrent jobs per CPU core.
 const RUNNING_PER_CORE_MAX: usize = 2;
 
@@ -46,6 +48,11 @@ impl CodecWork {
     /// Converts a JSON size to the equivalent cost in codec bytes.
     pub const fn json_effort(bytes: usize) -> usize {
         bytes / JSON_BYTES_PER_CODEC_BYTE
+    }
+
+    /// Converts the size of a produce request's body to the equivalent cost in codec bytes.
+    pub const fn body_effort(bytes: usize) -> usize {
+        bytes / BODY_BYTES_PER_CODEC_BYTE
     }
 
     /// Runs `work` on about `bytes` of input: inline if it is small, otherwise on a blocking thread

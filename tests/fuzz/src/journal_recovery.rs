@@ -17,6 +17,7 @@ use crate::memory_disk::{MemoryDisk, Tree};
 const LIMITS: JournalLimits = JournalLimits {
     half_bytes: 64 * 1024,
     flush_bytes_limit: 16 * 1024,
+    journalled_bytes_max: 128 * 1024,
     chunk_bytes: 64 * 1024,
     buffered_bytes_max: 1 << 20,
     logs_min: 1,

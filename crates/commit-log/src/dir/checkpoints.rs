@@ -77,7 +77,9 @@ impl LogDir {
         let Some(ends) = self.context.recovery_points.flushed_ends() else {
             return Ok(());
         };
-        ends.sync()
+        let written = ends.write_deferred().map_err(ChangeError::from);
+        written
+            .and_then(|()| ends.sync())
             .map_err(|error| self.handle_write_error(ends.path(), error))
     }
 

@@ -106,9 +106,12 @@ pub(crate) struct ReadBuffer {
 }
 
 impl ReadBuffer {
-    /// Returns the vector to read into.
-    pub(crate) const fn bytes_mut(&mut self) -> &mut Vec<u8> {
-        &mut self.bytes
+    /// Returns the first `length` bytes to read into. They may be those of an earlier read.
+    pub(crate) fn initialised(&mut self, length: usize) -> &mut [u8] {
+        if self.bytes.len() < length {
+            self.bytes.resize(length, 0);
+        }
+        &mut self.bytes[..length]
     }
 
     /// Returns the first `length` bytes. A short prefix is copied, so that it does not pin the
@@ -152,7 +155,7 @@ mod tests {
 
     fn read(buffers: &Arc<ReadBuffers>, bytes: usize) -> Bytes {
         let mut buffer = buffers.take(bytes);
-        buffer.bytes_mut().resize(bytes, 7);
+        buffer.initialised(bytes).fill(7);
         buffer.into_prefix(bytes)
     }
 
@@ -181,7 +184,7 @@ mod tests {
     fn short_prefix_does_not_pin_the_buffer() {
         let buffers = Arc::new(ReadBuffers::default());
         let mut buffer = buffers.take(MIB);
-        buffer.bytes_mut().resize(MIB, 7);
+        buffer.initialised(MIB).fill(7);
         let part = buffer.into_prefix(1000);
         assert_eq!(part, vec![7; 1000]);
         assert_eq!(buffers.idle.lock().bytes, MIB);
@@ -190,7 +193,7 @@ mod tests {
     #[test]
     fn short_prefix_does_not_pin_an_unpooled_buffer() {
         let mut buffer = Arc::new(ReadBuffers::default()).take(BYTES_MIN - 1);
-        buffer.bytes_mut().resize(BYTES_MIN - 1, 7);
+        buffer.initialised(BYTES_MIN - 1).fill(7);
         let part = buffer.into_prefix(100).try_into_mut().unwrap();
         assert_eq!(part.capacity(), 100);
     }
@@ -222,7 +225,7 @@ mod tests {
                 scope.spawn(move || {
                     for round in 0..2_000 {
                         let bytes = BYTES_MIN * (1 + round % 3);
-                        assert!(buffers.take(bytes).bytes_mut().capacity() >= bytes);
+                        assert!(buffers.take(bytes).bytes.capacity() >= bytes);
                         if round % 16 == 0 {
                             buffers.free_idle();
                         }

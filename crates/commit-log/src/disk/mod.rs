@@ -138,8 +138,19 @@ pub trait DiskFile: Debug + Send + Sync {
     /// Returns the I/O error. Some bytes may already have been appended to `into`.
     fn read_at(&self, position: u64, bytes_max: usize, into: &mut Vec<u8>) -> io::Result<usize>;
 
-    /// Reads like [`Self::read_at`], but replaces the contents of `buffer`. A file may overwrite the old contents
-    /// instead of zeroing new memory.
+    /// Fills `into` from `position` on, and returns the number of bytes read, which is smaller only at the end
+    /// of the file.
+    ///
+    /// # Errors
+    /// Returns the I/O error. The contents of `into` are then unspecified.
+    fn read_into(&self, position: u64, into: &mut [u8]) -> io::Result<usize> {
+        let mut bytes = Vec::new();
+        self.read_at(position, into.len(), &mut bytes)?;
+        into[..bytes.len()].copy_from_slice(&bytes);
+        Ok(bytes.len())
+    }
+
+    /// Reads like [`Self::read_at`], but replaces the contents of `buffer`.
     ///
     /// # Errors
     /// Returns the I/O error. The contents of `buffer` are then unspecified.

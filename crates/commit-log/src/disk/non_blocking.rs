@@ -103,23 +103,21 @@ mod tests {
     }
 
     #[test]
-    fn read_over_a_used_buffer_leaves_none_of_its_old_contents() {
+    fn read_into_a_buffer_stops_only_at_the_end_of_the_file() {
         let dir = tempfile::tempdir().unwrap();
         let file = RealDisk
             .open(&dir.path().join("file"), OpenMode::Empty)
             .unwrap();
         let content: Vec<u8> = (0..=250).cycle().take(200_000).collect();
         file.write_all_at(0, &content).unwrap();
-        for old_bytes in [0, 10, 100_000, 300_000] {
-            for (from, to) in [(3, 150_000), (199_990, 300_000), (200_000, 200_008)] {
-                let read = || {
-                    let mut buffer = vec![255; old_bytes];
-                    let bytes = file.read_over(from as u64, to - from, &mut buffer).unwrap();
-                    bytes == buffer.len() && buffer == content[from..to.min(content.len())]
-                };
-                assert_eq!(without_blocking(read), Some(true), "{old_bytes} {from}");
-                assert!(read(), "{old_bytes} {from}");
-            }
+        for (from, to) in [(3, 150_000), (199_990, 300_000), (200_000, 200_008)] {
+            let read = || {
+                let mut buffer = vec![255; to - from];
+                let bytes = file.read_into(from as u64, &mut buffer).unwrap();
+                buffer[..bytes] == content[from..to.min(content.len())]
+            };
+            assert_eq!(without_blocking(read), Some(true), "{from}");
+            assert!(read(), "{from}");
         }
     }
 

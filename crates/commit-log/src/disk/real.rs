@@ -156,6 +156,23 @@ impl RealFile {
         sync(&self.file).inspect_err(|error| *sync_error = error.raw_os_error())
     }
 
+    /// Returns `Ok` if a read that failed with `error` should be repeated, possibly without `cache_only`.
+    fn recover_read(&self, error: Errno, cache_only: &mut bool) -> io::Result<()> {
+        match error {
+            Errno::INTR => Ok(()),
+            Errno::OPNOTSUPP
+                if *cache_only && trimaran_platform::is_in_memory(self.file.as_fd()) =>
+            {
+                *cache_only = false;
+                Ok(())
+            }
+            // A file system that cannot report what is cached, for example NFS or FUSE, can hang. That
+            // counts as a cache miss.
+            Errno::AGAIN | Errno::OPNOTSUPP if *cache_only => check_blocking_allowed(),
+            error => Err(error.into()),
+        }
+    }
+
     /// Reads one chunk from the page cache. Fails with `AGAIN` if the start of the chunk is not
     /// cached.
     fn read_cached(
@@ -191,17 +208,7 @@ impl DiskFile for RealFile {
             match read {
                 Ok(0) => break,
                 Ok(_) => bytes_read = into.len() - start,
-                Err(Errno::INTR) => {}
-                Err(Errno::AGAIN) if cache_only => check_blocking_allowed()?,
-                Err(Errno::OPNOTSUPP)
-                    if cache_only && trimaran_platform::is_in_memory(self.file.as_fd()) =>
-                {
-                    cache_only = false
-                }
-                // The file system cannot report what is cached. Such file systems, for example NFS
-                // and FUSE, can hang, so treat this as a cache miss.
-                Err(Errno::OPNOTSUPP) if cache_only => check_blocking_allowed()?,
-                Err(error) => return Err(error.into()),
+                Err(error) => self.recover_read(error, &mut cache_only)?,
             }
         }
         let returned_bytes = bytes_read.min(bytes_max);
@@ -209,26 +216,22 @@ impl DiskFile for RealFile {
         Ok(returned_bytes)
     }
 
-    fn read_over(
-        &self,
-        position: u64,
-        bytes_max: usize,
-        buffer: &mut Vec<u8>,
-    ) -> io::Result<usize> {
-        let mut overwritten = 0;
-        buffer.truncate(bytes_max);
-        if !buffer.is_empty() && is_cache_only()? {
-            // After an error, the read below gets the same one and handles it.
-            overwritten =
-                trimaran_platform::read_cached(self.file.as_fd(), position, buffer).unwrap_or(0);
+    fn read_into(&self, position: u64, into: &mut [u8]) -> io::Result<usize> {
+        let mut bytes_read = 0;
+        let mut cache_only = is_cache_only()?;
+        while bytes_read < into.len() {
+            let (position, rest) = (position + bytes_read as u64, &mut into[bytes_read..]);
+            let read = match cache_only {
+                true => trimaran_platform::read_cached(self.file.as_fd(), position, rest),
+                false => rustix::io::pread(&self.file, rest, position),
+            };
+            match read {
+                Ok(0) => break,
+                Ok(bytes) => bytes_read += bytes,
+                Err(error) => self.recover_read(error, &mut cache_only)?,
+            }
         }
-        buffer.truncate(overwritten);
-        let rest = self.read_at(
-            position + overwritten as u64,
-            bytes_max - overwritten,
-            buffer,
-        )?;
-        Ok(overwritten + rest)
+        Ok(bytes_read)
     }
 
     fn write_all_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {

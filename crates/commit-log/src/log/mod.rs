@@ -10,6 +10,7 @@ pub(crate) mod copy;
 mod files;
 pub(crate) mod inspect;
 mod open;
+mod read_positions;
 pub(crate) mod reader;
 mod record_times;
 mod recover;

@@ -4,7 +4,8 @@
 //! lock, reads without the lock, and uses the result only if the generation is unchanged. The owner
 //! increments the generation before it truncates anything.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -13,6 +14,7 @@ use trimaran_types::Offset;
 use crate::dir::context::LogContext;
 use crate::dir::tail_budget::HasTail;
 use crate::log::cleaner::CleaningGate;
+use crate::log::read_positions::ReadPositions;
 use crate::log::record_times::RecordTimes;
 use crate::log::swap::purged_end::Purges;
 use crate::log::tail::TailCache;
@@ -58,12 +60,13 @@ pub(crate) struct ReadState {
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub context: LogContext,
-    pub dir: PathBuf,
+    pub dir: Arc<Path>,
     /// Prevents a cleaner pass from running while or after the log is closed.
     pub cleaning: CleaningGate,
     pub record_times: Mutex<RecordTimes>,
     pub purges: Purges,
     pub verified: Mutex<VerifiedOffsets>,
+    pub read_positions: Mutex<ReadPositions>,
     gaps_allowed: AtomicBool,
     is_retired: AtomicBool,
     state: RwLock<ReadState>,
@@ -71,7 +74,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         context: LogContext,
         dir: PathBuf,
         gaps_allowed: bool,
@@ -79,11 +82,12 @@ impl Shared {
     ) -> Self {
         Self {
             context,
-            dir,
+            dir: dir.into(),
             cleaning: CleaningGate::new(),
             record_times: Mutex::new(RecordTimes::new()),
             purges: Purges::none(),
             verified: Mutex::new(VerifiedOffsets::new()),
+            read_positions: Mutex::default(),
             gaps_allowed: AtomicBool::new(gaps_allowed),
             is_retired: AtomicBool::new(false),
             state: RwLock::new(state),

@@ -140,6 +140,7 @@ pub(crate) fn open_dir(disk: &SimDisk) -> Result<LogDir, trimaran_commit_log::Lo
 pub(crate) const JOURNAL: JournalLimits = JournalLimits {
     half_bytes: 8 * 4096,
     flush_bytes_limit: 9000,
+    journalled_bytes_max: 4000,
     chunk_bytes: 2 * 4096,
     buffered_bytes_max: 20_000,
     logs_min: 1,

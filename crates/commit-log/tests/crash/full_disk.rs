@@ -25,6 +25,7 @@ const ROUNDS: usize = 12;
 const JOURNAL: JournalLimits = JournalLimits {
     half_bytes: 288 * 1024,
     flush_bytes_limit: 20_000,
+    journalled_bytes_max: 128 * 1024,
     chunk_bytes: 8 * 1024,
     buffered_bytes_max: 100_000,
     logs_min: 1,

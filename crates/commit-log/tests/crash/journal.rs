@@ -4,6 +4,7 @@
 mod full_disk;
 mod halves;
 mod invalidation;
+mod joining;
 mod owner;
 mod replay;
 

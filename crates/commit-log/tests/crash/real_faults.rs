@@ -27,6 +27,7 @@ const ROUNDS: usize = 8;
 const JOURNAL: JournalLimits = JournalLimits {
     half_bytes: 11 * 4096,
     flush_bytes_limit: 20_000,
+    journalled_bytes_max: 128 * 1024,
     chunk_bytes: 4 * 4096,
     buffered_bytes_max: 100_000,
     logs_min: 1,

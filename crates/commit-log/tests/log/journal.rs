@@ -26,6 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const LIMITS: JournalLimits = JournalLimits {
     half_bytes: 64 * 1024,
     flush_bytes_limit: 16 * 1024,
+    journalled_bytes_max: 128 * 1024,
     chunk_bytes: 64 * 1024,
     buffered_bytes_max: 1 << 20,
     logs_min: 1,

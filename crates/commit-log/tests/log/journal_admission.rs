@@ -86,28 +86,6 @@ fn journal_is_bypassed_until_enough_logs_flush_concurrently() {
     assert!(goes_through_journal(root.path(), &mut logs[0], &flusher));
 }
 
-#[test]
-fn log_syncs_its_segment_after_128_kib_in_the_journal() {
-    let root = tempfile::tempdir().unwrap();
-    let limits = JournalLimits {
-        half_bytes: 1 << 20,
-        flush_bytes_limit: 64 * 1024,
-        buffered_bytes_max: 1 << 20,
-        ..LIMITS
-    };
-    let context = LogContext::standalone(Arc::new(RealDisk), root.path());
-    let context = context.with_journal(root.path(), limits).unwrap();
-    let flusher = Flusher::without_threads(Arc::clone(&context.health));
-    let mut log = open_with(&context, root.path(), 0, 1);
-    append(&mut log, 10);
-    flush(&flusher, &mut log);
-    let journalled = [(); 6].map(|()| {
-        append(&mut log, 50_000);
-        goes_through_journal(root.path(), &mut log, &flusher)
-    });
-    assert_eq!(journalled, [true, true, true, false, true, true]);
-}
-
 fn config() -> LogConfig {
     LogConfig {
         segment_bytes: 1 << 20,

@@ -25,6 +25,7 @@ const SEGMENT: &str = "00000000000000000000.log";
 const LIMITS: JournalLimits = JournalLimits {
     half_bytes: 1 << 20,
     flush_bytes_limit: 16 * 1024,
+    journalled_bytes_max: 128 * 1024,
     chunk_bytes: 64 * 1024,
     buffered_bytes_max: 1 << 20,
     logs_min: 1,

@@ -45,6 +45,7 @@ mod salvage;
 mod scrub;
 mod scrub_races;
 mod seals;
+mod sequential_reads;
 mod truncate;
 mod unsynced;
 mod unvalidated_batches;

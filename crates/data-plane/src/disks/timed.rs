@@ -113,13 +113,8 @@ impl DiskFile for Timed<Arc<dyn DiskFile>> {
         self.time_read(|| self.inner.read_at(position, bytes_max, into))
     }
 
-    fn read_over(
-        &self,
-        position: u64,
-        bytes_max: usize,
-        buffer: &mut Vec<u8>,
-    ) -> io::Result<usize> {
-        self.time_read(|| self.inner.read_over(position, bytes_max, buffer))
+    fn read_into(&self, position: u64, into: &mut [u8]) -> io::Result<usize> {
+        self.time_read(|| self.inner.read_into(position, into))
     }
 
     fn write_all_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {

@@ -45,30 +45,27 @@ impl DelayedAppends {
         is_disk_behind: bool,
     ) -> Vec<AppendRequest> {
         let mut bytes_ahead = 0;
-        let mut ready = Vec::with_capacity(requests.len());
         let waits_for_disk = is_disk_behind || self.waits_for_disk();
-        for request in requests {
+        let unless_delayed = |request: AppendRequest| {
             if waits_for_disk {
                 self.for_disk.push(request);
-                continue;
+                return None;
             }
             // `acks=all` provides its own back-pressure, so it bypasses the throttle.
             if request.acks == RequiredAcks::All {
                 let is_behind_others = !self.for_replicas.queue.is_empty();
                 if is_behind_others || !self.are_replicas_ready(leader) {
                     self.for_replicas.push_with_short_deadline(request);
-                    continue;
+                    return None;
                 }
-                bytes_ahead += request.bytes();
-                ready.push(request);
             } else if self.is_throttling() || leader.should_throttle(now, bytes_ahead) {
                 self.throttled.push(request);
-            } else {
-                bytes_ahead += request.bytes();
-                ready.push(request);
+                return None;
             }
-        }
-        ready
+            bytes_ahead += request.bytes();
+            Some(request)
+        };
+        requests.into_iter().filter_map(unless_delayed).collect()
     }
 
     pub(super) const fn awaits_replicas(&self) -> bool {

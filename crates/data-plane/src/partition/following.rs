@@ -142,12 +142,13 @@ impl Following {
                 || (waiting.waits_for_start && is_writing_start)
                 || (waits && waiting.end.is_some_and(|end| end > flushed_end))
         };
-        let (later, now): (Vec<_>, Vec<_>) = std::mem::take(&mut self.synced_replies)
-            .into_iter()
-            .partition(must_wait);
-        self.synced_replies = later;
-        for SyncedReply { reply, pause, .. } in now {
+        let mut replies = std::mem::take(&mut self.synced_replies);
+        for SyncedReply { reply, pause, .. } in replies.extract_if(.., |it| !must_wait(it)) {
             let _ = reply.send(self.next_fetch(role, pause));
+        }
+        // An idle replica keeps no list.
+        if !replies.is_empty() {
+            self.synced_replies = replies;
         }
     }
 

@@ -7,8 +7,9 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use trimaran_commit_log::{
-    CleanedSegment, DeletedSegments, EvictableProducer, Log, LogReader, ProducerAccount,
-    ProducerPosition, ReplaceError, ReplacedFiles, RetentionOutcome, SnapshotProducer,
+    CleanedSegment, CompletedFlushes, DeletedSegments, EvictableProducer, Log, LogReader,
+    ProducerAccount, ProducerPosition, ReplaceError, ReplacedFiles, RetentionOutcome,
+    SnapshotProducer,
 };
 use trimaran_limits::Limit;
 use trimaran_metadata::settings::RemoteMode;
@@ -137,6 +138,9 @@ impl PartitionHandle {
     pub fn start(start: PartitionStart) -> Self {
         let (mailbox, parked_fetches) = (Mailbox::new(), Arc::new(ParkedFetches::new(start.id)));
         let name: Arc<str> = Arc::from(start.topic.to_string());
+        let runtime = tokio::runtime::Handle::current();
+        let relay = move |done: CompletedFlushes| drop(runtime.spawn(async { done.notify() }));
+        start.dir.flusher.set_relay(relay);
         start.settings.warn_about_clamped_settings(&name);
         let (status, status_receiver) =
             StatusPublisher::new(start.initial_status(), Arc::clone(&parked_fetches));
@@ -492,7 +496,8 @@ impl PartitionHandle {
         self.0.mailbox.send(event)
     }
 
-    fn send_blocking(&self, event: Event) -> bool {
+    /// Sends an event without yielding, and returns `false` if the owner has stopped.
+    pub(crate) fn send_now(&self, event: Event) -> bool {
         self.0.mailbox.send(event)
     }
 
@@ -623,7 +628,7 @@ impl PartitionHandle {
     ) -> Result<ReplacedFiles, ReplaceError> {
         let (reply, receiver) = oneshot::channel();
         let event = Event::ReplaceSegments(Box::new((cleaned, reply)));
-        if !self.send_blocking(event) {
+        if !self.send_now(event) {
             return Err(ReplaceError::Changed);
         }
         trimaran_runtime::receive(receiver).unwrap_or(Err(ReplaceError::Changed))
@@ -633,7 +638,7 @@ impl PartitionHandle {
     /// call it on a runtime thread.
     pub(crate) fn producer_ends_blocking(&self) -> Option<Vec<ProducerPosition>> {
         let (reply, receiver) = oneshot::channel();
-        self.send_blocking(Event::ProducerEnds(reply))
+        self.send_now(Event::ProducerEnds(reply))
             .then(|| trimaran_runtime::receive(receiver))
             .flatten()
     }
@@ -642,7 +647,7 @@ impl PartitionHandle {
     /// that is still catching up. Blocks, so do not call it on a runtime thread.
     pub(crate) fn purge_limit_blocking(&self) -> Option<Offset> {
         let (reply, limit) = oneshot::channel();
-        self.send_blocking(Event::PurgeLimit(reply));
+        self.send_now(Event::PurgeLimit(reply));
         // If the owner has stopped, the limit is irrelevant because the segment swap will fail.
         trimaran_runtime::receive(limit).flatten()
     }

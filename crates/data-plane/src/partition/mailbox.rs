@@ -146,7 +146,8 @@ pub(crate) struct FollowerRequest {
     pub(crate) waiter: Arc<FetchWaiter>,
     /// Whether the stream may send an ISR member further records before it acknowledges these.
     pub(crate) sends_ahead: bool,
-    pub(crate) reply: oneshot::Sender<FetchReply>,
+    /// `None` if the stream only acknowledges pushed records. It is woken if it must query the owner again.
+    pub(crate) reply: Option<oneshot::Sender<FetchReply>>,
 }
 
 /// The owner's reply to a follower's fetch. The caller reads the records itself.
@@ -154,6 +155,8 @@ pub(crate) struct FollowerRequest {
 pub(crate) struct FetchReply {
     pub(crate) decision: FetchDecision,
     pub(crate) is_in_isr: bool,
+    /// Whether the owner pushes its further appends to the stream.
+    pub(crate) pushes: bool,
     pub(crate) high_watermark: Offset,
     pub(crate) log_start: Offset,
     /// The log's purge count when the owner checked the follower's position.

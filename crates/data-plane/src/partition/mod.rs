@@ -5,7 +5,7 @@
 //! replication state machine and executes the resulting actions. It never blocks on a flush:
 //! completion arrives as an event while further writes accumulate. Reads bypass the owner.
 //!
-//! Pending append bytes are limited per partition and per broker. At most one flush and one write
+//! Pending append bytes are limited per partition and per broker. At most a few flushes and one write
 //! of the log start offset are in flight, and each stream has at most one parked fetch.
 //!
 //! `owner` has the event loop and the handlers. The state that they act on is in `role`, `status`,
@@ -45,7 +45,7 @@ pub use topic_settings::{LogDefaults, TopicSettings, batch_bytes_max, honoured_v
 
 pub(crate) use dir_shared::RetentionRequests;
 pub(crate) use mailbox::{Event, FetchReply, Fetched, FollowerRequest, IsrResponded};
-pub(crate) use parked_fetches::{FetchWaiter, RESEND_BOUNDS_AFTER};
+pub(crate) use parked_fetches::{FetchWaiter, PushedAppend, RESEND_BOUNDS_AFTER};
 pub(crate) use read::{describe_end, to_ranges};
 pub(crate) use remote::{CheckpointCut, Deposed, RemoteEvent, remote_error};
 

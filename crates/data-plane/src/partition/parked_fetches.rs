@@ -3,19 +3,43 @@
 //! The owner shares this with the fetch handlers, so that fetches of an idle partition need not
 //! wake it. A fetch is *settled* if repeating it would not change the leader's state, and a repeat
 //! of a settled fetch is parked without the owner.
+//!
+//! An append wakes a parked fetch, unless the fetch belongs to an ISR member on a pipelined stream. The owner then pushes
+//! the batches into the stream's queue, and the fetch stays parked.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use trimaran_replication::leader::FollowerFetch;
-use trimaran_types::{BrokerId, Offset, TopicIdPartition};
+use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 /// How long before an unchanged high watermark is sent to a follower again.
 pub(crate) const RESEND_BOUNDS_AFTER: Duration = Duration::from_secs(10);
+
+/// The most bytes that wait in a stream's queue. A stream that is further behind reads from the logs instead.
+const PUSHED_BYTES_MAX: usize = 1024 * 1024;
+
+/// Batches that a leader has just appended.
+#[derive(Debug)]
+pub(crate) struct PushedAppend {
+    pub(crate) partition: TopicIdPartition,
+    pub(crate) leader_epoch: LeaderEpoch,
+    /// The log end offsets before and after the append.
+    pub(crate) offsets: Range<Offset>,
+    pub(crate) batches: Bytes,
+}
+
+#[derive(Debug, Default)]
+struct PushQueue {
+    appends: Vec<PushedAppend>,
+    bytes: usize,
+}
 
 /// Collects updates from the partitions that a follower fetches, and wakes its long poll. Updates
 /// are retained until the poll takes them.
@@ -24,6 +48,7 @@ pub(crate) struct FetchWaiter {
     /// Whether the stream has ended.
     is_closed: AtomicBool,
     updates: Mutex<WaiterUpdates>,
+    pushed: Mutex<PushQueue>,
     woken: Notify,
     /// Whether the follower serves consumers, so that a new high watermark ends its long poll.
     serves_consumers: AtomicBool,
@@ -44,11 +69,33 @@ pub(crate) struct WaiterUpdates {
 impl FetchWaiter {
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
+        self.swap_pushed(&mut Vec::new());
     }
 
     pub(crate) fn wake(&self, partition: TopicIdPartition) {
         self.updates.lock().needs_owner.push(partition);
         self.woken.notify_one();
+    }
+
+    /// Queues an append for the stream, and returns whether it fitted.
+    fn try_push(&self, append: PushedAppend) -> bool {
+        let mut queue = self.pushed.lock();
+        let bytes = queue.bytes + append.batches.len();
+        if bytes > PUSHED_BYTES_MAX || self.is_closed.load(Ordering::Relaxed) {
+            return false;
+        }
+        queue.bytes = bytes;
+        queue.appends.push(append);
+        drop(queue);
+        self.woken.notify_one();
+        true
+    }
+
+    /// Exchanges the queued appends for an empty list.
+    pub(crate) fn swap_pushed(&self, empty: &mut Vec<PushedAppend>) {
+        let mut queue = self.pushed.lock();
+        queue.bytes = 0;
+        std::mem::swap(&mut queue.appends, empty);
     }
 
     pub(crate) fn set_serves_consumers(&self, serves_consumers: bool) {
@@ -93,16 +140,28 @@ struct FollowerState {
 }
 
 impl FollowerState {
-    fn park(&mut self, fetch: FollowerFetch, settled: bool, waiter: Arc<FetchWaiter>) {
-        self.parked.retain(|it| {
-            !Arc::ptr_eq(&it.waiter, &waiter) && !it.waiter.is_closed.load(Ordering::Relaxed)
-        });
+    fn park(
+        &mut self,
+        fetch: FollowerFetch,
+        settled: bool,
+        waiter: Arc<FetchWaiter>,
+    ) -> &mut ParkedFetch {
+        self.unpark(&waiter);
+        self.log_start = Some(fetch.log_start);
         self.parked.reserve_exact(1);
-        self.parked.push(ParkedFetch {
+        self.parked.push_mut(ParkedFetch {
             fetch,
             settled,
+            accepts_pushes: false,
             has_moved: false,
             waiter,
+        })
+    }
+
+    /// Removes the fetch of this stream, and those of streams that have ended.
+    fn unpark(&mut self, waiter: &Arc<FetchWaiter>) {
+        self.parked.retain(|it| {
+            !Arc::ptr_eq(&it.waiter, waiter) && !it.waiter.is_closed.load(Ordering::Relaxed)
         });
     }
 }
@@ -113,6 +172,8 @@ struct ParkedFetch {
     fetch: FollowerFetch,
     /// Whether repeating this fetch would leave the leader's state unchanged.
     settled: bool,
+    /// Whether appends go into the stream's queue while the fetch is settled.
+    accepts_pushes: bool,
     /// Whether the waiter was already notified of changed offsets.
     has_moved: bool,
     waiter: Arc<FetchWaiter>,
@@ -160,9 +221,38 @@ impl ParkedFetches {
             waiter.updates.lock().needs_owner.push(self.partition);
         }
         let mut followers = self.followers.lock();
-        let follower = state_of(&mut followers, fetch.replica);
-        follower.log_start = Some(fetch.log_start);
-        follower.park(fetch, settled, waiter);
+        state_of(&mut followers, fetch.replica).park(fetch, settled, waiter);
+    }
+
+    /// Parks the fetch of an ISR member, whose stream gets all further appends.
+    pub(super) fn park_for_pushes(&self, fetch: FollowerFetch, waiter: &Arc<FetchWaiter>) {
+        let mut followers = self.followers.lock();
+        let parked = state_of(&mut followers, fetch.replica).park(fetch, true, Arc::clone(waiter));
+        parked.accepts_pushes = true;
+        // The stream could not send new offsets while this position was unchecked.
+        parked.mark_moved(self.partition);
+    }
+
+    /// Removes a stream's fetch, because the stream has records to read and queries the owner afterwards.
+    pub(super) fn unpark(&self, replica: BrokerId, waiter: &Arc<FetchWaiter>) {
+        let mut followers = self.followers.lock();
+        if let Some(follower) = followers.iter_mut().find(|it| it.replica == replica) {
+            follower.unpark(waiter);
+        }
+    }
+
+    /// Pushes an append to the streams that accept it, and wakes the other fetches.
+    pub(super) fn push(&self, leader_epoch: LeaderEpoch, offsets: Range<Offset>, batches: &Bytes) {
+        self.wake_all_but(|parked| {
+            parked.settled
+                && parked.accepts_pushes
+                && parked.waiter.try_push(PushedAppend {
+                    partition: self.partition,
+                    leader_epoch,
+                    offsets: offsets.clone(),
+                    batches: batches.clone(),
+                })
+        });
     }
 
     /// Wakes the follower's fetches that are ahead of `recorded`, which the owner has just recorded. It
@@ -200,11 +290,12 @@ impl ParkedFetches {
 
     /// Wakes the parked fetches for which `is_settled` returns `false`.
     pub(super) fn wake_unless(&self, is_settled: impl Fn(&FollowerFetch) -> bool) {
+        self.wake_all_but(|parked| is_settled(&parked.fetch));
+    }
+
+    fn wake_all_but(&self, stays: impl Fn(&ParkedFetch) -> bool) {
         for follower in self.followers.lock().iter_mut() {
-            for parked in follower
-                .parked
-                .extract_if(.., |parked| !is_settled(&parked.fetch))
-            {
+            for parked in follower.parked.extract_if(.., |parked| !stays(parked)) {
                 parked.waiter.wake(self.partition);
             }
         }
@@ -305,7 +396,7 @@ fn state_of(followers: &mut Vec<FollowerState>, replica: BrokerId) -> &mut Follo
 mod tests {
     use super::*;
     use futures_util::FutureExt as _;
-    use trimaran_types::{BrokerEpoch, LeaderEpoch, PartitionIndex, TopicId};
+    use trimaran_types::{BrokerEpoch, PartitionIndex, TopicId};
 
     const PARTITION: TopicIdPartition = TopicIdPartition {
         topic_id: TopicId::from_uuid(uuid::Uuid::nil()),

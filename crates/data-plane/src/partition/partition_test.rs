@@ -7,6 +7,7 @@ mod compacted_leader_test;
 mod durable_start_test;
 mod epochs_test;
 mod fixture;
+mod flushes_test;
 mod full_disk_test;
 mod gate;
 mod new_partition_test;
@@ -330,7 +331,7 @@ async fn divergence_is_detected_before_the_first_record_of_an_epoch() {
         sends_ahead: false,
         fetch,
         waiter: Arc::default(),
-        reply,
+        reply: Some(reply),
     };
     assert!(
         fixture

@@ -37,6 +37,10 @@ impl ResponseBudget {
             .then(|| self.bytes_left.min(REPLICA_FETCH_PARTITION_BYTES_MAX))
     }
 
+    pub(super) const fn bytes_left(&self) -> usize {
+        self.bytes_left
+    }
+
     pub(super) fn consume(&mut self, bytes: usize) {
         self.bytes_left = self.bytes_left.saturating_sub(bytes);
         self.is_first &= bytes == 0;

@@ -30,13 +30,16 @@ use super::fetch::{
 use super::send_window::SendWindow;
 use crate::partition::last_batch;
 use crate::partition::{
-    Event, FetchReply, FetchWaiter, FollowerRequest, PartitionHandle, RESEND_BOUNDS_AFTER,
+    Event, FetchReply, FetchWaiter, FollowerRequest, PartitionHandle, PushedAppend,
+    RESEND_BOUNDS_AFTER,
 };
 use crate::scheduling::run_queued_tasks;
 
 mod pipelined;
+mod pushed;
 
 pub use pipelined::PipelinedSession;
+use pushed::Pusher;
 
 /// How long a response waits for one partition's owner.
 const OWNER_REPLY_TIMEOUT: Duration = Duration::from_millis(5);
@@ -56,6 +59,10 @@ pub struct FollowerSession {
     overdue: BTreeMap<TopicIdPartition, OwnerQuery>,
     /// Disk reads in progress. Their partitions are not in `due`.
     reads: BTreeMap<TopicIdPartition, PendingRead>,
+    /// The parked partitions whose owners push their appends.
+    pushers: BTreeMap<TopicIdPartition, Pusher>,
+    /// An empty list, whose memory the waiter's queue reuses.
+    spare_appends: Vec<PushedAppend>,
     /// Parked partitions that may have a new high watermark or log start.
     moved: BTreeSet<TopicIdPartition>,
     /// The partitions in which the follower reported unflushed records.
@@ -66,6 +73,9 @@ pub struct FollowerSession {
     is_interrupted: bool,
     /// The unacknowledged records, or `None` if requests and responses alternate.
     window: Option<SendWindow>,
+    /// How often the session has waited for an owner's reply.
+    #[cfg(test)]
+    query_count: usize,
 }
 
 impl Drop for FollowerSession {
@@ -107,11 +117,15 @@ impl Default for FollowerSession {
             due: BTreeSet::new(),
             overdue: BTreeMap::new(),
             reads: BTreeMap::new(),
+            pushers: BTreeMap::new(),
+            spare_appends: Vec::new(),
             moved: BTreeSet::new(),
             unsynced: BTreeSet::new(),
             resend_all_at: Some(Instant::now() + RESEND_BOUNDS_AFTER),
             is_interrupted: false,
             window: None,
+            #[cfg(test)]
+            query_count: 0,
         }
     }
 }
@@ -156,6 +170,11 @@ impl FollowerSession {
 
     fn apply_request(&mut self, request: IncrementalFetchRequest) {
         self.waiter.set_serves_consumers(request.serves_consumers);
+        let follower = (request.replica_id, request.broker_epoch);
+        let is_new_follower = self.follower.replace(follower) != Some(follower);
+        if is_new_follower {
+            self.pushers.clear();
+        }
         for position in request.changed {
             let id = position.partition;
             if position.flushed_end < position.fetch_offset {
@@ -167,13 +186,14 @@ impl FollowerSession {
                 window.acknowledge(id, position.fetch_offset);
             }
             self.positions.insert(id, position);
-            self.mark_due(id);
+            if !self.report_position(follower, id) {
+                self.mark_due(id);
+            }
         }
         for id in request.removed {
             self.remove(id);
         }
-        let follower = Some((request.replica_id, request.broker_epoch));
-        if std::mem::replace(&mut self.follower, follower) != follower {
+        if is_new_follower {
             self.due.extend(self.positions.keys());
             self.overdue.clear();
             self.reads.clear();
@@ -182,6 +202,7 @@ impl FollowerSession {
 
     fn remove(&mut self, id: TopicIdPartition) {
         self.positions.remove(&id);
+        self.pushers.remove(&id);
         self.overdue.remove(&id);
         self.reads.remove(&id);
         for ids in [&mut self.due, &mut self.moved, &mut self.unsynced] {
@@ -207,6 +228,7 @@ impl FollowerSession {
     /// offset. In a pipelined one they stay valid, and discarding them would starve a busy partition.
     fn mark_due(&mut self, id: TopicIdPartition) {
         self.due.insert(id);
+        self.pushers.remove(&id);
         if self.window.is_none() {
             self.overdue.remove(&id);
             self.reads.remove(&id);
@@ -358,11 +380,13 @@ impl Replicas {
             }
             let mut log_end = None;
             if let FetchDecision::Read { from, before } = &mut reply.decision {
-                let Some(next) = session
-                    .next_offset(id, reply.is_in_isr)
-                    .filter(|next| *next < *before)
-                else {
+                let next = session.next_offset(id, reply.is_in_isr);
+                let Some(next) = next.filter(|next| *next < *before) else {
                     session.mark_parked(id);
+                    if reply.pushes && next == Some(*before) {
+                        let handle = query.handle;
+                        session.pushers.insert(id, Pusher { handle, epoch });
+                    }
                     continue;
                 };
                 (*from, log_end) = (next, Some(*before));
@@ -379,6 +403,9 @@ impl Replicas {
             if let Some(checked) = checked.as_mut().now_or_never() {
                 let result = self.finish_result(&handle, checked, &mut budget);
                 results.extend(result.inspect(|it| session.record_sent(it, log_end)));
+                if reply.pushes && !session.due.contains(&id) {
+                    session.pushers.insert(id, Pusher { handle, epoch });
+                }
                 continue;
             }
             session.due.remove(&id);
@@ -452,12 +479,16 @@ impl Replicas {
             session.mark_parked(id);
             return None;
         }
+        #[cfg(test)]
+        {
+            session.query_count += 1;
+        }
         let (sender, reply) = oneshot::channel();
         let event = Event::FollowerFetch(Box::new(FollowerRequest {
             fetch,
             waiter: Arc::clone(&session.waiter),
             sends_ahead: session.may_send_ahead(id),
-            reply: sender,
+            reply: Some(sender),
         }));
         if !handle.send(event).await {
             return not_leader();
@@ -482,8 +513,6 @@ impl Replicas {
     ) -> ReplicaFetchResponse {
         session.apply_updates();
         session.is_interrupted = false;
-        let included: HashSet<TopicIdPartition> =
-            partitions.iter().map(|result| result.partition).collect();
         // The follower ignores offsets that come with an error or divergence.
         let agrees =
             |result: &&FetchPartitionResult| result.error.is_none() && result.diverging.is_none();
@@ -501,8 +530,10 @@ impl Replicas {
             session.resend_all_at = None;
             moved.extend(session.positions.keys());
         }
-        let rest = moved.iter().filter(|id| !included.contains(id));
-        let rest = rest.filter_map(|id| session.positions.get(id));
+        for included in &partitions {
+            moved.remove(&included.partition);
+        }
+        let rest = moved.iter().filter_map(|id| session.positions.get(id));
         partitions.extend(
             rest.filter_map(|requested| self.new_bounds(replica, requested, prompts_unsynced)),
         );

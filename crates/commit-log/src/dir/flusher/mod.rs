@@ -14,9 +14,9 @@ mod queue;
 mod request;
 
 use std::io;
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 use trimaran_runtime::{Condvar, Thread, catch_panic, spawn_thread};
@@ -31,18 +31,35 @@ pub use request::{FlushRequest, FlushToken};
 /// The default number of concurrent syncs. A thread that waits for the device uses no CPU.
 pub const FLUSH_THREADS_DEFAULT: usize = 16;
 
-/// The callback for a completed request. It runs on a flusher thread, so it must be short.
+/// The callback for a completed request. It runs on a flusher thread or in its relay, so it must be short.
 pub type OnFlushed = Box<dyn FnOnce(Result<(), DirFailed>) + Send>;
+
+/// The requests that one sync has completed, whose callbacks have not been called yet.
+pub struct CompletedFlushes(Vec<Outcome>);
+
+impl CompletedFlushes {
+    /// Calls the callbacks.
+    pub fn notify(self) {
+        for (on_done, result) in self.0 {
+            // A panicking callback must neither kill the thread nor silence the other requests.
+            if catch_panic(|| on_done(result)).is_err() {
+                tracing::error!("a task that waited for a flush has panicked, please report it");
+            }
+        }
+    }
+}
+
+type Relay = Box<dyn Fn(CompletedFlushes) + Send + Sync>;
 
 /// What a job syncs.
 pub(super) enum SyncTarget {
     File {
         file: Arc<dyn DiskFile>,
-        log_dir: PathBuf,
+        log_dir: Arc<Path>,
         /// The journal to notify when the file is synced.
         journal: Option<Arc<Journal>>,
     },
-    Directory(Arc<dyn DiskDir>, PathBuf),
+    Directory(Arc<dyn DiskDir>, Arc<Path>),
     Journal(Arc<Journal>, Vec<PendingEntry>),
     /// The next file that must be synced before this journal can reuse its inactive half.
     JournalReclaim(Arc<Journal>),
@@ -52,7 +69,7 @@ impl SyncTarget {
     fn key(&self) -> JobKey {
         match self {
             Self::File { file, .. } => JobKey::File(file_id(file)),
-            Self::Directory(_, dir) => JobKey::Directory(dir.clone()),
+            Self::Directory(_, dir) => JobKey::Directory(Arc::clone(dir)),
             Self::Journal(journal, _) => JobKey::Journal(Arc::as_ptr(journal).addr()),
             Self::JournalReclaim(journal) => JobKey::JournalReclaim(Arc::as_ptr(journal).addr()),
         }
@@ -62,10 +79,12 @@ impl SyncTarget {
 struct Inner {
     health: Arc<DirHealth>,
     queue: Mutex<Queue>,
-    changed: Condvar,
+    /// One for each thread, so that the thread that has slept the shortest can be woken. Its caches are the warmest.
+    wakers: Vec<Condvar>,
     /// The number of queued jobs for which no thread has been woken yet.
     pending_wakeups: AtomicUsize,
     monitor: SyncMonitor,
+    relay: OnceLock<Relay>,
 }
 
 /// The flusher of one log directory. Dropping it completes all pending requests.
@@ -83,13 +102,15 @@ impl std::fmt::Debug for Flusher {
 }
 
 impl Flusher {
-    /// Starts `threads` threads for the directory that `health` tracks. Each log has at most one
-    /// request in flight, so the number of logs bounds the queue.
+    /// Starts `threads` threads for the directory that `health` tracks. Each log has only a few
+    /// requests in flight, so the number of logs bounds the queue.
     pub fn start(health: Arc<DirHealth>, threads: usize) -> io::Result<Self> {
-        let mut flusher = Self::without_threads(health);
-        for number in 0..threads.max(1) {
+        let threads = threads.max(1);
+        let mut flusher = Self::with_wakers(health, threads);
+        for number in 0..threads {
             let inner = Arc::clone(&flusher.inner);
-            let thread = spawn_thread(&format!("flush-{number}"), move || inner.run_worker())?;
+            let thread =
+                spawn_thread(&format!("flush-{number}"), move || inner.run_worker(number))?;
             flusher.threads.push(thread);
         }
         Ok(flusher)
@@ -98,12 +119,17 @@ impl Flusher {
     /// Creates a flusher without threads, for deterministic execution. The caller drives it with
     /// [`Self::run_pending`] and [`Self::run_reclaim`].
     pub fn without_threads(health: Arc<DirHealth>) -> Self {
+        Self::with_wakers(health, 0)
+    }
+
+    fn with_wakers(health: Arc<DirHealth>, threads: usize) -> Self {
         let inner = Arc::new(Inner {
             health,
             queue: Mutex::new(Queue::default()),
-            changed: Condvar::new(),
+            wakers: (0..threads).map(|_| Condvar::new()).collect(),
             pending_wakeups: AtomicUsize::new(0),
             monitor: SyncMonitor::default(),
+            relay: OnceLock::new(),
         });
         Self {
             inner,
@@ -126,6 +152,11 @@ impl Flusher {
         }
     }
 
+    /// Returns whether a queued request waits for [`Self::dispatch`]. One that follows a running sync does not.
+    pub fn needs_dispatch(&self) -> bool {
+        self.inner.pending_wakeups.load(Ordering::Relaxed) > 0
+    }
+
     /// Wakes threads for all queued requests, including those of other callers.
     pub fn dispatch(&self) {
         self.inner
@@ -138,6 +169,12 @@ impl Flusher {
         self.inner.monitor.set(Box::new(observer));
     }
 
+    /// Sets where the callbacks run if one sync completes several requests. A relay to the callers' own
+    /// thread wakes that thread once instead of once for each request. Only the first relay takes effect.
+    pub fn set_relay(&self, relay: impl Fn(CompletedFlushes) + Send + Sync + 'static) {
+        self.inner.relay.get_or_init(|| Box::new(relay));
+    }
+
     /// Returns the number of queued and running requests.
     pub fn pending_requests(&self) -> usize {
         self.inner.queue.lock().pending_requests()
@@ -146,31 +183,33 @@ impl Flusher {
     /// Runs on this thread all jobs that requests are waiting for and that no other thread is
     /// running.
     pub fn run_pending(&self) {
-        self.run(Queue::take_foreground);
+        while self.run_one() {}
+    }
+
+    /// Runs the oldest of those jobs, and returns whether there was one.
+    pub fn run_one(&self) -> bool {
+        self.run(Queue::take_foreground)
     }
 
     /// Runs one background journal reclaim job on this thread, and returns whether there was one.
     pub fn run_reclaim(&self) -> bool {
+        self.run(Queue::take_reclaim)
+    }
+
+    fn run(&self, take: fn(&mut Queue) -> Option<Job>) -> bool {
         let mut queue = self.inner.queue.lock();
-        let Some(job) = queue.take_reclaim() else {
+        let Some(job) = take(&mut queue) else {
             return false;
         };
         drop(self.inner.run_job(queue, job));
         true
-    }
-
-    fn run(&self, take: fn(&mut Queue) -> Option<Job>) {
-        let mut queue = self.inner.queue.lock();
-        while let Some(job) = take(&mut queue) {
-            queue = self.inner.run_job(queue, job);
-        }
     }
 }
 
 impl Drop for Flusher {
     fn drop(&mut self) {
         self.inner.queue.lock().stop();
-        self.inner.changed.notify_all();
+        self.inner.wake_all();
         if self.threads.is_empty() {
             self.run_pending();
         }
@@ -194,9 +233,10 @@ impl Inner {
             return Some((on_done, Err(failed)));
         }
         if let Some(journal) = &request.journal {
-            journal.record_queue_depth(queue.pending_requests() + 1);
+            journal.record_request(|count| queue.are_logs_waiting(&request.log_dir, count));
         }
-        let jobs = match queue.submit(targets(request), on_done) {
+        let log_dir = Arc::clone(&request.log_dir);
+        let jobs = match queue.submit(log_dir, targets(request), on_done) {
             Ok(jobs) => jobs,
             Err(on_done) => return Some((on_done, Ok(()))),
         };
@@ -207,20 +247,31 @@ impl Inner {
 
     fn wake(&self, jobs: usize) {
         for _ in 0..jobs {
-            self.changed.notify_one();
+            // Without an idle thread, one that is busy takes the job next.
+            let Some(thread) = self.queue.lock().idle_threads.pop() else {
+                return;
+            };
+            self.wakers[thread].notify_one();
         }
     }
 
-    fn run_worker(&self) {
+    fn wake_all(&self) {
+        self.wakers.iter().for_each(Condvar::notify_all);
+    }
+
+    fn run_worker(&self, number: usize) {
         let mut queue = self.queue.lock();
         loop {
             if let Some(job) = queue.take_job(|_| true) {
                 queue = self.run_job(queue, job);
             } else if queue.is_stopped() {
-                self.changed.notify_all();
+                self.wake_all();
                 return;
             } else {
-                self.changed.wait(&mut queue);
+                queue.idle_threads.push(number);
+                self.wakers[number].wait(&mut queue);
+                // The wakeup may have been spurious.
+                queue.idle_threads.retain(|idle| *idle != number);
             }
         }
     }
@@ -239,11 +290,9 @@ impl Inner {
         let (outcomes, wakeups) = queue.finish(&key, requests, result);
         drop(queue);
         self.wake(wakeups);
-        for (on_done, result) in outcomes {
-            // A panicking callback must not kill the flusher thread.
-            if catch_panic(|| on_done(result)).is_err() {
-                tracing::error!("a task that waited for a flush has panicked, please report it");
-            }
+        match self.relay.get() {
+            Some(relay) if outcomes.len() > 1 => relay(CompletedFlushes(outcomes)),
+            _ => CompletedFlushes(outcomes).notify(),
         }
         self.queue.lock()
     }
@@ -288,24 +337,24 @@ impl Inner {
 }
 
 /// Returns the jobs for a request: one journal write, or a sync of each file and the directory.
-fn targets(request: FlushRequest) -> Vec<SyncTarget> {
+fn targets(request: FlushRequest) -> impl Iterator<Item = SyncTarget> {
     let FlushRequest {
-        files,
-        dir_handle,
+        mut files,
+        mut dir_handle,
         log_dir,
         entry,
         journal,
         ..
     } = request;
-    if let (Some(entry), Some(journal)) = (entry, &journal) {
-        return vec![SyncTarget::Journal(Arc::clone(journal), vec![entry])];
+    let journalled = entry.and_then(|it| Some(SyncTarget::Journal(journal.clone()?, vec![it])));
+    if journalled.is_some() {
+        (files, dir_handle) = (Vec::new(), None);
     }
-    let files = files.into_iter().map(|file| SyncTarget::File {
+    let dir = dir_handle.map(|handle| SyncTarget::Directory(handle, Arc::clone(&log_dir)));
+    let files = files.into_iter().map(move |file| SyncTarget::File {
         file,
-        log_dir: log_dir.clone(),
+        log_dir: Arc::clone(&log_dir),
         journal: journal.clone(),
     });
-    let dir_handle =
-        dir_handle.map(|dir_handle| SyncTarget::Directory(dir_handle, log_dir.clone()));
-    files.chain(dir_handle).collect()
+    journalled.into_iter().chain(files).chain(dir)
 }

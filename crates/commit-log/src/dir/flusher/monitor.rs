@@ -1,7 +1,7 @@
 //! [`SyncEvent`] reports the duration of each sync, for metrics and slow-disk warnings.
 
-use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use super::SyncTarget;
@@ -36,7 +36,7 @@ pub(super) struct SyncMonitor {
 /// Times a running sync.
 pub(super) struct SyncTimer {
     kind: &'static str,
-    log_dir: Option<PathBuf>,
+    log_dir: Option<Arc<Path>>,
     waiting_requests: usize,
     started_at: Instant,
 }
@@ -44,7 +44,7 @@ pub(super) struct SyncTimer {
 impl SyncTimer {
     /// Starts timing a sync of `target`.
     pub(super) fn start(target: &SyncTarget, waiting_requests: usize) -> Self {
-        let (kind, log_dir): (_, Option<&Path>) = match target {
+        let (kind, log_dir) = match target {
             SyncTarget::File { log_dir, .. } => ("segment", Some(log_dir)),
             SyncTarget::Directory(_, dir) => ("folder", Some(dir)),
             SyncTarget::Journal(..) => ("journal", None),
@@ -52,7 +52,7 @@ impl SyncTimer {
         };
         Self {
             kind,
-            log_dir: log_dir.map(Path::to_owned),
+            log_dir: log_dir.cloned(),
             waiting_requests,
             started_at: Instant::now(),
         }

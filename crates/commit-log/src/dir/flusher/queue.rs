@@ -1,8 +1,8 @@
 //! [`Queue`] orders the pending sync jobs and tracks which requests wait for them. It performs no
 //! I/O.
 
-use std::collections::{HashMap, HashSet, VecDeque};
-use std::path::PathBuf;
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::path::Path;
 use std::sync::Arc;
 
 use super::{OnFlushed, Outcome, SyncTarget};
@@ -15,7 +15,7 @@ pub(super) enum JobKey {
     /// The address of an open file, which is stable while any reference to it exists.
     File(usize),
     /// The path of a directory.
-    Directory(PathBuf),
+    Directory(Arc<Path>),
     /// A journal, identified by its address in memory.
     Journal(usize),
     /// A background sync that lets the journal at this address reuse its inactive half.
@@ -56,6 +56,8 @@ enum EnqueueResult {
 }
 
 struct PendingRequest {
+    /// Its address identifies the log.
+    log_dir: Arc<Path>,
     jobs_left: usize,
     on_done: OnFlushed,
 }
@@ -70,14 +72,32 @@ pub(super) struct Queue {
     order: VecDeque<JobKey>,
     jobs: HashMap<JobKey, QueuedJob>,
     running: HashSet<JobKey>,
-    requests: HashMap<u64, PendingRequest>,
+    requests: BTreeMap<u64, PendingRequest>,
     last_request: u64,
     stopping: bool,
+    /// The numbers of the threads that wait for a job, in the order in which they began to.
+    pub(super) idle_threads: Vec<usize>,
 }
 
 impl Queue {
     pub(super) fn pending_requests(&self) -> usize {
         self.requests.len()
+    }
+
+    /// Returns whether at least `count` logs wait for a flush, including the one in `log_dir`.
+    pub(super) fn are_logs_waiting(&self, log_dir: &Arc<Path>, count: usize) -> bool {
+        if self.requests.len() + 1 < count {
+            return false;
+        }
+        let mut logs = Vec::with_capacity(count);
+        let mut waiting =
+            std::iter::once(log_dir).chain(self.requests.values().map(|it| &it.log_dir));
+        waiting.any(|log| {
+            if !logs.iter().any(|seen| Arc::ptr_eq(seen, log)) {
+                logs.push(Arc::clone(log));
+            }
+            logs.len() >= count
+        })
     }
 
     /// Starts shutdown. Background jobs are dropped; jobs with waiting requests still run.
@@ -95,7 +115,8 @@ impl Queue {
     /// if there is nothing to sync.
     pub(super) fn submit(
         &mut self,
-        targets: Vec<SyncTarget>,
+        log_dir: Arc<Path>,
+        targets: impl Iterator<Item = SyncTarget>,
         on_done: OnFlushed,
     ) -> Result<usize, OnFlushed> {
         self.last_request += 1;
@@ -109,8 +130,14 @@ impl Queue {
         if jobs_left == 0 {
             return Err(on_done);
         }
-        self.requests
-            .insert(id, PendingRequest { jobs_left, on_done });
+        self.requests.insert(
+            id,
+            PendingRequest {
+                log_dir,
+                jobs_left,
+                on_done,
+            },
+        );
         Ok(wakeups)
     }
 

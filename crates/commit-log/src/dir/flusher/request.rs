@@ -1,7 +1,7 @@
 //! [`FlushRequest`] lists what a log needs synced, and [`FlushToken`] reports the completed flush
 //! back to the log.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 
 use trimaran_types::Offset;
@@ -19,7 +19,7 @@ pub struct FlushRequest {
     /// All records below this offset are durable once the request completes.
     pub up_to_end: Offset,
     /// The path of the log's directory, for error messages.
-    pub log_dir: PathBuf,
+    pub log_dir: Arc<Path>,
     /// The journal entry to write instead of syncing the files, if the request can use the journal.
     pub(crate) entry: Option<PendingEntry>,
     /// The journal of the directory.
@@ -49,4 +49,11 @@ pub struct FlushToken {
     pub(crate) is_in_segment_files: bool,
     /// Whether the indexes and epochs below the end are durable too.
     pub(crate) is_checkpoint: bool,
+}
+
+impl FlushToken {
+    /// Returns whether the flush was begun through the journal, and not as a sync of the log's files.
+    pub const fn is_journalled(&self) -> bool {
+        !self.is_in_segment_files
+    }
 }

@@ -21,6 +21,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use crc_fast::{CrcAlgorithm, Digest};
 use trimaran_types::Offset;
 
 use crate::dir::parse_partition_dir;
@@ -78,11 +79,13 @@ impl Group {
     }
 }
 
-/// Encodes a group.
+/// Encodes a group directly into its blocks.
 #[derive(Debug)]
 pub(super) struct GroupBuilder {
-    stream: Vec<u8>,
+    blocks: Vec<u8>,
     entries: u32,
+    /// The encoded size of the entries, without the markers between them.
+    entry_bytes: usize,
 }
 
 impl GroupBuilder {
@@ -91,22 +94,27 @@ impl GroupBuilder {
         Self::with_buffer(Vec::new())
     }
 
-    /// Creates a builder that reuses `stream` as its buffer.
-    pub(super) fn with_buffer(mut stream: Vec<u8>) -> Self {
-        stream.clear();
-        stream.resize(HEADER_BYTES, 0);
-        Self { stream, entries: 0 }
+    /// Creates a builder that reuses `blocks` as its buffer.
+    pub(super) fn with_buffer(mut blocks: Vec<u8>) -> Self {
+        blocks.clear();
+        blocks.extend_from_slice(&FIRST_BLOCK_MARKER);
+        blocks.resize(MARKER_BYTES + HEADER_BYTES, 0);
+        Self {
+            blocks,
+            entries: 0,
+            entry_bytes: 0,
+        }
     }
 
     /// Adds a data entry whose bytes are the concatenation of `chunks`.
     pub(super) fn push_bytes(&mut self, name: &str, base: Offset, position: u64, chunks: &[Bytes]) {
         self.push_name(KIND_BYTES, name);
-        self.stream.extend_from_slice(&base.0.to_be_bytes());
-        self.stream.extend_from_slice(&position.to_be_bytes());
+        self.push(&base.0.to_be_bytes());
+        self.push(&position.to_be_bytes());
         let bytes: usize = chunks.iter().map(Bytes::len).sum();
-        self.stream.extend_from_slice(&to_u32(bytes).to_be_bytes());
+        self.push(&to_u32(bytes).to_be_bytes());
         for chunk in chunks {
-            self.stream.extend_from_slice(chunk);
+            self.push(chunk);
         }
     }
 
@@ -118,54 +126,53 @@ impl GroupBuilder {
 
     fn push_name(&mut self, kind: u8, name: &str) {
         let bytes = u8::try_from(name.len()).expect("a file name has at most 255 bytes");
-        self.stream.extend_from_slice(&[kind, bytes]);
-        self.stream.extend_from_slice(name.as_bytes());
+        self.push(&[kind, bytes]);
+        self.push(name.as_bytes());
         self.entries += 1;
+    }
+
+    /// Adds bytes to the stream, and a marker wherever a block begins.
+    fn push(&mut self, mut bytes: &[u8]) {
+        self.entry_bytes += bytes.len();
+        while !bytes.is_empty() {
+            if self.blocks.len().is_multiple_of(BLOCK_BYTES) {
+                self.blocks.extend_from_slice(&CONTINUATION_MARKER);
+            }
+            let free_bytes = BLOCK_BYTES - self.blocks.len() % BLOCK_BYTES;
+            let (fitting, rest) = bytes.split_at(free_bytes.min(bytes.len()));
+            self.blocks.extend_from_slice(fitting);
+            bytes = rest;
+        }
     }
 
     /// Returns the size of the group in blocks.
     pub(super) const fn blocks(&self) -> usize {
-        self.stream.len().div_ceil(PAYLOAD_BYTES)
+        self.blocks.len().div_ceil(BLOCK_BYTES)
     }
 
     /// Returns the encoded group.
-    #[cfg(test)]
-    pub(super) fn finish(self, sequence: u64, low_water: u64) -> Vec<u8> {
-        let mut group = Vec::new();
-        self.finish_into(&mut group, sequence, low_water);
-        group
-    }
-
-    /// Encodes the group into `group`, and returns the builder's buffer for reuse.
-    pub(super) fn finish_into(
-        mut self,
-        group: &mut Vec<u8>,
-        sequence: u64,
-        low_water: u64,
-    ) -> Vec<u8> {
+    pub(super) fn finish(mut self, sequence: u64, low_water: u64) -> Vec<u8> {
         let blocks = self.blocks();
-        let bytes = self.stream.len() - HEADER_BYTES;
-        let mut header = Vec::with_capacity(HEADER_BYTES - CRC_BYTES);
-        header.extend_from_slice(&to_u32(blocks).to_be_bytes());
-        header.extend_from_slice(&sequence.to_be_bytes());
-        header.extend_from_slice(&low_water.to_be_bytes());
-        header.extend_from_slice(&self.entries.to_be_bytes());
-        header.extend_from_slice(&to_u32(bytes).to_be_bytes());
-        self.stream[CRC_BYTES..HEADER_BYTES].copy_from_slice(&header);
-        self.stream.resize(blocks * PAYLOAD_BYTES, 0);
-        let crc = crc32c::crc32c(&self.stream[CRC_BYTES..]);
-        self.stream[..CRC_BYTES].copy_from_slice(&crc.to_be_bytes());
-        group.clear();
-        group.reserve(blocks * BLOCK_BYTES);
-        for (number, chunk) in self.stream.chunks(PAYLOAD_BYTES).enumerate() {
-            group.extend_from_slice(if number == 0 {
-                &FIRST_BLOCK_MARKER
-            } else {
-                &CONTINUATION_MARKER
-            });
-            group.extend_from_slice(chunk);
+        self.blocks.resize(blocks * BLOCK_BYTES, 0);
+        let fields: [&[u8]; 5] = [
+            &to_u32(blocks).to_be_bytes(),
+            &sequence.to_be_bytes(),
+            &low_water.to_be_bytes(),
+            &self.entries.to_be_bytes(),
+            &to_u32(self.entry_bytes).to_be_bytes(),
+        ];
+        let header = &mut self.blocks[MARKER_BYTES + CRC_BYTES..][..HEADER_BYTES - CRC_BYTES];
+        for (byte, field_byte) in header.iter_mut().zip(fields.into_iter().flatten()) {
+            *byte = *field_byte;
         }
-        self.stream
+        let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
+        digest.update(&self.blocks[MARKER_BYTES + CRC_BYTES..BLOCK_BYTES]);
+        for block in self.blocks.chunks(BLOCK_BYTES).skip(1) {
+            digest.update(&block[MARKER_BYTES..]);
+        }
+        let crc = u32::try_from(digest.finalize()).expect("a CRC-32 has 32 bits");
+        self.blocks[MARKER_BYTES..][..CRC_BYTES].copy_from_slice(&crc.to_be_bytes());
+        self.blocks
     }
 }
 

@@ -18,6 +18,10 @@ pub struct JournalLimits {
     pub half_bytes: u64,
     /// A flush of at least this many bytes syncs the segment file instead.
     pub flush_bytes_limit: usize,
+    /// Once the journal has made this many of a log's bytes durable, the segment is synced in the background.
+    /// Otherwise megabytes would be synced at once when a half of the journal is full, and every flush
+    /// would wait for the device meanwhile.
+    pub journalled_bytes_max: usize,
     /// The step by which the files are extended, in bytes.
     pub chunk_bytes: u64,
     /// The total bytes that all logs may buffer in memory for the journal.
@@ -35,6 +39,7 @@ impl JournalLimits {
         (bytes > 0).then(|| Self {
             half_bytes: bytes.clamp(JOURNAL_BYTES_MIN, JOURNAL_BYTES_MAX) / 2,
             flush_bytes_limit: 64 * 1024,
+            journalled_bytes_max: 512 * 1024,
             chunk_bytes: 1024 * 1024,
             buffered_bytes_max: 64 * 1024 * 1024,
             logs_min: LOGS_MIN,

@@ -15,7 +15,8 @@
 //! one (`unsynced_files`).
 //!
 //! **An entry** (`entry`) holds all bytes of its log from the durable position onwards.
-//! Acknowledging it therefore never depends on another request that is still in flight.
+//! Acknowledging it therefore never depends on another request that is still in flight. It accepts
+//! further appends until it is written, so that every append joins the next sync.
 //!
 //! **Before a log's files change** other than by an append, the log cancels its pending entries,
 //! and [`Journal::purge`] empties the halves that contain its data. An entry that is not written
@@ -46,7 +47,8 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 
 pub(super) use distrust::retire_distrusted_logs;
-pub(crate) use entry::PendingEntry;
+use entry::ClosedEntry;
+pub(crate) use entry::{EntryContent, PendingEntry, Repeated};
 pub use inspect::{JournalEntry, JournalFiles, JournalGroup, JournalSummary, inspect_journal};
 pub use limits::{JOURNAL_BYTES_DEFAULT, JOURNAL_BYTES_MAX, JOURNAL_BYTES_MIN, JournalLimits};
 pub use overlay::ReadThroughJournal;
@@ -111,6 +113,11 @@ impl Journal {
     /// Returns the size at and above which a flush bypasses the journal.
     pub(crate) const fn flush_bytes_limit(&self) -> usize {
         self.limits.flush_bytes_limit
+    }
+
+    /// Returns how many of a log's bytes the journal may make durable before their segment is synced.
+    pub(crate) const fn journalled_bytes_max(&self) -> usize {
+        self.limits.journalled_bytes_max
     }
 
     /// Returns whether the log in `dir` is in this journal's log directory.
@@ -190,38 +197,37 @@ impl Journal {
     pub(crate) fn write(&self, entries: Vec<PendingEntry>) -> Result<Vec<PendingEntry>, DirFailed> {
         self.health.check()?;
         let mut writer = self.writer.lock();
-        let (valid, mut rejected): (_, Vec<PendingEntry>) =
-            entries.into_iter().partition(PendingEntry::is_valid);
-        for entries in self.split_into_groups(valid) {
+        let mut entries: Vec<_> = entries.into_iter().map(PendingEntry::close).collect();
+        let cancelled = entries.extract_if(.., |closed| !closed.entry.is_valid());
+        let mut rejected: Vec<_> = cancelled.map(|closed| closed.entry).collect();
+        // An earlier group may have all the bytes of an entry.
+        entries.retain(|closed| !closed.chunks.is_empty());
+        while !entries.is_empty() {
+            let count = self.next_group_length(&entries);
             let mut group = writer.new_group();
-            for entry in &entries {
-                group.push_bytes(&entry.name, entry.base, entry.position, &entry.chunks);
+            for ClosedEntry { entry, chunks } in &entries[..count] {
+                group.push_bytes(&entry.name, entry.base, entry.position, chunks);
             }
-            let track_files = |half| self.unsynced_files.lock().record_write(half, &entries);
+            let grouped = entries[..count].iter().map(|closed| &closed.entry);
+            let track_files = |half| self.unsynced_files.lock().record_write(half, grouped);
             let was_written = writer.try_write(&self.unsynced_files, group, track_files);
-            if !was_written.map_err(|error| self.fail_dir(&error))? {
-                rejected.extend(entries);
+            if was_written.map_err(|error| self.fail_dir(&error))? {
+                entries.drain(..count).for_each(|it| it.mark_durable());
+            } else {
+                rejected.extend(entries.drain(..count).map(|closed| closed.entry));
             }
         }
         Ok(rejected)
     }
 
-    /// Splits entries into lists that each fit one group.
-    fn split_into_groups(&self, entries: Vec<PendingEntry>) -> Vec<Vec<PendingEntry>> {
-        let bytes_max = self.group_bytes_max();
-        let mut groups: Vec<Vec<PendingEntry>> = Vec::new();
-        let mut bytes = 0;
-        for entry in entries {
+    /// Returns how many of the first entries fit one group. It is at least one.
+    fn next_group_length(&self, entries: &[ClosedEntry]) -> usize {
+        let (bytes_max, mut bytes) = (self.group_bytes_max(), 0);
+        let fitting = entries.iter().take_while(|entry| {
             bytes += entry.bytes_max();
-            match groups.last_mut() {
-                Some(group) if bytes <= bytes_max => group.push(entry),
-                _ => {
-                    bytes = entry.bytes_max();
-                    groups.push(vec![entry]);
-                }
-            }
-        }
-        groups
+            bytes <= bytes_max
+        });
+        fitting.count().max(1)
     }
 
     /// Returns the approximate maximum size of a group's entries.
@@ -230,9 +236,9 @@ impl Journal {
         GROUP_BYTES_MAX.min(half_bytes / 4).max(BLOCK_BYTES)
     }
 
-    /// Records how many logs are currently waiting for a flush.
-    pub(crate) fn record_queue_depth(&self, logs: usize) {
-        let contended_flushes = if logs >= self.limits.logs_min {
+    /// Records a new flush request. `are_waiting` says whether at least that many logs wait for a flush.
+    pub(crate) fn record_request(&self, are_waiting: impl FnOnce(usize) -> bool) {
+        let contended_flushes = if are_waiting(self.limits.logs_min) {
             CONTENDED_FLUSHES
         } else {
             self.contended_flushes

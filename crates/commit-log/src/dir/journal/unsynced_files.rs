@@ -7,7 +7,7 @@
 //! are no longer needed.
 
 use std::collections::{HashMap, HashSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use trimaran_runtime::is_simulated;
@@ -20,7 +20,7 @@ use crate::disk::DiskFile;
 pub(crate) struct DirtyFile {
     pub(crate) file: Arc<dyn DiskFile>,
     /// The directory of its log, for messages.
-    pub(crate) log_dir: PathBuf,
+    pub(crate) log_dir: Arc<Path>,
     /// The write sequence number of the file's last entry, counted from 1.
     last_write_seq: u64,
 }
@@ -28,7 +28,7 @@ pub(crate) struct DirtyFile {
 impl DirtyFile {
     /// Returns a sort key that is the same in every run of a simulation, unlike [`file_id`].
     fn stable_order(&self) -> (u64, &Path) {
-        (self.last_write_seq, self.log_dir.as_path())
+        (self.last_write_seq, &self.log_dir)
     }
 }
 
@@ -51,7 +51,11 @@ pub(crate) fn file_id(file: &Arc<dyn DiskFile>) -> usize {
 impl UnsyncedFiles {
     /// Records entries that are about to be written to a half. Only a sync that starts after this
     /// call covers them.
-    pub(super) fn record_write(&mut self, half: usize, entries: &[PendingEntry]) {
+    pub(super) fn record_write<'a>(
+        &mut self,
+        half: usize,
+        entries: impl Iterator<Item = &'a PendingEntry>,
+    ) {
         self.write_seq += 1;
         let write_seq = self.write_seq;
         self.current = half;
@@ -62,7 +66,7 @@ impl UnsyncedFiles {
             let dirty = self.dirty[half].entry(file_id(&entry.file));
             let dirty = dirty.or_insert_with(|| DirtyFile {
                 file: Arc::clone(&entry.file),
-                log_dir: entry.log_dir.clone(),
+                log_dir: Arc::clone(&entry.log_dir),
                 last_write_seq: write_seq,
             });
             dirty.last_write_seq = write_seq;

@@ -17,8 +17,8 @@ use crate::disk::{DiskFile, is_exhausted, zeros};
 /// The number of groups that are rejected after a disk-full error before the writer tries again.
 const DISK_FULL_BACKOFF_GROUPS: u32 = 256;
 
-/// The maximum capacity of each of the two buffers that are reused between groups.
-const REUSED_BUFFER_BYTES_MAX: usize = 512 * 1024;
+/// The maximum capacity of the buffer that is reused between groups.
+const REUSED_BUFFER_BYTES_MAX: usize = 1024 * 1024;
 
 /// The two journal files and the current write position.
 #[derive(Debug)]
@@ -33,9 +33,8 @@ pub(super) struct Writer {
     /// The sequence number of the last group.
     last_sequence: u64,
     backoff_groups: u32,
-    /// A buffer reused between groups, as is `blocks`.
-    stream: Vec<u8>,
-    blocks: Vec<u8>,
+    /// A buffer reused between groups.
+    buffer: Vec<u8>,
     /// Whether the journal has been closed and accepts no more groups.
     pub(super) is_closed: bool,
 }
@@ -53,8 +52,7 @@ impl Writer {
             end: 0,
             last_sequence: 0,
             backoff_groups: 0,
-            stream: Vec::new(),
-            blocks: Vec::new(),
+            buffer: Vec::new(),
             is_closed: false,
         }
     }
@@ -66,7 +64,7 @@ impl Writer {
 
     /// Returns an empty group builder.
     pub(super) fn new_group(&mut self) -> GroupBuilder {
-        GroupBuilder::with_buffer(std::mem::take(&mut self.stream))
+        GroupBuilder::with_buffer(std::mem::take(&mut self.buffer))
     }
 
     /// Writes and syncs a group, and returns whether there was space for it. Calls `before_write`
@@ -149,16 +147,16 @@ impl Writer {
     /// overwrite on copy-on-write file systems. The next group then reuses the position.
     fn write(&mut self, group: GroupBuilder) -> io::Result<bool> {
         self.last_sequence += 1;
-        self.stream = group.finish_into(&mut self.blocks, self.last_sequence, 0);
+        self.buffer = group.finish(self.last_sequence, 0);
         let file = &self.files[self.current];
-        match file.write_all_at(self.end, &self.blocks) {
+        match file.write_all_at(self.end, &self.buffer) {
             Err(error) if is_exhausted(&error) => return Ok(false),
             written => written?,
         }
         file.sync_data()?;
-        self.end += self.blocks.len() as u64;
-        if self.blocks.capacity() > REUSED_BUFFER_BYTES_MAX {
-            (self.stream, self.blocks) = (Vec::new(), Vec::new());
+        self.end += self.buffer.len() as u64;
+        if self.buffer.capacity() > REUSED_BUFFER_BYTES_MAX {
+            self.buffer = Vec::new();
         }
         Ok(true)
     }

@@ -60,7 +60,7 @@ fn snapshot(context: &PassContext<'_>, end: Offset) -> Result<Option<ProducerSta
     let dir = &context.shared.dir;
     load_snapshot(context.shared.context.disk.as_ref(), dir, end).map_err(|source| {
         CleanError::Read {
-            path: dir.clone(),
+            path: dir.to_path_buf(),
             source,
         }
     })

@@ -4,6 +4,7 @@ use trimaran_types::Offset;
 
 use super::ReadError;
 use crate::disk::{DiskFile, OpenMode};
+use crate::log::read_positions::ReadPoint;
 use crate::log::shared::{ReadState, SegmentView, Shared};
 use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochCache;
@@ -51,6 +52,15 @@ impl LookupPlan {
             log_end: state.log_end,
             epochs: state.epochs.clone(),
             hint: IndexHint::new(state, &segment, ends_by(&segment, from)),
+        }
+    }
+
+    fn located(self, positioned: PositionedHeader) -> LocatedBatch {
+        LocatedBatch {
+            segment: self.segment,
+            segment_end: self.next_base.unwrap_or(self.log_end),
+            positioned,
+            epochs: self.epochs,
         }
     }
 }
@@ -116,13 +126,36 @@ pub(super) fn indexed_offset_at(
 /// the generation.
 pub(crate) fn find_batch(shared: &Shared, from: Offset) -> Result<Option<LocatedBatch>, ReadError> {
     let plan = LookupPlan::new(&shared.read(), from);
+    search(shared, plan, from)
+}
+
+/// Like [`find_batch`], but reads nothing if an earlier read in `generation` ended at `from`.
+pub(super) fn find_next_batch(
+    shared: &Shared,
+    generation: u64,
+    from: Offset,
+) -> Result<Option<LocatedBatch>, ReadError> {
+    let plan = LookupPlan::new(&shared.read(), from);
+    let point = ReadPoint {
+        generation,
+        segment: plan.segment.id,
+        offset: from,
+    };
+    let known = shared.read_positions.lock().take(point);
+    // The segment may have been truncated since the caller read the generation.
+    match known.filter(|it| it.position < plan.segment.bytes) {
+        Some(positioned) => Ok(Some(plan.located(positioned))),
+        None => search(shared, plan, from),
+    }
+}
+
+fn search(
+    shared: &Shared,
+    plan: LookupPlan,
+    from: Offset,
+) -> Result<Option<LocatedBatch>, ReadError> {
     if let Some(positioned) = find_in_segment(shared, &plan, from)? {
-        return Ok(Some(LocatedBatch {
-            segment: plan.segment,
-            segment_end: plan.next_base.unwrap_or(plan.log_end),
-            positioned,
-            epochs: plan.epochs,
-        }));
+        return Ok(Some(plan.located(positioned)));
     }
     let segment = &plan.segment;
     let missing_batch_error =

@@ -4,55 +4,63 @@
 //! the first bytes of the next batch. A batch that is not contiguous is corrupt or precedes a
 //! corrupt one. A batch whose leader epoch differs from the epoch cache is also rejected, because a
 //! follower would trust that epoch and later truncate by it.
+//!
+//! A read ends at a batch boundary and records it, so that a sequential reader takes each byte from the file once.
 
+use std::io;
 use std::ops::Range;
 
 use bytes::Bytes;
-use trimaran_records::{BASE_OFFSET_BYTES, BatchHeader, RecordBatch};
+use trimaran_records::{BATCH_HEADER_BYTES, BatchHeader, RecordBatch};
 use trimaran_types::Offset;
 
 use super::ReadError;
-use super::find::{LocatedBatch, find_batch};
-use crate::disk::OpenMode;
+use super::find::{LocatedBatch, find_next_batch};
+use crate::disk::{DiskFile, OpenMode};
+use crate::log::read_positions::ReadPoint;
 use crate::log::shared::Shared;
 use crate::segment::damage::Damage;
+use crate::segment::header_iter::PositionedHeader;
 use crate::segment::names::SegmentFile;
 use crate::segment::scan::check_epoch;
 use crate::segment::successor::Successor;
 
-/// Reads complete batches from the one that contains `from` up to `end`, with a single read once
-/// the first is located. Also returns their offsets.
+/// Batches of at least this size are read one by one. Smaller ones are read together, on the guess that the next
+/// ones are as large as the last.
+const SEPARATE_BATCH_BYTES_MIN: usize = 64 * 1024;
+
+/// Reads the complete batches of `offsets`, from the one that contains its start. Also returns their offsets.
 pub(super) fn read(
     shared: &Shared,
-    from: Offset,
-    end: Offset,
+    generation: u64,
+    offsets: Range<Offset>,
     bytes_max: usize,
 ) -> Result<(Bytes, Range<Offset>), ReadError> {
-    let Some(located) = find_batch(shared, from)? else {
-        return Ok((Bytes::new(), from..from));
+    let Some(located) = find_next_batch(shared, generation, offsets.start)? else {
+        return Ok((Bytes::new(), offsets.start..offsets.start));
     };
     let (segment, first) = (located.segment, located.positioned);
     let remaining_bytes = usize::try_from(segment.bytes - first.position).unwrap_or(usize::MAX);
     let requested_bytes = bytes_max
         .min(remaining_bytes)
         .max(first.header.total_bytes());
-    let with_next = requested_bytes
-        .saturating_add(BASE_OFFSET_BYTES)
-        .min(remaining_bytes);
+    let with_next = (requested_bytes + BATCH_HEADER_BYTES).min(remaining_bytes);
     let mut buffer = shared.context.buffers.take(with_next);
-    shared
+    let into = buffer.initialised(with_next);
+    let read_bytes = shared
         .file(&segment, SegmentFile::Log, OpenMode::Existing)
-        .and_then(|file| file.read_over(first.position, with_next, buffer.bytes_mut()))
+        .and_then(|file| read_batches(file.as_ref(), &first, offsets.end, requested_bytes, into))
         .map_err(|source| shared.io_error(segment.base, source))?;
+    let bytes = &buffer.as_ref()[..read_bytes];
 
     let verifier = ReadVerifier {
         located: &located,
-        bytes: buffer.as_ref(),
+        bytes,
         requested_bytes,
         remaining_bytes,
         gaps_allowed: shared.gaps_allowed(),
     };
-    let (valid_bytes, valid_end) = verifier.valid_prefix(end).map_err(|cause| {
+    let (valid_bytes, valid_end) = verifier.valid_prefix(offsets.end).map_err(|cause| {
         shared.corruption_error(
             segment.base,
             first.position,
@@ -60,8 +68,59 @@ pub(super) fn read(
             cause,
         )
     })?;
+    if let Ok(header) = BatchHeader::parse(&bytes[valid_bytes..])
+        && valid_bytes > 0
+        && valid_bytes + header.total_bytes() <= remaining_bytes
+    {
+        let point = ReadPoint {
+            generation,
+            segment: segment.id,
+            offset: valid_end,
+        };
+        let position = first.position + valid_bytes as u64;
+        let next = PositionedHeader { position, header };
+        shared.read_positions.lock().insert(point, next);
+    }
     let offsets = first.header.base_offset..valid_end;
     Ok((buffer.into_prefix(valid_bytes), offsets))
+}
+
+/// Reads `first`, the following batches that fit `bytes_max` and end by `end`, and the header after them. Returns
+/// how many bytes it has read. It relies on the headers only to stop reading.
+fn read_batches(
+    file: &dyn DiskFile,
+    first: &PositionedHeader,
+    end: Offset,
+    bytes_max: usize,
+    into: &mut [u8],
+) -> io::Result<usize> {
+    let mut last_bytes = first.header.total_bytes();
+    let (mut boundary, mut read_bytes) = (last_bytes, 0);
+    loop {
+        let guessed_bytes = match last_bytes {
+            SEPARATE_BATCH_BYTES_MIN.. => 0,
+            _ => (bytes_max - boundary) / last_bytes * last_bytes,
+        };
+        let wanted = (boundary + guessed_bytes + BATCH_HEADER_BYTES).min(into.len());
+        read_bytes += file.read_into(
+            first.position + read_bytes as u64,
+            &mut into[read_bytes..wanted],
+        )?;
+        if read_bytes < wanted || read_bytes == into.len() {
+            return Ok(read_bytes);
+        }
+        while boundary + BATCH_HEADER_BYTES <= read_bytes {
+            match BatchHeader::parse(&into[boundary..]) {
+                Ok(next)
+                    if boundary + next.total_bytes() <= bytes_max && next.next_offset() <= end =>
+                {
+                    last_bytes = next.total_bytes();
+                    boundary += last_bytes;
+                }
+                _ => return Ok(read_bytes),
+            }
+        }
+    }
 }
 
 /// Verifies the bytes that one read returned.

@@ -218,7 +218,7 @@ impl LogReader {
             if let Some(chunks) = chunks {
                 return Ok(tail::slice_batches(&chunks, from, end, bytes_max));
             }
-            let result = from_file::read(&self.shared, from, end, bytes_max);
+            let result = from_file::read(&self.shared, generation, from..end, bytes_max);
             if self.shared.read().generation != generation {
                 continue;
             }

@@ -21,11 +21,10 @@ impl Log {
         let start = self.evictable_end();
         self.flushed(token);
         let end = self.evictable_end();
-        // Data flushed only to the journal is still dirty in its file, and the cleaner reads every
-        // replica of a compacted log.
-        let is_unneeded = token.is_in_segment_files && !self.config.compacted;
+        // The cleaner reads every replica of a compacted log. A journalled flush counts too, because
+        // the segment's own syncs follow it by much less than the bytes that stay cached.
         if start < end
-            && is_unneeded
+            && !self.config.compacted
             && let Some(file) = &self.active.file
         {
             file.evict(start..end);

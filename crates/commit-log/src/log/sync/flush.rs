@@ -190,6 +190,11 @@ impl Log {
         self.config.flush_messages > 1 && self.flush.unsynced.must_throttle()
     }
 
+    /// Returns whether the flush with this token, once it completes, leaves no record unflushed.
+    pub fn is_covered_by(&self, token: &FlushToken) -> bool {
+        token.truncations == self.flush.truncations && token.up_to_end >= self.log_end
+    }
+
     /// Returns a request that makes everything appended so far durable, or `None` if it already is.
     ///
     /// Flushes may overlap; each covers everything that no completed flush covers.
@@ -201,16 +206,61 @@ impl Log {
         if is_fully_flushed && !state.has_unsynced_truncation() {
             return None;
         }
-        let mut request = self.flush_request(false);
-        request.entry = self.journal_entry();
-        if request.entry.is_some() {
-            // The journal makes this flush durable without syncing the segment file.
-            request.token.is_in_segment_files = false;
-            self.flush_sizes.reset();
-        } else {
+        self.begin_journalled_flush().or_else(|| {
             self.flush_sizes.record_flush();
+            Some(self.flush_request(false))
+        })
+    }
+
+    /// Like [`Self::begin_flush`], but returns `None` if the flush would have to sync the log's files.
+    #[must_use]
+    pub fn begin_journalled_flush(&mut self) -> Option<FlushRequest> {
+        let entry = self.journal_entry()?;
+        self.flush_sizes.reset();
+        Some(FlushRequest {
+            entry: Some(entry),
+            token: self.journalled_token(),
+            ..self.flush_request(false)
+        })
+    }
+
+    /// Adds everything appended since the latest journalled flush to that flush, if the journal has not begun to write it.
+    /// Returns the token that replaces the flush's own.
+    #[must_use]
+    pub fn extend_flush(&mut self) -> Option<FlushToken> {
+        self.extend_journal_entry().then(|| {
+            self.flush_sizes.reset();
+            self.journalled_token()
+        })
+    }
+
+    /// Returns a request that syncs the segment, if the journal holds the only durable copy of too many of its bytes. No
+    /// append has to wait for it.
+    #[must_use]
+    pub fn begin_segment_sync(&self) -> Option<FlushRequest> {
+        let is_due = self.unsynced.as_ref()?.needs_segment_sync();
+        is_due.then(|| self.flush_request(false))
+    }
+
+    fn journalled_token(&self) -> FlushToken {
+        FlushToken {
+            is_in_segment_files: false,
+            ..self.flush_token(false)
         }
-        Some(request)
+    }
+
+    fn flush_token(&self, is_checkpoint: bool) -> FlushToken {
+        let state = &self.flush;
+        FlushToken {
+            up_to_end: self.log_end,
+            written: state.unsynced.written(),
+            truncations: state.truncations,
+            dir_changes: state.dir_changes,
+            seals: state.seals,
+            preallocation_truncations: state.preallocation_truncations,
+            is_in_segment_files: true,
+            is_checkpoint,
+        }
     }
 
     pub(crate) fn flush_request(&self, is_checkpoint: bool) -> FlushRequest {
@@ -230,22 +280,13 @@ impl Log {
                 .clone()
                 .filter(|_| state.needs_dir_sync()),
             up_to_end: self.log_end,
-            log_dir: self.dir().to_owned(),
+            log_dir: Arc::clone(&self.shared.dir),
             entry: None,
             journal: self
                 .unsynced
                 .as_ref()
                 .map(|unsynced| Arc::clone(unsynced.journal())),
-            token: FlushToken {
-                up_to_end: self.log_end,
-                written: state.unsynced.written(),
-                truncations: state.truncations,
-                dir_changes: state.dir_changes,
-                seals: state.seals,
-                preallocation_truncations: state.preallocation_truncations,
-                is_in_segment_files: true,
-                is_checkpoint,
-            },
+            token: self.flush_token(is_checkpoint),
         }
     }
 
@@ -273,7 +314,11 @@ impl Log {
         if let Some(unsynced) = &mut self.unsynced {
             unsynced.flushed(flushed_end, token.is_in_segment_files);
         }
-        let slot = state.slot.as_ref().map(|slot| slot.record(flushed_end));
+        let slot = state.slot.as_ref().map(|slot| match token.is_journalled() {
+            // The journal shows recovery how far the log was flushed.
+            true => slot.record_later(flushed_end),
+            false => slot.record(flushed_end),
+        });
         let advances_checkpoint = token.is_checkpoint && token.up_to_end > state.checkpointed_end;
         // The checkpoint does not fully cover a segment that was sealed since it started; the next
         // one will.

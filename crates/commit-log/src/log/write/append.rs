@@ -32,6 +32,8 @@ pub struct AppendInfo {
     pub batches: Vec<AppendedBatch>,
     /// Bytes written.
     pub bytes: u64,
+    /// Those bytes, if one segment has received them all.
+    pub written: Option<Bytes>,
 }
 
 /// The offsets of one appended batch.
@@ -208,22 +210,29 @@ impl Log {
             group.batches.push(batch);
         }
         let runs = groups.into_iter().map(|group| group.stamp(epoch)).collect();
-        let bytes = self.write_runs(runs, now, true)?;
-        Ok(self.build_append_info(next_offset, appended_batches, bytes))
+        self.write_batches(runs, appended_batches, now, true)
     }
 
-    fn build_append_info(
-        &self,
-        end_before: Offset,
+    /// Writes the runs that hold the new ones among `batches`.
+    fn write_batches(
+        &mut self,
+        runs: Vec<Run>,
         batches: Vec<AppendedBatch>,
-        bytes: u64,
-    ) -> AppendInfo {
-        AppendInfo {
-            base_offset: batches.first().map_or(end_before, |batch| batch.base),
+        now: Timestamp,
+        is_leader: bool,
+    ) -> Result<AppendInfo, AppendError> {
+        let written = match &runs[..] {
+            [only] => Some(only.bytes.clone()),
+            _ => None,
+        };
+        let bytes = self.write_runs(runs, now, is_leader)?;
+        Ok(AppendInfo {
+            base_offset: batches.first().map_or(self.log_end, |batch| batch.base),
             end: self.log_end,
             batches,
             bytes,
-        }
+            written,
+        })
     }
 
     /// Appends batches fetched from the leader, preserving their offsets and epochs. In an empty
@@ -242,7 +251,7 @@ impl Log {
     ) -> Result<AppendInfo, AppendError> {
         self.context().health.check()?;
         if bytes.is_empty() {
-            return Ok(self.build_append_info(self.log_end, Vec::new(), 0));
+            return self.write_batches(Vec::new(), Vec::new(), now, false);
         }
         let log_start = self.log_start;
         let Some(batch_start) = self.straddling_batch_base(&bytes) else {
@@ -371,9 +380,9 @@ impl Log {
         if has_gap {
             self.allow_leader_gaps()?;
         }
-        let bytes = self.write_runs(runs, now, is_leader)?;
+        let appended = self.write_batches(runs, appended_batches, now, is_leader)?;
         self.expire_producers(now);
-        Ok(self.build_append_info(next_offset, appended_batches, bytes))
+        Ok(appended)
     }
 }
 

@@ -14,6 +14,7 @@ pub(super) const SEGMENT_MS: i64 = 4000;
 pub(super) const JOURNAL: JournalLimits = JournalLimits {
     half_bytes: 8 * 4096,
     flush_bytes_limit: 1500,
+    journalled_bytes_max: 128 * 1024,
     chunk_bytes: 4096,
     buffered_bytes_max: 4000,
     logs_min: 1,

@@ -82,23 +82,32 @@ impl Owner {
                 Outcome::NothingWritten,
             );
         }
-        let mut admitted = Vec::with_capacity(requests.len());
-        for request in requests
-            .into_iter()
-            .filter_map(|it| self.screen_for_mirror(it))
-            .filter_map(|it| self.screen_for_kept_records(it))
-        {
-            match self.admit(&request) {
-                Ok(epoch) => admitted.push((request, epoch)),
-                Err(error) => self.reject(request, error, Outcome::NothingWritten),
+        let mut epoch = None;
+        let admit = |request: AppendRequest| match self.admit(&request) {
+            Ok(current) => {
+                epoch = Some(current);
+                Some(request)
             }
-        }
-        let Some((_, epoch)) = admitted.first() else {
+            Err(error) => {
+                self.reject(request, error, Outcome::NothingWritten);
+                None
+            }
+        };
+        let screened = (requests.into_iter())
+            .filter_map(|it| self.screen_for_mirror(it))
+            .filter_map(|it| self.screen_for_kept_records(it));
+        let admitted: Vec<_> = screened.filter_map(admit).collect();
+        let Some(epoch) = epoch else {
             return;
         };
-        let epoch = *epoch;
-        let mut client_requests = Vec::with_capacity(admitted.len());
-        for (request, _) in admitted {
+        let shares_a_write = |it: &AppendRequest| {
+            it.origin.is_client() && !matches!(it.origin, AppendOrigin::ConditionalClient(_))
+        };
+        if admitted.iter().all(shares_a_write) {
+            return self.write(admitted, epoch);
+        }
+        let mut client_requests = Vec::new();
+        for request in admitted {
             if matches!(request.origin, AppendOrigin::ConditionalClient(_)) {
                 // The condition must count the earlier requests, so they are written first.
                 self.write(std::mem::take(&mut client_requests), epoch);
@@ -282,6 +291,7 @@ impl Owner {
             .iter_mut()
             .flat_map(|request| std::mem::take(&mut request.batches))
             .collect();
+        let previous_end = self.log.log_end();
         let appended = match origin {
             AppendOrigin::Coordinator(_) => self.log.append_as_coordinator(batches, epoch, wall),
             AppendOrigin::Mirror { .. } | AppendOrigin::Restore(_) => {
@@ -309,7 +319,11 @@ impl Owner {
         // log end on another thread.
         self.publish();
         self.await_acknowledgements(requests.into_iter().zip(sizes), &appended, epoch);
-        self.status.parked_fetches().wake_all();
+        let parked = self.status.parked_fetches();
+        match &appended.written {
+            Some(batches) => parked.push(epoch, previous_end..appended.end, batches),
+            None => parked.wake_all(),
+        }
         self.flush_if_due();
     }
 
@@ -365,9 +379,9 @@ impl Owner {
         let timestamp_type = self.log.config().timestamp_type;
         let now = self.context.now();
         let mut actions = Vec::new();
-        let mut batches = written.batches.iter();
+        let mut batches = &written.batches[..];
         for (request, size) in requests {
-            let request_batches: Vec<_> = batches.by_ref().take(size.batches).collect();
+            let request_batches = batches.split_off(..size.batches).unwrap_or_default();
             let Some(first) = request_batches.first() else {
                 continue;
             };
@@ -428,36 +442,35 @@ impl Owner {
         let groups: Vec<&[RecordBatch]> =
             requests.iter().map(|request| &*request.batches).collect();
         let errors = self.log.validate_producer_batches(&groups, now);
-        let mut accepted = Vec::with_capacity(requests.len());
-        for (request, rejection) in requests.into_iter().zip(errors) {
-            match rejection {
-                None => accepted.push(request),
-                Some(cause) => {
-                    tracing::debug!(partition = %self.context.name, %cause, "append rejected by the producer state check");
-                    let Some(stored_records) = cause.stored_records() else {
-                        self.reject(request, cause.kafka_error(), Outcome::NothingWritten);
-                        continue;
-                    };
-                    let _ = request.reply.send(Err(PartitionError::KeyInUse {
-                        partition: self.context.name.clone(),
-                        stored_records,
-                    }));
-                }
-            }
-        }
-        accepted
+        let mut errors = errors.into_iter();
+        let unless_rejected = |request: AppendRequest| {
+            let Some(cause) = errors.next().flatten() else {
+                return Some(request);
+            };
+            tracing::debug!(partition = %self.context.name, %cause, "append rejected by the producer state check");
+            let Some(stored_records) = cause.stored_records() else {
+                self.reject(request, cause.kafka_error(), Outcome::NothingWritten);
+                return None;
+            };
+            let _ = request.reply.send(Err(PartitionError::KeyInUse {
+                partition: self.context.name.clone(),
+                stored_records,
+            }));
+            None
+        };
+        requests.into_iter().filter_map(unless_rejected).collect()
     }
 
     /// Rejects the requests that may not begin a transaction in this partition, and returns the others.
     fn reject_unverified(&self, requests: Vec<AppendRequest>) -> Vec<AppendRequest> {
-        let mut accepted = Vec::with_capacity(requests.len());
-        for request in requests {
-            match self.check_transaction_start(&request) {
-                Ok(()) => accepted.push(request),
-                Err(error) => drop(request.reply.send(Err(error))),
-            }
-        }
-        accepted
+        let unless_rejected = |request: AppendRequest| {
+            let Err(error) = self.check_transaction_start(&request) else {
+                return Some(request);
+            };
+            let _ = request.reply.send(Err(error));
+            None
+        };
+        requests.into_iter().filter_map(unless_rejected).collect()
     }
 
     /// The first batch of a transaction needs its coordinator's verification: the transaction may have ended, and no

@@ -1,6 +1,7 @@
 //! The leader's side of replication: it serves the followers' fetches, changes the ISR and executes
 //! the actions of the leader state machine.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -20,7 +21,7 @@ const STALL_MIN: Duration = Duration::from_millis(150);
 
 impl Owner {
     /// Records the follower's position and replies with the range that it may read. An empty fetch
-    /// is parked until there are new records.
+    /// is parked until there are new records, and an ISR member's stream then has them pushed to it.
     pub(super) fn follower_fetch(&mut self, request: FollowerRequest) {
         let FollowerRequest {
             fetch,
@@ -49,14 +50,6 @@ impl Owner {
                 };
                 let decision = leader.on_fetch(now, &fetch, lookup, &mut actions);
                 is_in_isr = leader.isr().contains(&fetch.replica);
-                if let FetchDecision::Read { from, before } = decision {
-                    let parked = self.status.parked_fetches();
-                    if from == before || (sends_ahead && is_in_isr) {
-                        // A replica outside the ISR may become able to join merely because time passes.
-                        parked.park(fetch, is_in_isr, waiter);
-                    }
-                    parked.wake_ahead_of(&fetch);
-                }
                 decision
             }
             (Role::Failed, _) => FetchDecision::Rejected(KafkaError::KafkaStorageError),
@@ -68,8 +61,27 @@ impl Owner {
                 FetchDecision::Rejected(KafkaError::NotLeaderOrFollower)
             }
         };
+        let (mut pushes, parked) = (false, self.status.parked_fetches());
+        if let FetchDecision::Read { from, before } = decision {
+            pushes = sends_ahead && is_in_isr;
+            if pushes {
+                parked.park_for_pushes(fetch, &waiter);
+            } else if from == before {
+                // A replica outside the ISR may become able to join merely because time passes.
+                parked.park(fetch, is_in_isr, Arc::clone(&waiter));
+            } else {
+                parked.unpark(fetch.replica, &waiter);
+            }
+            parked.wake_ahead_of(&fetch);
+        }
         self.execute_actions(actions);
         self.complete_deletions();
+        let Some(reply) = reply else {
+            if !pushes {
+                waiter.wake(self.context.id);
+            }
+            return;
+        };
         let high_watermark = self.replication.high_watermark();
         let mut log_start = self.log.log_start();
         if let (FetchDecision::Diverging { .. }, Ok(Some(_))) = (&decision, remote_end) {
@@ -79,6 +91,7 @@ impl Owner {
         let _ = reply.send(FetchReply {
             decision,
             is_in_isr,
+            pushes,
             high_watermark,
             log_start,
             purge_count: self.log.purge_count(),

@@ -204,8 +204,8 @@ impl Owner {
             return;
         }
         // A busy partition is nearly always flushing, so queue the checkpoint after the current
-        // flush.
-        if self.flushes.is_in_flight() {
+        // sync of its files.
+        if self.flushes.is_syncing_files() {
             self.flushes.defer_checkpoint(done);
             return;
         }

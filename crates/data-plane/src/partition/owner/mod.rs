@@ -37,6 +37,7 @@ use super::role::{Replication, Role};
 use super::status::{LocalReplicaStatus, PartitionRole, StatusPublisher};
 use super::topic_settings::TopicSettings;
 use crate::producer_budget::{EvictionQuotas, ProducerShare};
+use crate::scheduling::run_queued_tasks;
 use remote::RemoteView;
 
 /// The maximum number of events taken from the mailbox at once. Adjacent appends among them are
@@ -192,11 +193,11 @@ impl Owner {
         self.end_role(KafkaError::NotLeaderOrFollower);
         self.release_delayed();
         self.publish_as(PartitionRole::Stopped);
-        // Wait for the flush: the directory may be renamed next, and the flusher uses the old path.
-        if self.flushes.is_in_flight()
-            && let Ok(token) = self.flushes.completion().await
-        {
-            self.log.flushed(&token);
+        // Wait for the flushes: the directory may be renamed next, and the flusher uses the old path.
+        while self.flushes.is_in_flight() {
+            if let Ok(token) = self.flushes.completion().await {
+                self.log.flushed(&token);
+            }
         }
         if let Some((closing, reply)) = closing {
             let _ = reply.send(Box::pin(close(self.log, closing)).await);
@@ -336,7 +337,7 @@ impl Owner {
         self.flush_if_due();
     }
 
-    /// Starts a flush if the topic's settings require one and none is in flight.
+    /// Starts a flush if the topic's settings require one.
     fn flush_if_due(&mut self) {
         let (flusher, clock) = (&self.context.dir.flusher, &self.context.broker.clock);
         self.flushes
@@ -364,9 +365,9 @@ impl Owner {
         self.execute_actions(actions);
         self.publish();
         self.send_ready_replies();
-        if !self.flushes.has_deferred_checkpoint() {
-            self.flush_if_due();
-        }
+        self.flush_if_due();
+        self.flushes
+            .sync_segment_if_due(&self.log, &self.context.dir.flusher);
     }
 
     /// Returns the log's offsets for the state machines.
@@ -444,7 +445,7 @@ impl Owner {
 /// and sync.
 async fn collect_ready_events(inbox: &Inbox, events: &mut Vec<Event>) {
     if events.iter().any(|event| matches!(event, Event::Append(_))) {
-        tokio::task::yield_now().await;
+        run_queued_tasks().await;
         inbox.take(events, EVENTS_MAX);
     }
 }

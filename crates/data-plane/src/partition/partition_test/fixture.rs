@@ -239,7 +239,7 @@ impl Fixture {
             fetch,
             waiter: Arc::default(),
             sends_ahead: false,
-            reply,
+            reply: Some(reply),
         };
         assert!(
             self.handle

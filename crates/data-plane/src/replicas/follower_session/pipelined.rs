@@ -12,6 +12,7 @@ use trimaran_types::TopicIdPartition;
 use trimaran_types::replica::{FetchPartitionResult, IncrementalFetchRequest, StreamedResponse};
 
 use super::{FollowerSession, LONG_POLL_MS_MAX, OWNER_REPLY_TIMEOUT, Replicas, SendWindow};
+use crate::replicas::fetch::ResponseBudget;
 use crate::scheduling::run_queued_tasks;
 
 /// A session pauses if its follower has owed a request for this long, so that an abandoned stream does
@@ -92,6 +93,11 @@ impl PipelinedSession {
         self.session.partitions()
     }
 
+    #[cfg(test)]
+    pub(crate) const fn query_count(&self) -> usize {
+        self.session.query_count
+    }
+
     fn is_paused(&self) -> bool {
         matches!(self.turn, Turn::Follower(since) if since.elapsed() >= PAUSE_AFTER)
     }
@@ -119,14 +125,13 @@ impl PipelinedSession {
         // Partitions that are about to append can then join this response.
         run_queued_tasks().await;
         self.session.apply_updates();
-        let mut results = replicas
-            .query_owners(
-                &mut self.session,
-                follower,
-                self.first_partition,
-                self.bytes_max,
-            )
-            .await;
+        let mut budget = ResponseBudget::new(self.bytes_max);
+        let mut results = self.session.take_pushed(&mut budget);
+        if !(self.session.due.is_empty() && self.session.reads.is_empty()) {
+            let (first, bytes_max) = (self.first_partition, budget.bytes_left());
+            let queried = replicas.query_owners(&mut self.session, follower, first, bytes_max);
+            results.extend(queried.await);
+        }
         self.on_results(&results);
         if self.serves_consumers && results.is_empty() {
             results = replicas.take_new_bounds(&mut self.session, follower.0);

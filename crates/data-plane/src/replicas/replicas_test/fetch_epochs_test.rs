@@ -147,6 +147,7 @@ async fn records_read_during_a_leader_change_are_not_sent() {
     appended.unwrap();
     let handle = pair.broker(ONE).replicas.get(id).unwrap();
     let reply = FetchReply {
+        pushes: false,
         is_in_isr: true,
         decision: FetchDecision::Read {
             from: Offset(0),

@@ -32,6 +32,8 @@ pub(super) type Hook = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 pub(super) struct Fetches {
     /// The number of fetch requests.
     pub(super) count: AtomicUsize,
+    /// How often the stream that has responded last had queried an owner.
+    pub(super) owner_queries: AtomicUsize,
     /// The number of fetch streams opened.
     pub(super) streams: AtomicUsize,
     /// Whether new streams behave like those to an earlier release.
@@ -198,6 +200,9 @@ impl LeaderEnd {
                 session.apply(&leader, request);
             }
             if let Some(streamed) = session.next_response(&leader).await {
+                self.fetches
+                    .owner_queries
+                    .store(session.query_count(), Ordering::Relaxed);
                 return Some(streamed);
             }
         }

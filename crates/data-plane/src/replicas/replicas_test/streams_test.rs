@@ -56,3 +56,38 @@ async fn large_batches_move_to_a_second_stream_unless_the_leader_is_of_an_earlie
         );
     }
 }
+
+/// Each query of an owner would cost a record two hand-offs between tasks.
+async fn check_records_are_pushed_without_queries() {
+    let pair = Pair::start().await;
+    let id = pair.create("t", &[ONE, TWO], &[ONE, TWO]).await;
+    let queries = || pair.fetches.owner_queries.load(Ordering::Relaxed);
+    let mut texts = Vec::new();
+    // The second record is too large for a stream's queue, so it is read from the log.
+    for bytes in [1, 1024 * 1024 - 70] {
+        texts.push("x".repeat(bytes));
+        texts.extend((0..100).map(|number| number.to_string()));
+    }
+    let mut queried_records = 0;
+    for text in &texts {
+        let before = queries();
+        pair.append(ONE, id, text).await.unwrap();
+        queried_records += usize::from(queries() != before);
+    }
+    // A busy machine can make the stream time out and start again.
+    assert!((1..20).contains(&queried_records), "{queried_records}");
+    assert_eq!(read_all(&pair.broker(TWO).replicas.get(id).unwrap()), texts);
+    let end = Offset(texts.len().try_into().unwrap());
+    pair.until(TWO, id, |status| status.high_watermark == end)
+        .await;
+}
+
+#[tokio::test]
+async fn records_are_pushed_without_queries_on_one_thread() {
+    check_records_are_pushed_without_queries().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn records_are_pushed_without_queries_on_four_threads() {
+    check_records_are_pushed_without_queries().await;
+}
