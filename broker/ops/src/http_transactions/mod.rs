@@ -150,7 +150,7 @@ impl HttpTransactionOps {
         idempotency_key: Option<&[u8]>,
         body: Bytes,
     ) -> OpResult<(CommitTransaction, BTreeSet<TopicName>)> {
-        let effort = CodecWork::json_effort(body.len());
+        let effort = CodecWork::body_effort(body.len());
         let outline = move || -> OpResult<_> {
             let parsed = parse_transaction(&body).map_err(OpError::relayed)?;
             let topics: BTreeSet<_> = parsed.records.into_iter().map(|(topic, _)| topic).collect();

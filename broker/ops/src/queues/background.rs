@@ -99,7 +99,9 @@ impl QueueOps {
         demand: &Notify,
         backoff: &mut Backoff,
     ) -> OpResult<()> {
-        let (mut watch, _) = self.router.watch(std::iter::once(task.partition));
+        let mut watch = self.router.watch(std::iter::once(task.partition));
+        // An earlier reader may have left the partition paused.
+        drop(watch.refresh());
         let (offsets, mut epochs) = self.offsets_and_epochs(task.partition).await?;
         // Until the leader has written a record of its own epoch, the epoch of the next record is unknown.
         let epochs_end = epochs.as_ref().and_then(|epochs| {

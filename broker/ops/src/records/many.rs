@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use trimaran_api::replica::Isolation;
 use trimaran_broker_cluster::peer::routing::BoundsWatch;
 use trimaran_data_plane::partition::PartitionError;
@@ -97,6 +97,8 @@ pub(crate) struct CollectedRecords {
 impl RecordOps {
     /// Collects the records that the partitions had when the call began. If they are not enough, it waits
     /// for more until the deadline passes or `interrupt` completes.
+    ///
+    /// A reader that is known to be at the end of every partition asks no leader until its response would be empty.
     pub(crate) async fn read_many(
         &self,
         context: &RequestContext,
@@ -104,9 +106,9 @@ impl RecordOps {
         options: ReadOptions,
         interrupt: impl Future<Output = ()>,
     ) -> CollectedRecords {
-        let (mut watch, refreshed) = self.router.watch(cursors.iter().map(|cursor| cursor.id));
+        let mut watch = self.router.watch(cursors.iter().map(|cursor| cursor.id));
         self.reader(context, &mut cursors, &mut watch, options)
-            .run(refreshed, interrupt)
+            .run(interrupt)
             .await
     }
 
@@ -181,12 +183,21 @@ struct PartitionsReader<'a, E> {
 }
 
 impl<'a, E: PageEncoder> PartitionsReader<'a, E> {
-    async fn run(
-        mut self,
-        mut refreshed: BoxFuture<'static, ()>,
-        interrupt: impl Future<Output = ()>,
-    ) -> CollectedRecords {
+    async fn run(mut self, interrupt: impl Future<Output = ()>) -> CollectedRecords {
         let mut interrupt = pin!(interrupt);
+        let is_at_end = (0..self.cursors.len()).all(|index| self.is_idle(index));
+        if is_at_end && !self.is_enough() && self.watch.is_current() {
+            self.await_records();
+            tokio::select! {
+                biased;
+                () = &mut interrupt => return self.collected,
+                () = self.wait_until_due() => self.collect_due().await,
+            }
+            if self.is_enough() {
+                return self.collected;
+            }
+        }
+        let mut refreshed = self.watch.refresh();
         let mut is_fresh = tokio::time::timeout(STALL_TIMEOUT, &mut refreshed)
             .await
             .is_ok();
@@ -203,6 +214,7 @@ impl<'a, E: PageEncoder> PartitionsReader<'a, E> {
             if self.is_enough() || now >= give_up_at {
                 return self.collected;
             }
+            self.await_records();
             tokio::select! {
                 biased;
                 () = &mut interrupt => return self.collected,
@@ -218,6 +230,29 @@ impl<'a, E: PageEncoder> PartitionsReader<'a, E> {
         }
     }
 
+    /// Waits until a partition is due, or the deadline passes.
+    async fn wait_until_due(&mut self) {
+        while self.due.is_empty()
+            && let Ok(changed) = timeout_at(self.options.deadline, self.watch.changed()).await
+        {
+            self.schedule(changed);
+        }
+    }
+
+    /// Returns whether a cursor is at the end of its log.
+    fn is_idle(&self, index: usize) -> bool {
+        self.watch.bounds(index).is_some_and(|bounds| {
+            let end = bounds.end_for(self.options.isolation).max(bounds.log_start);
+            (end..=bounds.high_watermark).contains(&self.cursors[index].offset)
+        })
+    }
+
+    fn await_records(&mut self) {
+        let idle = (0..self.cursors.len()).filter(|index| self.is_idle(*index));
+        let idle: Vec<_> = idle.map(|index| (index, self.cursors[index].id)).collect();
+        self.watch.await_records(idle.into_iter());
+    }
+
     /// Makes those of the partitions due whose cursors are not at the ends of their logs.
     fn schedule(&mut self, partitions: impl IntoIterator<Item = usize>) {
         for index in partitions {
@@ -226,9 +261,11 @@ impl<'a, E: PageEncoder> PartitionsReader<'a, E> {
             };
             // Only a read can tell whether an offset beyond the high watermark is out of range.
             let is_in_range = (bounds.log_start..=bounds.high_watermark).contains(&cursor.offset);
-            let is_idle = is_in_range && cursor.offset >= bounds.end_for(self.options.isolation);
             let has_ended = cursor.end.is_some_and(|end| cursor.offset >= end);
-            if is_idle || has_ended || std::mem::replace(&mut self.is_reading[index], true) {
+            if self.is_idle(index)
+                || has_ended
+                || std::mem::replace(&mut self.is_reading[index], true)
+            {
                 continue;
             }
             if is_in_range {
@@ -314,10 +351,12 @@ impl<'a, E: PageEncoder> PartitionsReader<'a, E> {
         );
         let leader_epoch = self.cursors[index].leader_epoch;
         let shared_at = leader_epoch.and(self.watch.bounds(index));
+        let pushed = self.watch.read_pushed(id, &query);
         let page = async move {
-            let from_leader = match shared_at {
-                Some(bounds) => ops.followers.read(router, id, query, bounds),
-                None => async move { router.read(id, query).await }.boxed(),
+            let from_leader = match (pushed, shared_at) {
+                (Some(records), _) => std::future::ready(Ok(records)).boxed(),
+                (None, Some(bounds)) => ops.followers.read(router, id, query, bounds),
+                (None, None) => async move { router.read(id, query).await }.boxed(),
             };
             let batches = ops.slow_reads.run(key, bytes_max, from_leader);
             let batches = batches.map(|result| match result {

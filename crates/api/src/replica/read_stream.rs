@@ -1,11 +1,12 @@
 //! The messages of the two streams through which a broker follows and reads the partitions of another.
 //!
-//! The read stream multiplexes reads and offset queries. The watch stream reports where the logs end. It
-//! is a connection of its own, so that a report never waits behind a large response.
+//! The read stream multiplexes reads and offset queries. The watch stream reports where the logs end, and
+//! carries the few records for which readers are waiting. It is a connection of its own, so that a report never waits behind a large response.
 //!
 //! Each message is a [frame](super::frame) of MessagePack. The frame of a [`ReadResponse`] starts with the
 //! message's length as a big-endian `u32`, and ends with the record batches.
 
+use bytes::Bytes;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
@@ -123,6 +124,10 @@ pub struct WatchRequest {
     pub added: Vec<TopicIdPartition>,
     /// The partitions that are no longer watched.
     pub removed: Vec<TopicIdPartition>,
+    /// The watched partitions at whose ends readers are waiting. The leader pushes their next records, until it
+    /// reports a [`ReportCause::Change`] of their bounds instead. A leader of an earlier release always does that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited: Vec<TopicIdPartition>,
 }
 
 /// A message from the leader on the watch stream.
@@ -132,6 +137,24 @@ pub struct WatchReport {
     pub cause: ReportCause,
     /// The new bounds of partitions, or `None` for those that the broker cannot serve as their leader.
     pub bounds: Vec<(TopicIdPartition, Option<ReadBounds>)>,
+    /// The changes of awaited partitions, which the leader goes on reporting.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pushed: Vec<PushedRecords>,
+}
+
+/// A partition's new bounds, with all records that have become stable since its previous report.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PushedRecords {
+    /// The partition.
+    pub partition: TopicIdPartition,
+    /// The last stable offset of the previous report.
+    pub offset: Offset,
+    /// The new bounds.
+    pub bounds: ReadBounds,
+    /// The aborted transactions that overlap the batches.
+    pub aborted: Vec<AbortedRange>,
+    /// The batches from `offset` to the new last stable offset.
+    pub batches: Bytes,
 }
 
 /// The reason for a [`WatchReport`].

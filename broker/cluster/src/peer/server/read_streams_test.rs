@@ -83,10 +83,10 @@ impl Brokers {
     }
 
     async fn fresh_watch(&self) -> BoundsWatch {
-        let (mut watch, refreshed) = self
+        let mut watch = self
             .router
             .watch([partition(1, 0), partition(1, 1)].into_iter());
-        timeout(TIMEOUT, refreshed).await.unwrap();
+        timeout(TIMEOUT, watch.refresh()).await.unwrap();
         watch.take_changes();
         watch
     }
@@ -178,4 +178,56 @@ async fn waiting_reads_share_one_connection_and_each_gets_its_own_result() {
     for result in results {
         assert_eq!(result.unwrap().high_watermark, Offset(1));
     }
+}
+
+/// Waits at the end of partition 0 until the leader pushes a record, and returns the end after that record.
+async fn start_pushes(brokers: &Brokers, watch: &mut BoundsWatch) -> i64 {
+    let (id, before) = (partition(1, 0), end(watch, 0).unwrap());
+    watch.await_records([(0, id)].into_iter());
+    timeout(TIMEOUT, watch.refresh()).await.unwrap();
+    brokers.leader.append_values(id, &["a"]).await;
+    wait_for_end(watch, 0, Some(before + 1)).await;
+    let pushed = watch.read_pushed(id, &query(before, 0));
+    assert_eq!(pushed, brokers.router.read(id, query(before, 0)).await.ok());
+    before + 1
+}
+
+#[tokio::test]
+async fn leader_pushes_to_a_waiting_reader_until_its_credit_is_used_up() {
+    let (brokers, id) = (Brokers::start(100, true).await, partition(1, 0));
+    let mut watch = brokers.fresh_watch().await;
+    let mut offset = start_pushes(&brokers, &mut watch).await;
+    while watch.read_pushed(id, &query(offset - 1, 0)).is_some() {
+        assert!(watch.is_current() && offset < 200, "{offset}");
+        brokers.leader.append_values(id, &["a"]).await;
+        offset += 1;
+        wait_for_end(&mut watch, 0, Some(offset)).await;
+    }
+    assert!(offset > 100 && !watch.is_current(), "{offset}");
+    start_pushes(&brokers, &mut watch).await;
+}
+
+#[tokio::test]
+async fn leader_pushes_neither_large_records_nor_open_transactions_nor_after_its_leadership() {
+    let (brokers, id) = (Brokers::start(100, true).await, partition(1, 0));
+    let mut watch = brokers.fresh_watch().await;
+    let offset = start_pushes(&brokers, &mut watch).await;
+    brokers
+        .leader
+        .append_values(id, &[&"x".repeat(70_000)])
+        .await;
+    wait_for_end(&mut watch, 0, Some(offset + 1)).await;
+    assert_eq!(watch.read_pushed(id, &query(offset, 0)), None);
+
+    let offset = start_pushes(&brokers, &mut watch).await;
+    brokers.leader.append_in_transaction(id, &["a"]).await;
+    wait_for_end(&mut watch, 0, Some(offset + 1)).await;
+    assert_eq!(watch.read_pushed(id, &query(offset, 0)), None);
+    brokers.leader.commit_transaction(id).await;
+    wait_for_end(&mut watch, 0, Some(offset + 2)).await;
+    assert!(watch.read_pushed(id, &query(offset, 0)).is_some());
+
+    brokers.leader.set_leading(id, false).await;
+    wait_for_end(&mut watch, 0, None).await;
+    assert_eq!(watch.read_pushed(id, &query(offset, 0)), None);
 }

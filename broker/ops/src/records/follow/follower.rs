@@ -86,6 +86,19 @@ enum State {
     Checking,
 }
 
+/// How far a follower is in making sure that its watch has the changes from before its creation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Freshness {
+    /// It has not waited for a refresh yet.
+    Unknown,
+    /// Like `Unknown`, but it waits for records first if it seems to be at the end of every partition.
+    Optional,
+    /// It is waiting for records, and needs a refresh before it returns none.
+    Deferred,
+    /// It has requested a refresh, and waited briefly for it.
+    Requested,
+}
+
 /// The result of a check, with the index of its position.
 type CheckResult = (usize, Option<LogHistory>);
 
@@ -99,10 +112,9 @@ pub struct Follower {
     cursor: Cursor,
     states: Vec<State>,
     watch: BoundsWatch,
-    /// Completes when `watch` has every change from before its creation.
+    /// Once requested, it completes when `watch` has every earlier change.
     refresh: Fuse<BoxFuture<'static, ()>>,
-    /// Whether the follower has not waited for `refresh` yet.
-    is_new_watch: bool,
+    freshness: Freshness,
     checks: FuturesUnordered<BoxFuture<'static, CheckResult>>,
     gaps: Vec<Gap>,
     /// The result of each partition's first check.
@@ -120,7 +132,7 @@ impl Follower {
         cursor: Cursor,
         view: View,
     ) -> Self {
-        let (watch, refresh) = ops.router.watch(partition_ids(topic.topic_id, &cursor));
+        let watch = ops.router.watch(partition_ids(topic.topic_id, &cursor));
         Self {
             metadata_changes: ops.followers.subscribe(&ops.metadata, topic.topic_id),
             ops,
@@ -131,12 +143,21 @@ impl Follower {
             states: vec![State::Claimed; cursor.positions.len()],
             cursor,
             watch,
-            refresh: refresh.fuse(),
-            is_new_watch: true,
+            refresh: Fuse::terminated(),
+            freshness: Freshness::Unknown,
             checks: FuturesUnordered::new(),
             gaps: Vec::new(),
             first_confirmed: BTreeMap::new(),
             throttled: None,
+        }
+    }
+
+    /// Lets a batch omit records that were acknowledged just before the follower began, unless it is empty. That saves
+    /// a request to each leader, for a caller that does not report whether it has caught up.
+    pub(super) fn with_optional_refresh(self) -> Self {
+        Self {
+            freshness: Freshness::Optional,
+            ..self
         }
     }
 
@@ -214,7 +235,8 @@ impl Follower {
 
     /// Returns whether the follower is at the end of every partition.
     pub fn is_caught_up(&self) -> bool {
-        self.refresh.is_terminated()
+        matches!(self.freshness, Freshness::Deferred | Freshness::Requested)
+            && self.refresh.is_terminated()
             && (0..self.states.len()).all(|index| self.lag(index) == Some(0))
     }
 
@@ -233,8 +255,19 @@ impl Follower {
     /// Fails like [`Self::next_batch`].
     pub async fn confirm_positions(&mut self) -> OpResult<()> {
         self.follow_metadata()?;
-        if std::mem::take(&mut self.is_new_watch) {
-            let _ = tokio::time::timeout(STALL_TIMEOUT, &mut self.refresh).await;
+        let is_at_end = |index| self.lag(index) == Some(0);
+        match self.freshness {
+            Freshness::Optional
+                if self.watch.is_current() && (0..self.states.len()).all(is_at_end) =>
+            {
+                self.freshness = Freshness::Deferred;
+            }
+            Freshness::Unknown | Freshness::Optional => {
+                (self.freshness, self.refresh) =
+                    (Freshness::Requested, self.watch.refresh().fuse());
+                let _ = tokio::time::timeout(STALL_TIMEOUT, &mut self.refresh).await;
+            }
+            Freshness::Deferred | Freshness::Requested => {}
         }
         self.watch.resume();
         self.watch.take_changes();
@@ -274,6 +307,10 @@ impl Follower {
                 search_deadline
             };
             let now = Instant::now();
+            if batch.count == 0 && now >= deadline && self.freshness == Freshness::Deferred {
+                self.freshness = Freshness::Unknown;
+                continue;
+            }
             if batch.count > 0 || now >= deadline {
                 self.check_access()?;
                 return match self
@@ -312,6 +349,11 @@ impl Follower {
         if self.states.contains(&State::Doubtful) {
             wake_at = wake_at.min(Instant::now() + RETRY_BACKOFF);
         }
+        let partitions = partition_ids(self.topic_id, &self.cursor).enumerate();
+        let at_end: Vec<_> = partitions
+            .filter(|(index, _)| self.lag(*index) == Some(0))
+            .collect();
+        self.watch.await_records(at_end.into_iter());
         tokio::select! {
             biased;
             _ = self.watch.changed() => {}
@@ -363,13 +405,11 @@ impl Follower {
                 added.map(|partition| Position::unconfirmed(partition, Some(Offset::ZERO))),
             );
             self.states.resize(count, State::Claimed);
-            let (watch, refresh) = self
+            self.watch = self
                 .ops
                 .router
                 .watch(partition_ids(self.topic_id, &self.cursor));
-            self.watch = watch;
-            self.refresh = refresh.fuse();
-            self.is_new_watch = true;
+            self.freshness = Freshness::Unknown;
         }
         Ok(())
     }

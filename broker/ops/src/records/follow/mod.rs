@@ -134,13 +134,8 @@ impl RecordOps {
             turn: positions.partition_point(|position| position.partition < first),
             positions,
         };
-        Some(Follower::new(
-            Arc::clone(self),
-            context.clone(),
-            topic,
-            cursor,
-            view,
-        ))
+        let follower = Follower::new(Arc::clone(self), context.clone(), topic, cursor, view);
+        Some(follower.with_optional_refresh())
     }
 
     /// Returns the topic to which a cursor belongs. The cursor may come from a broker with newer metadata.

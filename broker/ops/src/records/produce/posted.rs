@@ -547,7 +547,7 @@ impl RecordOps {
     ) -> OpResult<T> {
         let (mut result, prepare) = self
             .codecs
-            .run(CodecWork::json_effort(bytes), move || {
+            .run(CodecWork::body_effort(bytes), move || {
                 (prepare(None), prepare)
             })
             .await?;

@@ -171,7 +171,7 @@ impl RecordOps {
         self.require_write(context, &topic)?;
         let resolved = self.topics.resolve_writable_topic(&topic).await?;
         let key = key.map(|key| self.scope_key(context, key));
-        let effort = CodecWork::json_effort(body.len());
+        let effort = CodecWork::body_effort(body.len());
         let sticky = self.sticky_partition(resolved.topic(), body.len());
         let needs_schemas = decoder.uses_schemas()
             || SchemaValidation::for_topic(resolved.image(), &topic).is_enabled();

@@ -21,7 +21,8 @@ const WINDOW_BYTES: usize = 16 * 1024;
 /// A window also ends after this time. Later requests could not share a write anyway, and a failing
 /// partition is abandoned quickly.
 const WINDOW_DURATION: Duration = Duration::from_millis(10);
-/// The broker counts as busy if the previous window had this many requests and has only just ended.
+/// The broker counts as busy if the previous window has only just ended, and was full or had this many requests. It
+/// also does for a request that fills a window by itself.
 const BUSY_REQUESTS: u32 = 4;
 
 /// A partition may exceed the mean record count by one sixteenth plus this many records.
@@ -97,20 +98,23 @@ impl Sticky {
 }
 
 impl Window {
-    /// Adds a request to the current window, first starting a new window if that one has ended.
+    /// Adds a request to the current window, first starting a new window if that one has ended or the request fills one.
     fn advance(
         last: Option<Self>,
         bytes: usize,
         now: Instant,
         next_random: impl FnOnce() -> u32,
     ) -> Self {
-        let is_active = |window: &Self| window.bytes_left > 0 && now < window.until;
+        let is_active =
+            |window: &Self| window.bytes_left > 0 && now < window.until && bytes < WINDOW_BYTES;
         let mut window = last.filter(is_active).unwrap_or_else(|| Self {
             number: last.map_or(0, |last| last.number + 1),
             random_value: next_random(),
-            is_busy: last.is_some_and(|last| {
-                last.requests >= BUSY_REQUESTS && now < last.until + WINDOW_DURATION
-            }),
+            is_busy: bytes >= WINDOW_BYTES
+                || last.is_some_and(|last| {
+                    (last.requests >= BUSY_REQUESTS || last.bytes_left == 0)
+                        && now < last.until + WINDOW_DURATION
+                }),
             requests: 0,
             bytes_left: WINDOW_BYTES,
             until: now + WINDOW_DURATION,
@@ -203,7 +207,7 @@ struct LoadTracker(HashMap<PartitionIndex, i64>);
 
 impl LoadTracker {
     /// Returns the partitions that are not overloaded, limited to locally led ones if there are
-    /// any. Returns an empty list if this broker follows none of the partitions, because it then
+    /// any. Otherwise other brokers send too little, so those without a local replica are included. Returns an empty list if this broker follows none of the partitions, because it then
     /// cannot compare the load.
     fn eligible_partitions(
         &mut self,
@@ -235,10 +239,15 @@ impl LoadTracker {
             .iter()
             .zip(&received)
             .filter(|(_, received)| **received <= limit);
-        let eligible: Vec<Candidate> = within_limit.map(|((it, _), _)| *it).collect();
+        let mut eligible: Vec<Candidate> = within_limit.map(|((it, _), _)| *it).collect();
         let led_locally: Vec<Candidate> =
             eligible.iter().filter(|it| it.is_local).copied().collect();
         if led_locally.is_empty() {
+            eligible.extend(
+                candidates
+                    .iter()
+                    .filter(|it| !self.0.contains_key(&it.partition)),
+            );
             eligible
         } else {
             led_locally
@@ -269,7 +278,29 @@ mod tests {
         assert_eq!([draw(8_000, 0), draw(8_000, 9), draw(8_000, 9)], [1, 1, 1]);
         assert_eq!(draw(1, 9), 2, "the batch is full");
         assert_eq!([draw(1, 18), draw(1, 19)], [2, 3], "the window has expired");
-        assert_eq!([draw(99_999, 19), draw(99_999, 19)], [3, 4]);
+        assert_eq!([draw(9_999, 19), draw(9_999, 19)], [3, 3]);
+        assert_eq!(
+            [draw(1, 19), draw(99_999, 19)],
+            [4, 5],
+            "a large request has its own"
+        );
+    }
+
+    #[test]
+    fn large_requests_make_a_broker_busy() {
+        for (bytes, pause_ms, expected) in [
+            (100_000, 1_000, [true; 4]),
+            (9_000, 1, [false, false, true, true]),
+            (9_000, 1_000, [false; 4]),
+        ] {
+            let (mut now, mut last) = (Instant::now(), None);
+            let are_busy = [(); 4].map(|()| {
+                now += Duration::from_millis(pause_ms);
+                let window = Window::advance(last, bytes, now, || 0);
+                last.insert(window).is_busy
+            });
+            assert_eq!(are_busy, expected, "{bytes} bytes every {pause_ms} ms");
+        }
     }
 
     /// Returns how many records each of six partitions receives from `requests` requests of 1 KiB,
@@ -326,6 +357,30 @@ mod tests {
                 .iter()
                 .all(|received| (400..600).contains(received)),
             "{received:?}"
+        );
+    }
+
+    #[test]
+    fn partitions_without_a_replica_on_the_only_entry_broker_get_their_share() {
+        let image = image("t", &[1, 2, 3, 4, 5, 6].map(Some));
+        let topic = image.topics.iter().next().expect("a topic");
+        let ends = RefCell::new([0_i64; 6]);
+        let local = LocalLogs {
+            broker_id: BrokerId(1),
+            log_end: &|it| (it.0 < 3).then(|| Offset(ends.borrow()[it.0 as usize])),
+        };
+        let (mut shared, mut seed) = (Shared::default(), 1_u32);
+        for _ in 0..6_000 {
+            seed = seed.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+            let window = Window::advance(shared.window, 100_000, Instant::now(), || seed >> 8);
+            shared.window = Some(window);
+            let partition = shared.partition(topic, window, &local);
+            ends.borrow_mut()[partition.0 as usize] += 100;
+        }
+        let ends = ends.into_inner();
+        assert!(
+            ends.iter().all(|end| (75_000..125_000).contains(end)),
+            "{ends:?}"
         );
     }
 

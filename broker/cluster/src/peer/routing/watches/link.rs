@@ -162,6 +162,7 @@ impl LinkTask {
             let report = WatchReport {
                 cause: ReportCause::Request,
                 bounds: queries.buffer_unordered(LEGACY_CONCURRENCY).collect().await,
+                pushed: Vec::new(),
             };
             self.publish(report, request.map(|(_, refresh)| refresh));
             let _ = tokio::time::timeout(LEGACY_INTERVAL, self.wake.notified()).await;

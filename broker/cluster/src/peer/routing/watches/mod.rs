@@ -2,10 +2,13 @@
 //!
 //! All readers of a broker share one `table` of the bounds of their partitions, and one `link` to each
 //! leader keeps it current. A reader therefore sends no request for a partition that has not changed.
+//! While it waits at the end of a partition, the leader sends the new records along (`pushed`).
 
 mod link;
+mod pushed;
 mod table;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -13,13 +16,14 @@ use futures_util::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-use trimaran_api::replica::ReadBounds;
+use trimaran_api::replica::{ReadBounds, ReadQuery};
 use trimaran_data_plane::replicas::Replicas;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, TopicIdPartition};
 
 use self::link::Connections;
-use self::table::{Inbox, WatchTable};
+use self::table::{Inbox, KnownPartition, WatchTable};
+use super::PartitionRecords;
 use super::remote::Remote;
 use crate::peer::PeerClient;
 
@@ -56,10 +60,7 @@ impl Watches {
     }
 
     /// See [`super::PartitionRouter::watch`].
-    pub(super) fn watch(
-        &self,
-        partitions: impl Iterator<Item = TopicIdPartition>,
-    ) -> (BoundsWatch, BoxFuture<'static, ()>) {
+    pub(super) fn watch(&self, partitions: impl Iterator<Item = TopicIdPartition>) -> BoundsWatch {
         let inbox = Arc::new(Inbox::default());
         let mut table = self.table.lock();
         if !table.is_maintained {
@@ -68,23 +69,13 @@ impl Watches {
         }
         let image = Arc::clone(&self.images.borrow());
         table.follow(&image);
-        let (bounds, leaders) = table.register(partitions, &inbox, &image);
-        let refreshes: Vec<_> = leaders
-            .into_iter()
-            .filter_map(|leader| table.request_refresh(leader))
-            .collect();
-        drop(table);
-        let refreshed = async move {
-            for refresh in refreshes {
-                refresh.wait().await;
-            }
-        };
-        let watch = BoundsWatch {
+        let (partitions, leaders) = table.register(partitions, &inbox, &image);
+        BoundsWatch {
             table: Arc::clone(&self.table),
             inbox,
-            bounds,
-        };
-        (watch, refreshed.boxed())
+            partitions,
+            leaders,
+        }
     }
 }
 
@@ -117,20 +108,67 @@ async fn maintain(table: Weak<Mutex<WatchTable>>, mut images: watch::Receiver<Ar
 pub struct BoundsWatch {
     table: Arc<Mutex<WatchTable>>,
     inbox: Arc<Inbox>,
-    bounds: Vec<Option<ReadBounds>>,
+    partitions: Vec<KnownPartition>,
+    /// The partitions' leaders when the watch began.
+    leaders: BTreeSet<BrokerId>,
 }
 
 impl BoundsWatch {
     /// Returns a partition's bounds, or `None` if no leader has reported that it serves the partition.
     pub fn bounds(&self, index: usize) -> Option<ReadBounds> {
-        self.bounds.get(index).copied().flatten()
+        self.partitions.get(index)?.bounds
+    }
+
+    /// Sends a request to each leader. The future completes once the watch has received every change from before this
+    /// call, except from leaders that are unreachable.
+    pub fn refresh(&self) -> BoxFuture<'static, ()> {
+        let mut table = self.table.lock();
+        let leaders = self.leaders.iter();
+        let refreshes: Vec<_> = leaders
+            .filter_map(|leader| table.request_refresh(*leader))
+            .collect();
+        let refreshed = async move {
+            for refresh in refreshes {
+                refresh.wait().await;
+            }
+        };
+        refreshed.boxed()
+    }
+
+    /// Returns whether all bounds are known, and every later change is on its way without [`Self::refresh`].
+    pub fn is_current(&self) -> bool {
+        let table = self.table.lock();
+        self.partitions.iter().all(|it| it.bounds.is_some())
+            && self.leaders.iter().all(|leader| table.is_current(*leader))
+    }
+
+    /// Asks the leaders to push the next records of these partitions, each with its index, at whose ends the reader
+    /// is about to wait.
+    pub fn await_records(&mut self, partitions: impl Iterator<Item = (usize, TopicIdPartition)>) {
+        let mut table = None;
+        for (index, id) in partitions {
+            let known = &mut self.partitions[index];
+            if known.bounds.is_some() && !std::mem::replace(&mut known.is_awaited, true) {
+                table
+                    .get_or_insert_with(|| self.table.lock())
+                    .await_records(id);
+            }
+        }
+    }
+
+    /// Returns the result of a read, if the leader has pushed its records.
+    pub fn read_pushed(&self, id: TopicIdPartition, query: &ReadQuery) -> Option<PartitionRecords> {
+        self.table.lock().read_pushed(id, query)
     }
 
     /// Applies the changes that have arrived, and returns their indexes in ascending order.
     pub fn take_changes(&mut self) -> Vec<usize> {
         let changes = self.inbox.take_changes();
         for (index, bounds) in &changes {
-            self.bounds[*index] = *bounds;
+            self.partitions[*index] = KnownPartition {
+                bounds: *bounds,
+                is_awaited: false,
+            };
         }
         changes.into_keys().collect()
     }

@@ -6,12 +6,14 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
-use trimaran_api::replica::ReadBounds;
 use trimaran_api::replica::read_stream::{ReportCause, WatchReport, WatchRequest};
+use trimaran_api::replica::{ReadBounds, ReadQuery};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerEpoch, BrokerId, TopicIdPartition};
 
 use super::link::Connections;
+use super::pushed::PushedCache;
+use crate::peer::routing::PartitionRecords;
 
 /// The changes that one reader has not seen yet.
 #[derive(Debug, Default)]
@@ -64,10 +66,21 @@ struct Entry {
     readers: Vec<(Weak<Inbox>, usize)>,
     /// Whether a reader has registered since the last sweep.
     is_recent: bool,
+    /// Whether the leader has been asked to push the records, and has not declined since.
+    is_awaited: bool,
+}
+
+/// What a reader knows about one of its partitions.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct KnownPartition {
+    pub(super) bounds: Option<ReadBounds>,
+    /// Whether the leader pushed the records at the time of these bounds, as far as the reader knows.
+    pub(super) is_awaited: bool,
 }
 
 impl Entry {
     fn publish(&mut self, bounds: Option<ReadBounds>, paused_by: Option<BrokerId>) {
+        self.is_awaited &= bounds.is_some() && paused_by.is_none();
         if self.bounds == bounds && paused_by.is_none() {
             return;
         }
@@ -94,6 +107,10 @@ struct Link {
     endpoint: Endpoint,
     /// The partitions that the next request adds (`true`) or removes.
     unsent: BTreeMap<TopicIdPartition, bool>,
+    /// The partitions whose records the next request asks for.
+    awaited: Vec<TopicIdPartition>,
+    /// Whether the leader has stopped reporting some partitions since the last request.
+    is_paused: bool,
     /// The number of the latest refresh that a reader has requested.
     requested: u64,
     progress: watch::Sender<Progress>,
@@ -131,30 +148,32 @@ pub(super) struct WatchTable {
     routed_by: Weak<MetadataImage>,
     entries: BTreeMap<TopicIdPartition, Entry>,
     links: BTreeMap<BrokerId, Link>,
+    pushed: PushedCache,
     /// Whether a task calls [`Self::follow`] and [`Self::sweep`].
     pub(super) is_maintained: bool,
 }
 
 /// The methods for readers.
 impl WatchTable {
-    pub(super) const fn new(connections: Connections) -> Self {
+    pub(super) fn new(connections: Connections) -> Self {
         Self {
             connections,
             routed_by: Weak::new(),
             entries: BTreeMap::new(),
             links: BTreeMap::new(),
+            pushed: PushedCache::default(),
             is_maintained: false,
         }
     }
 
-    /// Adds a reader, and returns the known bounds of its partitions and their leaders.
+    /// Adds a reader, and returns what is known about its partitions, and their leaders.
     pub(super) fn register(
         &mut self,
         partitions: impl Iterator<Item = TopicIdPartition>,
         inbox: &Arc<Inbox>,
         image: &MetadataImage,
-    ) -> (Vec<Option<ReadBounds>>, BTreeSet<BrokerId>) {
-        let (mut bounds, mut leaders, mut added) = (Vec::new(), BTreeSet::new(), Vec::new());
+    ) -> (Vec<KnownPartition>, BTreeSet<BrokerId>) {
+        let (mut known, mut leaders, mut added) = (Vec::new(), BTreeSet::new(), Vec::new());
         let mut following = self.entries.range_mut(..);
         for (index, id) in partitions.enumerate() {
             // Readers list their partitions mostly in order, so the next entry usually needs no search.
@@ -178,13 +197,45 @@ impl WatchTable {
             }
             entry.readers.push((Arc::downgrade(inbox), index));
             entry.is_recent = true;
-            bounds.push(entry.bounds);
+            known.push(KnownPartition {
+                bounds: entry.bounds,
+                is_awaited: entry.is_awaited,
+            });
             leaders.extend(entry.leader);
         }
         for (id, leader) in added {
             self.add_to_link(id, leader, image);
         }
-        (bounds, leaders)
+        (known, leaders)
+    }
+
+    /// Returns whether `leader` reports every change at once, and no request to it is pending.
+    pub(super) fn is_current(&self, leader: BrokerId) -> bool {
+        self.links.get(&leader).is_some_and(|link| {
+            let progress = *link.progress.borrow();
+            !link.is_paused && !progress.is_down && progress.refreshed == link.requested
+        })
+    }
+
+    /// Asks the partition's leader to push its next records, unless it does so already.
+    pub(super) fn await_records(&mut self, id: TopicIdPartition) {
+        if let Some(entry) = self.entries.get_mut(&id).filter(|it| !it.is_awaited)
+            && let Some(link) = entry.leader.and_then(|leader| self.links.get_mut(&leader))
+        {
+            entry.is_awaited = true;
+            link.awaited.push(id);
+            link.wake.notify_one();
+        }
+    }
+
+    /// Serves a read from the pushed records. Those of a paused partition may have been deleted since.
+    pub(super) fn read_pushed(
+        &self,
+        id: TopicIdPartition,
+        query: &ReadQuery,
+    ) -> Option<PartitionRecords> {
+        let entry = self.entries.get(&id).filter(|entry| entry.is_awaited)?;
+        self.pushed.read(id, entry.bounds?, query)
     }
 
     /// Requests the changes that `leader` has not reported. Concurrent callers share one request.
@@ -225,6 +276,7 @@ impl WatchTable {
     /// Removes the partitions that have had no reader since the last sweep, and the links without
     /// partitions. Returns whether any partition is left.
     pub(super) fn sweep(&mut self) -> bool {
+        self.pushed = PushedCache::default();
         let is_unused = |_: &TopicIdPartition, entry: &mut Entry| {
             let was_recent = entry.is_recent;
             entry.remove_ended_readers();
@@ -260,6 +312,8 @@ impl WatchTable {
             Link {
                 endpoint,
                 unsent: BTreeMap::new(),
+                awaited: Vec::new(),
+                is_paused: false,
                 requested: 0,
                 progress: watch::Sender::default(),
                 wake,
@@ -300,10 +354,17 @@ impl WatchTable {
     /// Returns the next request and the number of the refresh that it serves, if a request is needed.
     pub(super) fn take_request(&mut self, leader: BrokerId) -> Option<(WatchRequest, u64)> {
         let link = self.links.get_mut(&leader)?;
-        if link.unsent.is_empty() && link.requested == link.progress.borrow().refreshed {
+        let is_refreshed = link.requested == link.progress.borrow().refreshed;
+        if link.unsent.is_empty() && link.awaited.is_empty() && is_refreshed {
             return None;
         }
-        let mut request = WatchRequest::default();
+        link.is_paused = false;
+        // The bounds are not current until the response has arrived.
+        link.requested += u64::from(is_refreshed);
+        let mut request = WatchRequest {
+            awaited: std::mem::take(&mut link.awaited),
+            ..WatchRequest::default()
+        };
         for (id, is_added) in std::mem::take(&mut link.unsent) {
             match is_added {
                 true => request.added.push(id),
@@ -316,6 +377,19 @@ impl WatchTable {
     /// Passes a report on to the readers.
     pub(super) fn apply_report(&mut self, leader: BrokerId, report: WatchReport) {
         let paused_by = (report.cause == ReportCause::Change).then_some(leader);
+        if let Some(link) = self.links.get_mut(&leader) {
+            link.is_paused |= paused_by.is_some() && !report.bounds.is_empty();
+        }
+        for push in report.pushed {
+            if let Some(entry) = self.entries.get_mut(&push.partition)
+                && entry.leader == Some(leader)
+            {
+                let bounds = push.bounds;
+                self.pushed.insert(push);
+                entry.is_awaited = true;
+                entry.publish(Some(bounds), None);
+            }
+        }
         for (id, bounds) in report.bounds {
             if let Some(entry) = self.entries.get_mut(&id)
                 && entry.leader == Some(leader)
