@@ -1,15 +1,19 @@
-//! [`HttpSender`]: the requests of a load over HTTP.
+//! [`HttpSender`] and [`HttpReader`]: the requests of a load over HTTP.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use reqwest::Client;
 use reqwest::header::CONTENT_TYPE;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use trimaran_api::headers::KAFKA_ACKS;
+use trimaran_api::paths;
 use trimaran_api::rest::ProduceResponseV2;
 use trimaran_load::{Sender, json_records};
 use trimaran_types::TopicName;
 
+use super::read_back::Reader;
 use super::{Acks, PartitionCycle, Workload};
 use crate::connection::{Connection, MUTATION_TIMEOUT, RequestError};
 use crate::failure::{Failure, Result};
@@ -20,6 +24,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The v2 error code of a record that may be sent again.
 const RETRIABLE_ERROR: u32 = 50003;
+/// The most records in one response.
+const READ_RECORDS_MAX: u32 = 10_000;
 
 /// Sends the same records again and again to one of the servers, which forwards them to the leaders.
 pub(super) struct HttpSender {
@@ -79,5 +85,45 @@ impl Sender for HttpSender {
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+    }
+}
+
+/// Reads by cursor from one of the servers, which forwards the reads to the leaders.
+pub(super) struct HttpReader {
+    connection: Connection,
+    path: String,
+}
+
+/// Returns the readers of `workload`, spread over the servers.
+pub(super) fn readers(
+    connection: &Connection,
+    topic: &TopicName,
+    workload: Workload,
+) -> Vec<HttpReader> {
+    let reader = |number: u16| HttpReader {
+        connection: connection.starting_at(number.into()),
+        path: paths::fill(paths::RECORDS, &[topic]),
+    };
+    (0..workload.readers()).map(reader).collect()
+}
+
+#[derive(Deserialize)]
+struct Page {
+    records: Vec<IgnoredAny>,
+    cursor: String,
+}
+
+impl Reader for HttpReader {
+    type Position = String;
+
+    async fn read(&mut self, partition: u16, cursor: &mut String) -> Result<u64> {
+        let query = [
+            ("partition", partition.to_string()),
+            ("cursor", std::mem::take(cursor)),
+            ("max_records", READ_RECORDS_MAX.to_string()),
+        ];
+        let page: Page = self.connection.get(&self.path, &query).await?;
+        *cursor = page.cursor;
+        Ok(page.records.len() as u64)
     }
 }

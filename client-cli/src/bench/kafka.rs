@@ -1,4 +1,4 @@
-//! [`KafkaSender`]: the requests of a load over the Kafka protocol, and the settings of its clients.
+//! [`KafkaSender`] and [`KafkaReader`]: the requests of a load over the Kafka protocol, and the settings of its clients.
 
 use std::time::SystemTime;
 
@@ -8,13 +8,15 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use trimaran_api::controller::BrokersResponse;
 use trimaran_api::paths;
 use trimaran_kafka_client::{Client, ClientConfig, ClientError, Properties, Target, check};
+use trimaran_kafka_wire::records::fetch::{self, FetchRequest, FetchResponse};
 use trimaran_kafka_wire::records::produce::{
     ProduceRequest, ProduceResponse, RequestPartition, RequestTopic,
 };
 use trimaran_load::Sender;
-use trimaran_records::{BatchBuilder, TimestampType};
+use trimaran_records::{BatchBuilder, TimestampType, split};
 use trimaran_types::{Timestamp, TopicName};
 
+use super::read_back::Reader;
 use super::{Acks, PartitionCycle, Workload};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
@@ -24,6 +26,8 @@ const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 /// How long a leader may wait for replication. It is below the client's default timeout.
 const REPLICATION_TIMEOUT_MS: i32 = 25_000;
 const CONCURRENT_LOGINS: usize = 8;
+/// The default of Kafka's `max.partition.fetch.bytes`.
+const FETCH_BYTES_MAX: i32 = 1 << 20;
 
 /// How the command connects with the Kafka protocol.
 #[derive(Debug, Args)]
@@ -131,6 +135,34 @@ impl KafkaCluster {
             .try_collect()
             .await
     }
+
+    /// Returns the readers of `workload`, each connected to the leader of its first partition.
+    pub(super) async fn readers(
+        &self,
+        name: &TopicName,
+        workload: Workload,
+    ) -> Result<Vec<KafkaReader>> {
+        let topic = fetch::RequestTopic {
+            topic: name.to_string(),
+            topic_id: topic::describe(&self.connection, name)
+                .await?
+                .topic_id
+                .as_uuid(),
+            partitions: Vec::new(),
+        };
+        let connecting = (0..workload.readers()).map(async |partition| {
+            let mut reader = KafkaReader {
+                client: Client::new(self.config()?),
+                topic: topic.clone(),
+            };
+            reader.fetch(partition, Vec::new()).await?;
+            Ok(reader)
+        });
+        stream::iter(connecting)
+            .buffered(CONCURRENT_LOGINS)
+            .try_collect()
+            .await
+    }
 }
 
 fn random_batch(workload: Workload) -> Result<Bytes> {
@@ -198,4 +230,61 @@ fn check_appends(response: &ProduceResponse) -> Result<(), ClientError> {
         .iter()
         .flat_map(|topic| &topic.partition_responses);
     partitions.try_for_each(|partition| check(partition.error_code, &partition.error_message))
+}
+
+/// Fetches from the leaders of its partitions, and verifies the checksums as a consumer does.
+pub(super) struct KafkaReader {
+    client: Client,
+    topic: fetch::RequestTopic,
+}
+
+impl KafkaReader {
+    async fn fetch(
+        &mut self,
+        leader_of: u16,
+        partitions: Vec<fetch::RequestPartition>,
+    ) -> Result<FetchResponse> {
+        let leader = Target::Leader(self.topic.topic.clone(), leader_of.into());
+        let request = FetchRequest {
+            topics: vec![fetch::RequestTopic {
+                partitions,
+                ..self.topic.clone()
+            }],
+            ..FetchRequest::default()
+        };
+        let response = self.client.call(&leader, &request, check_fetches).await;
+        response.map_err(|error| Failure::failed(error.to_string()))
+    }
+}
+
+impl Reader for KafkaReader {
+    type Position = i64;
+
+    async fn read(&mut self, partition: u16, offset: &mut i64) -> Result<u64> {
+        let position = fetch::RequestPartition {
+            partition: partition.into(),
+            fetch_offset: *offset,
+            partition_max_bytes: FETCH_BYTES_MAX,
+            ..Default::default()
+        };
+        let topics = self.fetch(partition, vec![position]).await?.responses;
+        let results = topics.into_iter().flat_map(|topic| topic.partitions);
+        let mut records = 0;
+        for batch in results.flat_map(|result| split(result.records.into_bytes())) {
+            let batch =
+                batch.map_err(|error| Failure::failed(format!("a batch is invalid: {error}")))?;
+            records += u64::from(batch.header().record_count);
+            *offset = batch.header().next_offset().0;
+        }
+        Ok(records)
+    }
+}
+
+fn check_fetches(response: &FetchResponse) -> Result<(), ClientError> {
+    check(response.error_code, &None)?;
+    let mut partitions = response
+        .responses
+        .iter()
+        .flat_map(|topic| &topic.partitions);
+    partitions.try_for_each(|partition| check(partition.error_code, &None))
 }

@@ -1,7 +1,8 @@
-//! `trimaran bench`: measures the throughput and the latency of writes, on temporary topics.
+//! `trimaran bench`: measures the throughput and the latency of writes, and the throughput of reads, on temporary topics.
 
 mod http;
 mod kafka;
+mod read_back;
 mod report;
 
 use std::convert::Infallible;
@@ -16,6 +17,7 @@ use trimaran_load::{Load, Measurement, Progress};
 use trimaran_types::{KafkaError, TopicName};
 
 use self::kafka::{KafkaCluster, KafkaOptions};
+use self::read_back::{ReadBack, read_back};
 use self::report::{BenchReport, ProtocolResult};
 use crate::config::config_entry;
 use crate::connection::Connection;
@@ -97,6 +99,11 @@ impl Workload {
         let indexes = (sender % self.partitions..self.partitions).step_by(self.concurrency.into());
         PartitionCycle(indexes.cycle())
     }
+
+    /// Returns the number of concurrent readers, each of which has partitions of its own.
+    fn readers(self) -> u16 {
+        self.concurrency.min(self.partitions)
+    }
 }
 
 /// An endless sequence of partitions.
@@ -111,7 +118,7 @@ impl PartitionCycle {
 /// Arguments of `trimaran bench`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Each protocol writes to a new topic, which is purged afterwards. Without --rate, the load \
+    after_help = "Each protocol writes to a new topic and reads it back. The topic is purged afterwards. Without --rate, the load \
     slows down the cluster's other clients.
 
 Examples:
@@ -128,7 +135,7 @@ pub(crate) struct BenchArguments {
         default_value = "kafka,http"
     )]
     protocols: Vec<Protocol>,
-    /// How long to measure each protocol.
+    /// How long to measure the writes of each protocol, and at most its reads.
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     duration: Duration,
     /// How long the load runs before the measurement.
@@ -212,12 +219,30 @@ impl BenchArguments {
             never = self.show_progress(protocol, &bar, &progress) => match never {},
             () = signals.next() => Err(Failure::interrupted("interrupted")),
         };
+        let mut read = None;
+        if measured.is_ok() {
+            bar.set_message(format!("{}: reading", protocol.name()));
+            read = tokio::select! {
+                read = Box::pin(self.measure_reads(connection, kafka, &topic)) => Some(read),
+                () = signals.next() => None,
+            };
+        }
         bar.finish_and_clear();
         let removed = remove_topic(connection, &topic, signals).await;
         let replicas = created.replication_factor;
-        match measured
-            .and_then(|measured| ProtocolResult::new(protocol, self.workload, replicas, &measured))
-        {
+        let result = measured.and_then(|written| {
+            let read = read.ok_or_else(|| Failure::interrupted("interrupted"))?;
+            // A caller that may only write still gets the figures of its writes.
+            let read = read.inspect_err(|failure| {
+                notice(&format!(
+                    "{} reads were not measured: {}",
+                    protocol.name(),
+                    failure.message()
+                ));
+            });
+            ProtocolResult::new(protocol, self.workload, replicas, &written, read.ok())
+        });
+        match result {
             Ok(result) => {
                 results.push(result);
                 removed
@@ -254,6 +279,33 @@ impl BenchArguments {
             None => {
                 load.run(http::senders(connection, topic, workload), progress)
                     .await
+            }
+        }
+    }
+
+    async fn measure_reads(
+        &self,
+        connection: &Connection,
+        kafka: Option<&KafkaCluster>,
+        topic: &TopicName,
+    ) -> Result<ReadBack> {
+        let workload = self.workload;
+        match kafka {
+            Some(kafka) => {
+                read_back(
+                    kafka.readers(topic, workload).await?,
+                    workload,
+                    self.duration,
+                )
+                .await
+            }
+            None => {
+                read_back(
+                    http::readers(connection, topic, workload),
+                    workload,
+                    self.duration,
+                )
+                .await
             }
         }
     }

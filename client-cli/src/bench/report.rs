@@ -3,6 +3,7 @@
 use serde::Serialize;
 use trimaran_load::Measurement;
 
+use super::read_back::ReadBack;
 use super::{Protocol, Workload};
 use crate::failure::{Failure, Result};
 use crate::output::{Report, counted, grouped};
@@ -17,7 +18,7 @@ pub(super) struct BenchReport {
     pub(super) results: Vec<ProtocolResult>,
 }
 
-/// The acknowledged writes of one protocol.
+/// The acknowledged writes of one protocol, and its reads.
 #[derive(Debug, Serialize)]
 pub(super) struct ProtocolResult {
     protocol: Protocol,
@@ -30,6 +31,30 @@ pub(super) struct ProtocolResult {
     /// Whether the load was as high as the cluster and this client allowed.
     is_saturated: bool,
     latency_ms: Latencies,
+    /// `None` if the records could not be read.
+    read: Option<ReadResult>,
+}
+
+/// The records that were read back, including those of the warm-up.
+#[derive(Debug, Serialize)]
+struct ReadResult {
+    seconds: f64,
+    records: u64,
+    records_per_second: f64,
+    bytes_per_second: f64,
+}
+
+impl ReadResult {
+    fn new(read: ReadBack, workload: Workload) -> Self {
+        let seconds = read.elapsed.as_secs_f64();
+        let records_per_second = read.records as f64 / seconds;
+        Self {
+            seconds,
+            records: read.records,
+            records_per_second,
+            bytes_per_second: records_per_second * workload.record_bytes as f64,
+        }
+    }
 }
 
 /// The times from when a request was due until its acknowledgement.
@@ -48,6 +73,7 @@ impl ProtocolResult {
         workload: Workload,
         replication_factor: usize,
         measured: &Measurement,
+        read: Option<ReadBack>,
     ) -> Result<Self> {
         if measured.requests() == 0 {
             return Err(
@@ -77,6 +103,7 @@ impl ProtocolResult {
                 p999: measured.latency_ms(0.999),
                 max: measured.latency_ms(1.0),
             },
+            read: read.map(|read| ReadResult::new(read, workload)),
         })
     }
 
@@ -94,6 +121,10 @@ impl ProtocolResult {
             format!("{:.2}", self.bytes_per_second / 1e6),
         ];
         row.extend([p50, p90, p99, p999, max].map(|ms| format!("{ms:.1}")));
+        row.push(match &self.read {
+            Some(read) => format!("{:.2}", read.bytes_per_second / 1e6),
+            None => "-".to_owned(),
+        });
         row
     }
 }
@@ -124,6 +155,7 @@ impl BenchReport {
             "P99-MS",
             "P99.9-MS",
             "MAX-MS",
+            "READ-MB/S",
         ];
         report.table(
             &header,

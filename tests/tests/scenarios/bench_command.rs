@@ -1,4 +1,4 @@
-//! `trimaran bench` writes what it reports, and leaves no topic behind.
+//! `trimaran bench` writes and reads what it reports, and leaves no topic behind.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -21,7 +21,7 @@ async fn expect_no_topic(cluster: &Cluster) -> Result<()> {
 }
 
 #[test]
-fn bench_reports_the_records_that_both_protocols_have_written() {
+fn bench_reports_the_records_that_both_protocols_have_written_and_read() {
     scenario(&ClusterSpec::new(1, 1), async |cluster| {
         let line = "bench --json --duration 1s --warm-up 0s --partitions 3 --concurrency 2 --batch 5 --rate 100";
         let output = cluster.trimaran(&Vec::from_iter(line.split(' '))).await?;
@@ -31,6 +31,11 @@ fn bench_reports_the_records_that_both_protocols_have_written() {
             let result = &report["results"][index];
             ensure!(result["protocol"] == protocol, "{report}");
             ensure!(result["latency_ms"]["p99"].as_f64() > Some(0.0), "{report}");
+            ensure!(result["read"]["records"] == result["records"], "{report}");
+            ensure!(
+                result["read"]["bytes_per_second"].as_f64() > Some(0.0),
+                "{report}"
+            );
             records += result["records"].as_u64().context("no count")?;
         }
         ensure!((10..=200).contains(&records), "{report}");
