@@ -8,6 +8,7 @@ from pathlib import Path
 import launcher
 from chaos import network
 from chaos.admin import ClusterAdmin
+from chaos.volume import Volume
 from chaos.waiting import RECOVERY_SECONDS
 
 CONTROLLERS = 3
@@ -29,6 +30,12 @@ class Node(launcher.Node):
         prefix = self.host.command("env", f"LD_PRELOAD={directory / 'slow-disk.so'}", f"SLOW_DISK={self._sync_delay}")
         super().__init__(role, node_id, directory, f"{self.host.address}:{HTTP_PORT if is_broker else CONTROLLER_PORT}", prefix)
         self.timeout = RECOVERY_SECONDS
+        self.volume: Volume | None = None
+
+    def use_own_volume(self) -> None:
+        """Moves the data directory of a node that is not configured yet to a file system of its own."""
+        self.volume = Volume(self.data)
+        self.data = self.volume.path / "data"
 
     def set_sync_delay(self, milliseconds: int) -> None:
         """Adds a delay to every later fsync and fdatasync."""
@@ -42,7 +49,12 @@ class Cluster(ClusterAdmin[Node]):
     """The nodes of one trial. `rng` draws their timeouts and sizes, unless `broker_settings` has them."""
 
     def __init__(
-        self, directory: Path, rng: random.Random, broker_settings: Mapping[str, object], brokers: int = BROKERS
+        self,
+        directory: Path,
+        rng: random.Random,
+        broker_settings: Mapping[str, object],
+        brokers: int = BROKERS,
+        has_volumes: bool = False,
     ) -> None:
         subprocess.run(
             ["cc", "-O2", "-shared", "-fPIC", "-o", directory / "slow-disk.so", SLOW_DISK_SOURCE, "-ldl"], check=True
@@ -50,6 +62,8 @@ class Cluster(ClusterAdmin[Node]):
         controllers = [Node("controller", number + 1, directory) for number in range(CONTROLLERS)]
         nodes = [Node("broker", number + 1, directory) for number in range(brokers)]
         super().__init__(directory, controllers, nodes, ",".join(f"{it.host.address}:{KAFKA_PORT}" for it in nodes))
+        for node in self.nodes if has_volumes else []:
+            node.use_own_volume()
         session_timeout = broker_settings.get("broker.session.timeout.ms", rng.choice([2000, 4000, 9000]))
         shared = {"allow_insecure": "true", "broker.session.timeout.ms": session_timeout}
         self._configure_controllers(shared, rng)

@@ -20,6 +20,8 @@ from chaos.topics import COPIES, EVENTS, INTERNAL_TOPICS, PARTITIONS, TOPICS
 from chaos.waiting import RECOVERY_SECONDS, Unavailable, retry
 
 OVERLAP_PROBABILITY = 0.4
+# The only fault that a run lacks by default, because it needs loop devices.
+POWER_CUT = "power-cut"
 
 log = logging.getLogger(__name__)
 
@@ -60,6 +62,24 @@ def kill(cluster: Cluster, rng: random.Random) -> Iterator[str]:
     for node in nodes:
         node.kill()
     yield names(nodes)
+    for node in nodes:
+        node.start()
+
+
+def power_cut(cluster: Cluster, rng: random.Random) -> Iterator[str]:
+    """Kills one node, several or all, and discards what they have not synced."""
+    nodes = choose_targets(cluster, rng, [1, 2, 3, len(cluster.nodes), len(cluster.nodes)])
+    volumes = [node.volume for node in nodes if node.volume]
+    # They all stop before any of them can notice.
+    for node in nodes:
+        node.send_signal(signal.SIGSTOP)
+    for node in nodes:
+        node.kill()
+    for volume in volumes:
+        volume.cut_power()
+    yield names(nodes)
+    for volume in volumes:
+        volume.restore_power()
     for node in nodes:
         node.start()
 
@@ -247,6 +267,7 @@ Fault = Callable[[Cluster, random.Random], Iterator[str]]
 # These faults destroy no data, so any two of them may overlap.
 OVERLAPPING: dict[str, Fault] = {
     "kill": kill,
+    POWER_CUT: power_cut,
     "pause": pause,
     "full-partition": full_partition,
     "partial-partition": partial_partition,

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from chaos.faults import FAULTS
+from chaos.faults import FAULTS, POWER_CUT
 
 DESCRIPTION = """
 Injects faults into three controllers and four brokers while Kafka and HTTP clients use them, and checks what the clients
@@ -18,6 +18,7 @@ Each run writes verdict.json, plot.svg, history.jsonl and logs/ to DIR/seed-N, a
 Exit status: 0 if every run passed, 1 if a run failed or did too little, 2 for a usage error, 3 if the test cannot run here.
 """
 SHORT_FORM = ["--seed=1", "--seconds=40", "--fault-seconds=5"]
+DEFAULT_FAULTS = [kind for kind in FAULTS if kind != POWER_CUT]
 # These faults restart no node, which would hide a leak.
 SOAK_FAULTS = ["pause", "partial-partition", "client-partition", "packet-loss", "slow-disk"]
 SOAK_FORM = ["--seconds=1800", "--fault-seconds=4", "--faults", *SOAK_FAULTS]
@@ -48,7 +49,7 @@ class Options:
         arguments = [f"--seed={self.seed}", f"--seconds={self.seconds}", f"--fault-seconds={self.fault_seconds}"]
         if self.soak:
             arguments.append("--soak")
-        return arguments if self.faults == list(FAULTS) else [*arguments, "--faults", *self.faults]
+        return arguments if self.faults == DEFAULT_FAULTS else [*arguments, "--faults", *self.faults]
 
 
 def positive(text: str) -> int:
@@ -73,7 +74,14 @@ def parse(arguments: Sequence[str]) -> Options:
     )
     output = Path(__file__).resolve().parents[3] / "target/chaos"
     add("--output", type=lambda it: Path(it).resolve(), default=output, metavar="DIR", help="default: target/chaos")
-    add("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), metavar="KIND", help="only some of: %(choices)s")
+    add(
+        "--faults",
+        nargs="+",
+        choices=FAULTS,
+        default=DEFAULT_FAULTS,
+        metavar="KIND",
+        help=f"some of: %(choices)s (default: all but {POWER_CUT}, which needs root and loop devices)",
+    )
     add(
         "--fault-seconds",
         type=positive,

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from chaos import network, options, queues, topics
 from chaos.client import Client
 from chaos.cluster import Cluster
-from chaos.faults import Injector
+from chaos.faults import POWER_CUT, Injector
 from chaos.history import SECOND, History
 from chaos.plot import Plot
 from chaos.read_back import read_back
@@ -28,7 +28,8 @@ class Trial:
     def __init__(self, settings: options.Options, broker_settings: Mapping[str, object] | None = None) -> None:
         self._options = settings
         network.create_bridge()
-        self._cluster = Cluster(settings.directory, self._rng("cluster"), broker_settings or {})
+        has_volumes = POWER_CUT in settings.faults
+        self._cluster = Cluster(settings.directory, self._rng("cluster"), broker_settings or {}, has_volumes=has_volumes)
         self._history = History(settings.directory / "history.jsonl")
         self._workloads = Workloads(self._cluster.endpoints, self._history, self._rng("workloads"))
         self._injector = Injector(self._cluster, self._history, self._rng("faults"), settings.faults)
