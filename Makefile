@@ -17,8 +17,8 @@
 # sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs; PROFILE=dev builds sooner
 # chaos          inject faults into real processes in network namespaces, as root; ARGS go to tests/chaos/run
 # soak           load 2,000 partitions with 16 threads and small caches for MINUTES=30, and check for leaks, as root; ARGS go to tests/chaos/run
-# bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
-# bench-peers    compare with Apache Kafka and NATS JetStream on this machine; ARGS=--help lists the options
+# bench          run the benchmarks of a cluster, with ratios to a baseline from the same run; ARGS=--quick shortens them
+# bench-peers    compare with Apache Kafka on this machine; ARGS=--help lists the options
 # docs           build the manual as a site with search, check its links, and print the path of its first page
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
 # dist           build that archive, a Python wheel and an npm package, with checksums
@@ -134,10 +134,6 @@ fix: tools
 
 bench: TRIMARAN_BIN_DIR = $(RELEASE_DIR)
 bench: build
-	$(call cargo,bench,release) --package trimaran-commit-log --bench clean
-	$(call cargo,bench,release) --package trimaran-records --bench codecs --bench validation
-	$(call cargo,bench,release) --package trimaran-commit-log --bench read --bench recovery --bench synced -- $(filter --quick,$(ARGS))
-	$(if $(filter --only,$(ARGS)),,tests/console/check --bench $(filter --quick,$(ARGS)))
 	$(call cargo,run,release) --package trimaran-tests --bin bench -- $(ARGS)
 
 bench-peers: TRIMARAN_BIN_DIR = $(RELEASE_DIR)

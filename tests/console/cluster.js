@@ -1,4 +1,4 @@
-/** Starts real clusters for the browser tests and the benchmark, and prepares their data. */
+/** Starts real clusters for the browser tests, and prepares their data. */
 
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";

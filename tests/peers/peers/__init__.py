@@ -1,1 +1,1 @@
-"""Runs the same loads against Trimaran, Apache Kafka and NATS JetStream, one system at a time."""
+"""Runs the same loads against Trimaran and Apache Kafka, one system at a time."""

@@ -1,4 +1,4 @@
-"""Compares Trimaran with Apache Kafka and NATS JetStream. The data goes to TMPDIR, which needs a real disk with 20 GB free."""
+"""Compares Trimaran with Apache Kafka. The data goes to TMPDIR, which needs a real disk with 20 GB free."""
 
 import argparse
 import contextlib
@@ -11,57 +11,50 @@ from collections.abc import Callable
 
 from launcher import exit_on_sigterm, scratch_directory
 
-from . import native_http, rows
-from .clusters import Cluster, Conditions, Kafka, Nats, Trimaran, TrimaranOnFourThreads
-from .loads import VALUE
+from . import rows, tools
+from .clusters import Cluster, Kafka, Trimaran, TrimaranOnFourThreads
 
-SYSTEMS: dict[str, type[Cluster]] = {"trimaran": Trimaran, "four-threads": TrimaranOnFourThreads, "kafka": Kafka, "nats": Nats}
+SYSTEMS: dict[str, type[Cluster]] = {"trimaran": Trimaran, "four-threads": TrimaranOnFourThreads, "kafka": Kafka}
 Measurement = Callable[[rows.Run], rows.Rows]
 FAULTS: list[Measurement] = [rows.silence, rows.sickness, rows.crash]
-SETUPS: dict[str, tuple[Conditions, list[Measurement]]] = {
-    "cloud": (
-        Conditions(sync_us=2000),
-        [rows.latency, rows.steps, rows.delivery, rows.neighbour, rows.transactions, *FAULTS],
-    ),
-    "distant": (Conditions(sync_us=2000, round_trip_us=1000), [rows.latency]),
-    "local": (Conditions(), [rows.latency, rows.throughput]),
-    "sick": (Conditions(sync_us=2000), [rows.recovery]),
-    "overload": (Conditions(), [rows.saturation]),
-    "http": (Conditions(), [native_http.posts, native_http.followers]),
+CLOUD_SYNC_US = 2000
+# The delay that each setup adds to a sync, and its measurements.
+SETUPS: dict[str, tuple[int, list[Measurement]]] = {
+    "defaults": (0, [tools.saturated, tools.steady_rates]),
+    "synced": (0, [tools.synced]),
+    "cloud": (CLOUD_SYNC_US, [tools.steady_rates, rows.lone_records, rows.steps, rows.delivery, rows.transactions, *FAULTS]),
+    "sick": (CLOUD_SYNC_US, [rows.recovery]),
+    "overload": (0, [rows.saturation]),
 }
 # The setups that share a cluster, and so its warm-up.
-CLUSTERS = [["local", "cloud"], ["distant"], ["sick"], ["overload"], ["http"]]
-REHEARSALS = 2
+CLUSTERS = [["defaults", "synced", "cloud"], ["sick"], ["overload"]]
 COMPILER_SHARE_MAX = 0.1
 
 
 def parse_options() -> argparse.Namespace:
     names = sorted({it.__name__ for _, measurements in SETUPS.values() for it in measurements})
     parser = argparse.ArgumentParser(prog="tests/peers/run", description=__doc__)
-    parser.add_argument("--systems", nargs="+", choices=SYSTEMS, default=list(SYSTEMS), help="ratios are to the first")
-    parser.add_argument("--setups", nargs="+", choices=SETUPS, default=["cloud", "distant", "local"])
+    parser.add_argument("--systems", nargs="+", choices=SYSTEMS, default=["kafka", "trimaran"], help="ratios are to the first")
+    parser.add_argument("--setups", nargs="+", choices=SETUPS, default=CLUSTERS[0])
     parser.add_argument("--rows", nargs="+", choices=names, default=names)
     parser.add_argument(
-        "--seconds", type=float, default=10, help="the length of each load; the overload lasts 60 times as long"
+        "--seconds", type=float, default=10, help="scales all loads; the shortest take this long, and the overload 60 times"
     )
-    parser.add_argument("--followers", type=int, default=10_000, help="the number of readers in the setup http")
     parser.add_argument("--rounds", type=int, default=1, help="report the median of this many clusters")
     parser.add_argument("--json", action="store_true", help="print the figures of all rounds as JSON instead of a table")
     return parser.parse_args()
 
 
 def warm_up(run: rows.Run, measurements: list[Measurement]) -> None:
-    """Kafka first runs every load unmeasured. Saturation starves its compilers, so each time they then get to finish."""
+    """Kafka first runs every load unmeasured. Saturation starves its compilers, so they then get to finish."""
     cluster = run.cluster
     run.load().at_rate(1000, 3)
     if isinstance(cluster, Kafka):
-        for _ in range(REHEARSALS):
-            for measurement in measurements:
-                if measurement not in FAULTS:
-                    list(measurement(dataclasses.replace(run, seconds=run.seconds / 2)))
-            run.load().saturate(63, 3 * run.seconds, VALUE)
-            while compiler_share(run, cluster) > COMPILER_SHARE_MAX:
-                pass
+        for measurement in dict.fromkeys(measurements):
+            if measurement not in FAULTS:
+                list(measurement(dataclasses.replace(run, seconds=run.seconds / 2)))
+        while compiler_share(run, cluster) > COMPILER_SHARE_MAX:
+            pass
 
 
 def compiler_share(run: rows.Run, cluster: Kafka) -> float:
@@ -78,19 +71,19 @@ def measure(system: str, setups: list[str], options: argparse.Namespace) -> rows
         (setup, SETUPS[setup][0], measurement)
         for setup in setups
         for measurement in SETUPS[setup][1]
-        if setup in options.setups and measurement.__name__ in options.rows and (system != "nats" or setup == "local")
+        if setup in options.setups and measurement.__name__ in options.rows
     ]
     if not plan:
         return
     with scratch_directory() as directory, contextlib.ExitStack() as stack:
         print(f"Starting and warming up {system}", file=sys.stderr)
-        cluster = SYSTEMS[system](stack, directory, plan[0][1])
+        cluster = SYSTEMS[system](stack, directory)
         cluster.create_topic(rows.TOPIC, {})
         writer = stack.enter_context(contextlib.closing(cluster.writer({})))
-        run = rows.Run(cluster, writer, options.seconds, options.followers)
+        run = rows.Run(cluster, writer, options.seconds)
         warm_up(run, [measurement for _, _, measurement in plan])
-        for setup, conditions, measurement in plan:
-            cluster.change_disks(conditions.sync_us)
+        for setup, sync_us, measurement in plan:
+            cluster.change_disks(sync_us)
             for row, figures in measurement(run):
                 yield f"{setup}: {row}", figures
 

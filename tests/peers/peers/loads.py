@@ -53,9 +53,6 @@ class Load:
             self.wait(outstanding - 1).send(value)
         return self.wait()
 
-    def rate(self) -> float:
-        return len(self.times) / (max(end for _, end in self.times.values()) - self.times[0][0])
-
     def latencies(self) -> dict[str, float]:
         return percentiles(end - start for start, end in self.times.values())
 

@@ -1,14 +1,13 @@
-"""The measurements. Each yields named rows of figures, or nothing for a system that lacks the feature."""
+"""The measurements with librdkafka. Each yields named rows of figures, or nothing if it applies only to the other system."""
 
 import contextlib
 import itertools
-import multiprocessing
 import os
 import signal
 import struct
 import time
 from collections.abc import Iterator
-from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, Consumer, Message, Producer, TopicPartition
@@ -16,8 +15,8 @@ from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, Consumer, Message, Pro
 from launcher import ClusterError
 
 from . import timeline
-from .clients import PARTITIONS, KafkaWriter, Writer, producer_settings
-from .clusters import IDS, Cluster, KafkaProtocolCluster, Trimaran
+from .clients import PARTITIONS, Writer, producer_settings
+from .clusters import IDS, Cluster, Trimaran
 from .loads import VALUE, Load, percentiles
 
 Rows = Iterator[tuple[str, dict[str, float]]]
@@ -25,7 +24,6 @@ TOPIC = "default"
 TOPIC_NUMBERS = itertools.count()
 RATES = (50, 1000, 5000)
 LARGE_VALUE = os.urandom(100_000)
-DURABILITIES = {"synced": {"flush.messages": "1"}, "in-memory": {"flush.messages": str(2**63 - 1)}}
 
 
 @dataclass
@@ -33,7 +31,6 @@ class Run:
     cluster: Cluster
     writer: Writer
     seconds: float
-    followers: int
 
     def load(self, topic: str = TOPIC) -> Load:
         return Load(self.writer, topic)
@@ -46,32 +43,16 @@ class Run:
         return topic
 
 
-def latency(run: Run) -> Rows:
-    # The relay needs too much CPU time for the higher rates.
-    for rate in (200,) if run.cluster.conditions.round_trip_us else RATES:
-        cpu_seconds, wake_ups = run.cluster.cpu_seconds(), run.cluster.wake_ups()
-        load = run.load().at_rate(rate, run.seconds)
-        costs = {"CPU µs": (run.cluster.cpu_seconds() - cpu_seconds) * 1e6, "wake-ups": run.cluster.wake_ups() - wake_ups}
-        yield f"{rate}/s", load.latencies() | {name: total / len(load.times) for name, total in costs.items()}
+def lone_records(run: Run) -> Rows:
+    before = run.cluster.cpu_seconds()
+    load = run.load().at_rate(50, run.seconds)
+    yield "50/s", load.latencies() | {"CPU µs per record": (run.cluster.cpu_seconds() - before) * 1e6 / len(load.times)}
 
 
 def steps(run: Run) -> Rows:
     if isinstance(run.cluster, Trimaran):
         for rate in RATES:
             yield f"timeline at {rate}/s", timeline.measure(run.cluster, TOPIC, rate, run.seconds)
-
-
-def write_bulk(servers: list[str], topic: str, seconds: float) -> None:
-    with contextlib.closing(KafkaWriter(producer_settings(servers))) as writer:
-        Load(writer, topic).at_rate(200, seconds, lambda _: LARGE_VALUE)
-
-
-def neighbour(run: Run) -> Rows:
-    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
-        bulk = pool.submit(write_bulk, run.cluster.servers, run.create_topic({}), run.seconds + 3)
-        time.sleep(3)
-        yield "200/s beside 20 MB/s", run.load().at_rate(200, run.seconds).latencies()
-        bulk.result()
 
 
 def transactions(run: Run) -> Rows:
@@ -127,7 +108,6 @@ def delivery(run: Run) -> Rows:
 def silence(run: Run) -> Rows:
     """Pauses a node that is not the active controller."""
     cluster = run.cluster
-    assert isinstance(cluster, KafkaProtocolCluster)
     active = cluster.active_controller()
     victim = next(node for node in IDS if node != active)
     load = run.load()
@@ -149,7 +129,7 @@ def sickness(run: Run) -> Rows:
     run.cluster.set_disk(3, 300_000)
     run.load(topic).at_rate(200, 3 * run.seconds)
     yield "200/s, one node's syncs take 300 ms", run.load(topic).at_rate(200, run.seconds).latencies()
-    run.cluster.set_disk(3, run.cluster.conditions.sync_us)
+    run.cluster.set_disk(3, run.cluster.sync_us)
 
 
 def recovery(run: Run) -> Rows:
@@ -166,7 +146,7 @@ def recovery(run: Run) -> Rows:
         healthy = run.load(topic).at_rate(rate, run.seconds).latencies()["p99 ms"]
         cluster.set_disk(victim, sync_us)
         load = run.load(topic).at_rate(rate, grace_seconds + run.seconds)
-        cluster.set_disk(victim, cluster.conditions.sync_us)
+        cluster.set_disk(victim, cluster.sync_us)
         later = (end - start for number, (start, end) in load.times.items() if number >= rate * grace_seconds)
         sick = percentiles(later)["p99 ms"]
         node = "the active controller's node" if is_active else "another node"
@@ -174,44 +154,13 @@ def recovery(run: Run) -> Rows:
         cluster.wait_until_in_sync(topic)
 
 
-def throughput(run: Run) -> Rows:
-    cluster = run.cluster
-    for durability, settings in DURABILITIES.items():
-        topic = run.create_topic(settings)
-        before = cluster.cpu_seconds()
-        load = run.load(topic).saturate(128, run.seconds, LARGE_VALUE)
-        gigabytes = len(load.times) * len(LARGE_VALUE) / 1e9
-        yield (
-            f"100 KB records, {durability}",
-            {"MB/s": load.rate() * len(LARGE_VALUE) / 1e6, "CPU s/GB": (cluster.cpu_seconds() - before) / gigabytes},
-        )
-        os.sync()
-        if durability == "in-memory":
-            before, started = cluster.cpu_seconds(), time.monotonic()
-            with read(cluster, topic) as messages:
-                megabytes = sum(map(len, itertools.islice(messages, len(load.times)))) / 1e6
-                yield (
-                    "reading them",
-                    {
-                        "MB/s": megabytes / (time.monotonic() - started),
-                        "CPU s/GB": (cluster.cpu_seconds() - before) / gigabytes,
-                    },
-                )
-        load = run.load(topic).saturate(63, run.seconds, VALUE)
-        yield f"63 callers, {durability}", {"records/s": load.rate()} | load.latencies()
-        if not isinstance(cluster, KafkaProtocolCluster):
-            break
-    yield "after these loads", {"resident MiB": cluster.resident_mib()}
-
-
 def crash(run: Run) -> Rows:
     cluster = run.cluster
-    if isinstance(cluster, KafkaProtocolCluster):
-        active, load = cluster.active_controller(), run.load()
-        partition = next(it for it in cluster.partitions(TOPIC) if it.leader != active)
-        cluster.nodes[partition.leader].kill()
-        load.send(VALUE, partition.id)
-        yield "killed leader", {"a write waits ms": load.wait().latencies()["p50 ms"]}
+    active, load = cluster.active_controller(), run.load()
+    partition = next(it for it in cluster.partitions(TOPIC) if it.leader != active)
+    cluster.nodes[partition.leader].kill()
+    load.send(VALUE, partition.id)
+    yield "killed leader", {"a write waits ms": load.wait().latencies()["p50 ms"]}
 
 
 def saturation(run: Run) -> Rows:

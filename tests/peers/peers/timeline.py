@@ -45,10 +45,10 @@ def measure(cluster: Cluster, topic: str, rate: int, seconds: float) -> dict[str
         reports.clear()
         for node in IDS:
             cluster.trace(node).write_text("")
-            cluster.set_disk(node, cluster.conditions.sync_us, is_tracing=True)
+            cluster.set_disk(node, cluster.sync_us, is_tracing=True)
         load = Load(writer, topic).at_rate(rate, seconds, lambda it: VALUE if it % step else b"TIMELINE%08d" % it + VALUE[16:])
     for node in IDS:
-        cluster.set_disk(node, cluster.conditions.sync_us)
+        cluster.set_disk(node, cluster.sync_us)
     traces = [read_trace(cluster.trace(node)) for node in IDS]
     brokers = [it for report in reports for it in json.loads(report)["brokers"].values() if it["int_latency"]["cnt"]]
     steps: dict[str, list[float]] = defaultdict(list)

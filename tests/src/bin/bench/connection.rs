@@ -3,22 +3,14 @@
 //! It sends pre-encoded requests one at a time on a keep-alive connection, and only parses
 //! responses with a content length.
 
-use std::fmt::Debug;
-
 use anyhow::{Context as _, Result, ensure};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use trimaran_tests::client::Login;
-
-/// A connection with or without TLS.
-trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}
 
 /// A keep-alive HTTP connection.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    stream: Box<dyn Stream>,
+    stream: TcpStream,
     buffer: Vec<u8>,
 }
 
@@ -28,19 +20,8 @@ impl Connection {
             .await
             .context("cannot connect")?;
         stream.set_nodelay(true)?;
-        Ok(Self::new(stream))
-    }
-
-    /// Connects with TLS to a server whose certificate the authority `ca_pem` has issued.
-    pub(crate) async fn open_tls(address: &str, ca_pem: &str) -> Result<Self> {
-        Ok(Self::new(Login::None.connect_tls(address, ca_pem).await?))
-    }
-
-    fn new(stream: impl Stream + 'static) -> Self {
-        Self {
-            stream: Box::new(stream),
-            buffer: Vec::with_capacity(64 * 1024),
-        }
+        let buffer = Vec::with_capacity(64 * 1024);
+        Ok(Self { stream, buffer })
     }
 
     /// Sends `request`, and fails if the response or any record in it reports a server error.
@@ -51,10 +32,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends `request`, checks the status of the response, and returns the length of its body.
-    pub(crate) async fn call(&mut self, request: &[u8]) -> Result<usize> {
+    /// Sends `request`, and checks the status of the response.
+    async fn call(&mut self, request: &[u8]) -> Result<()> {
         self.stream.write_all(request).await?;
-        self.stream.flush().await?;
         self.buffer.clear();
         let (head_end, length) = loop {
             let count = self.stream.read_buf(&mut self.buffer).await?;
@@ -69,7 +49,7 @@ impl Connection {
         }
         let succeeded = self.buffer.starts_with(b"HTTP/1.1 20");
         ensure!(succeeded, "{}", self.response_start());
-        Ok(length)
+        Ok(())
     }
 
     fn response_start(&self) -> String {

@@ -1,6 +1,7 @@
 //! Measures several consumers that read the same records from one broker, with and without
 //! zero-copy reads, from the page cache and from the disk.
 
+mod kafka;
 mod veth;
 
 use std::fs::File;
@@ -13,11 +14,11 @@ use tokio::task::JoinSet;
 use trimaran_tests::client::KafkaConnection;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, Storage};
 
-use super::kafka::{PARTITIONS, RECORDS, TOPIC, batch, produce, produce_request, read_all};
 use super::options::Options;
 use super::report::Report;
 use super::resources::ThreadTimes;
 use super::statistics::median;
+use kafka::{PARTITIONS, RECORDS, TOPIC, batch, produce, produce_request, read_all};
 use veth::VethPair;
 
 const PART: &str = "fan-out";

@@ -8,13 +8,14 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::json;
 use tokio::time::Instant;
-use trimaran_tests::cluster::Cluster;
+use trimaran_tests::cluster::{Cluster, ClusterSpec, Storage};
 
-use super::Figure;
 use crate::options::Options;
+use crate::report::Report;
 use crate::resources::cpu_seconds;
 use crate::statistics::median;
 
+const PART: &str = "groups";
 const TOPIC: &str = "backlog";
 const RECORDS: usize = 120_000;
 const RECORDS_PER_WRITE: usize = 2_000;
@@ -32,7 +33,13 @@ struct Worker<'a> {
     records_max: usize,
 }
 
-pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<Figure>> {
+pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
+    let cluster = Cluster::start(&ClusterSpec::for_benchmark(3, 3).storage(Storage::Disk)).await?;
+    let compared = compare(options, &cluster, report).await;
+    compared.with_context(|| cluster.report())
+}
+
+async fn compare(options: &Options, cluster: &Cluster, report: &mut Report) -> Result<()> {
     let (_, admin) = cluster.clients()?;
     admin.create_topic(TOPIC, 6, 3, &[]).await?;
     let brokers = cluster.broker_addresses();
@@ -45,7 +52,6 @@ pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<
         );
         send::<IgnoredAny>(cluster.http().post(url).body(lines.clone())).await?;
     }
-    let mut figures = Vec::new();
     for records_max in [100, 2_000] {
         let (mut rates, mut speed_ratios, mut cpu_ratios) = (Vec::new(), Vec::new(), Vec::new());
         // Each API gets every broker in turn, because only one of them is the group's coordinator.
@@ -68,19 +74,21 @@ pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<
             cpu_ratios.push(native.cpu_seconds / proxy.cpu_seconds * 100.0);
         }
         let label = format!("backlog under /v1, {records_max} records a response");
-        figures.push((label.clone(), median(&rates), "/s"));
-        figures.push((
+        report.add(PART, label.clone(), median(&rates), "/s");
+        report.add(
+            PART,
             format!("{label}: speed relative to v2"),
             median(&speed_ratios),
             "%",
-        ));
-        figures.push((
+        );
+        report.add(
+            PART,
             format!("{label}: CPU time relative to v2"),
             median(&cpu_ratios),
             "%",
-        ));
+        );
     }
-    Ok(figures)
+    Ok(())
 }
 
 #[derive(Default)]
