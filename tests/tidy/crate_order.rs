@@ -20,7 +20,7 @@ const LAYERS: &[&str] = &[
     "broker-rest",
     "broker controller cli",
     "node tests",
-    "client-cli server simulation tidy",
+    "client-cli server counted-broker simulation tidy",
 ];
 
 /// The crates that only decide or convert.

@@ -58,6 +58,7 @@ mod partition_leader_killed;
 mod pause_then_kill;
 mod paused_nodes;
 mod placement;
+mod produce_costs;
 mod queue_cli;
 mod queues;
 mod queues_bad_input;
