@@ -77,9 +77,7 @@ impl LogDir {
         let Some(ends) = self.context.recovery_points.flushed_ends() else {
             return Ok(());
         };
-        let written = ends.write_deferred().map_err(ChangeError::from);
-        written
-            .and_then(|()| ends.sync())
+        ends.sync()
             .map_err(|error| self.handle_write_error(ends.path(), error))
     }
 

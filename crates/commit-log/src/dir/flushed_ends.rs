@@ -5,10 +5,6 @@
 //! through kernel writeback. A slot is therefore a lower bound: exact after a process crash, and
 //! slightly stale after a power failure. ADR 0011 describes how recovery uses it.
 //!
-//! After a flush through the journal, whose entries tell recovery the same, the slot is written only
-//! before that sync. This deferred write holds the table's lock, so that it can neither follow the lowering of
-//! the slot with an older offset, nor overwrite a slot that another log has taken.
-//!
 //! A slot must never exceed what is durable. It is written only after the sync that it records, and
 //! it is durably lowered before a log is truncated.
 //!
@@ -20,7 +16,7 @@ use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use trimaran_types::{Offset, PartitionIndex, TopicId, TopicPartition};
@@ -76,8 +72,6 @@ pub(crate) struct FlushedEnds {
     table: Mutex<SlotTable>,
     /// The number of completed writes.
     writes: AtomicU64,
-    /// Whether any slot may wait for [`Self::write_deferred`].
-    has_deferred: AtomicBool,
     /// The number of writes that the last sync covers. The lock is held during a sync, so a caller
     /// that waits for it often finds its own write already synced.
     synced: Mutex<u64>,
@@ -127,8 +121,6 @@ pub(crate) struct FlushedEndSlot {
     key: Key,
     number: u32,
     end: AtomicI64,
-    /// Whether the file may have a lower offset than `end`.
-    is_deferred: AtomicBool,
 }
 
 impl FlushedEnds {
@@ -159,7 +151,6 @@ impl FlushedEnds {
             file,
             table: Mutex::new(read.unwrap_or_else(empty_table)),
             writes: AtomicU64::new(0),
-            has_deferred: AtomicBool::new(false),
             synced: Mutex::new(0),
             claims: Coalescer::default(),
         }))
@@ -209,7 +200,6 @@ impl FlushedEnds {
                 key,
                 number,
                 end: AtomicI64::new(end.0),
-                is_deferred: AtomicBool::new(false),
             })
         });
         slot.end.store(end.0, Ordering::Relaxed);
@@ -239,18 +229,16 @@ impl FlushedEnds {
 
     /// Durably lowers a log's flushed end offset to at most `end`.
     pub(super) fn lower(&self, partition: &TopicPartition, end: Offset) -> Result<(), ChangeError> {
-        let table = self.table.lock();
-        let slot = table.claimed.get(partition).cloned();
-        let Some(slot) = slot.filter(|slot| slot.end.load(Ordering::Relaxed) > end.0) else {
-            return Ok(());
-        };
-        // Only the caller, which owns the log, could defer another write.
-        slot.is_deferred.store(false, Ordering::SeqCst);
-        drop(table);
-        self.write(slot.number, &encode(&slot.key, end))?;
-        self.sync()?;
-        slot.end.store(end.0, Ordering::Relaxed);
-        Ok(())
+        let slot = self.table.lock().claimed.get(partition).cloned();
+        match slot {
+            Some(slot) if slot.end.load(Ordering::Relaxed) > end.0 => {
+                self.write(slot.number, &encode(&slot.key, end))?;
+                self.sync()?;
+                slot.end.store(end.0, Ordering::Relaxed);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Durably frees the slots of removed logs. Each log is given with its topic id, if that is
@@ -284,29 +272,9 @@ impl FlushedEnds {
     pub(super) fn is_dirty(&self) -> bool {
         // While a sync is running, report clean: any write that it misses is synced in the next
         // round.
-        self.synced.try_lock().is_some_and(|synced| {
-            *synced < self.writes.load(Ordering::Acquire)
-                || self.has_deferred.load(Ordering::SeqCst)
-        })
-    }
-
-    /// Writes the slots whose offsets were only recorded in memory.
-    pub(super) fn write_deferred(&self) -> io::Result<()> {
-        if !self.has_deferred.swap(false, Ordering::SeqCst) {
-            return Ok(());
-        }
-        let table = self.table.lock();
-        let slots = table.claimed.values();
-        for slot in slots.filter(|slot| slot.is_deferred.swap(false, Ordering::SeqCst)) {
-            let end = slot.end.load(Ordering::SeqCst);
-            let written = self.write(slot.number, &encode(&slot.key, Offset(end)));
-            // The log may have written a higher offset just before this write.
-            if written.is_err() || slot.end.load(Ordering::SeqCst) != end {
-                slot.defer(self);
-            }
-            written?;
-        }
-        Ok(())
+        self.synced
+            .try_lock()
+            .is_some_and(|synced| *synced < self.writes.load(Ordering::Acquire))
     }
 
     /// Syncs all writes so far. Does nothing if they are already synced.
@@ -371,8 +339,6 @@ impl SlotTable {
     ) -> io::Result<(SlotAssignment, Option<Arc<FlushedEndSlot>>)> {
         let claimed = self.claimed.get(partition).filter(|slot| slot.key == key);
         if let Some(slot) = claimed {
-            // The caller writes the slot without the lock.
-            slot.is_deferred.store(false, Ordering::SeqCst);
             return Ok((SlotAssignment::Claimed(slot.number), Some(Arc::clone(slot))));
         }
         if let Some((number, end)) = self.entries.remove(&key) {
@@ -412,33 +378,12 @@ impl FlushedEndSlot {
     /// Records that the log is durable up to `end`. A failed write leaves the slot stale or
     /// corrupt, which only makes recovery stricter.
     pub(crate) fn record(&self, end: Offset) -> io::Result<()> {
-        let has_moved = self.end.swap(end.0, Ordering::SeqCst) != end.0;
-        let was_deferred = self.is_deferred.swap(false, Ordering::SeqCst);
+        if self.end.swap(end.0, Ordering::Relaxed) == end.0 {
+            return Ok(());
+        }
         match self.ends.upgrade() {
-            Some(ends) if has_moved || was_deferred => {
-                ends.write(self.number, &encode(&self.key, end))
-            }
-            _ => Ok(()),
+            Some(ends) => ends.write(self.number, &encode(&self.key, end)),
+            None => Ok(()),
         }
-    }
-
-    /// Like [`Self::record`], but leaves the write to [`FlushedEnds::write_deferred`], unless these are the log's
-    /// first records. Only the slot shows that a log whose directory is missing had any.
-    pub(crate) fn record_later(&self, end: Offset) -> io::Result<()> {
-        if self.end.load(Ordering::SeqCst) <= 0 {
-            return self.record(end);
-        }
-        if self.end.swap(end.0, Ordering::SeqCst) != end.0
-            && !self.is_deferred.load(Ordering::SeqCst)
-            && let Some(ends) = self.ends.upgrade()
-        {
-            self.defer(&ends);
-        }
-        Ok(())
-    }
-
-    fn defer(&self, ends: &FlushedEnds) {
-        self.is_deferred.store(true, Ordering::SeqCst);
-        ends.has_deferred.store(true, Ordering::SeqCst);
     }
 }

@@ -314,11 +314,7 @@ impl Log {
         if let Some(unsynced) = &mut self.unsynced {
             unsynced.flushed(flushed_end, token.is_in_segment_files);
         }
-        let slot = state.slot.as_ref().map(|slot| match token.is_journalled() {
-            // The journal shows recovery how far the log was flushed.
-            true => slot.record_later(flushed_end),
-            false => slot.record(flushed_end),
-        });
+        let slot = state.slot.as_ref().map(|slot| slot.record(flushed_end));
         let advances_checkpoint = token.is_checkpoint && token.up_to_end > state.checkpointed_end;
         // The checkpoint does not fully cover a segment that was sealed since it started; the next
         // one will.

@@ -9,6 +9,8 @@ use trimaran_types::Offset;
 use super::owner::{HALVES, Owner, assert_ends, cut_at_every_change};
 use crate::expectations::{JOURNAL, open_dir, open_log};
 
+const FLUSHED_ENDS: &str = "/data/logs/flushed-ends";
+
 /// Queues a flush of log 0 without running it.
 fn queue_flush(owner: &mut Owner) -> FlushToken {
     let request = owner.begin_flush(0);
@@ -122,17 +124,25 @@ fn segment_is_synced_beside_the_journal_once_that_has_enough_of_it() {
     assert_durable(&owner, 3);
 }
 
+/// A purge can empty the journal at any time, so its entries cannot stand in for the slot.
 #[test]
-fn flushed_end_of_a_journalled_flush_is_stored_with_the_next_sync_of_the_file() {
+fn journalled_flush_writes_its_flushed_end_at_once() {
     let mut owner = Owner::new(SimDisk::empty(), 1);
     owner.append(0, 9_000);
     owner.flush(0);
     owner.dir.sync_flushed_ends().unwrap();
+    let slots = owner.disk.open_read_only(Path::new(FLUSHED_ENDS)).unwrap();
+    let read_slots = || {
+        let mut content = Vec::new();
+        slots.read_at(0, 1 << 20, &mut content).unwrap();
+        content
+    };
+    let (before, syncs) = (read_slots(), owner.syncs());
     owner.append_and_flush(0);
-    assert!(owner.dir.flushed_ends_are_dirty());
-    owner.dir.sync_flushed_ends().unwrap();
-    assert!(!owner.dir.flushed_ends_are_dirty());
+    assert_eq!(owner.syncs(), (syncs.0, syncs.1 + 1));
+    assert_ne!(read_slots(), before);
     // Without the journal, only the slot shows that the record is missing.
+    owner.dir.sync_flushed_ends().unwrap();
     let disk = SimDisk::from_tree(owner.cut());
     disk.remove_file(Path::new(HALVES[0])).unwrap();
     let opened = open_log(&open_dir(&disk).unwrap(), 0, 0).map(drop);
@@ -140,13 +150,4 @@ fn flushed_end_of_a_journalled_flush_is_stored_with_the_next_sync_of_the_file() 
         matches!(opened, Err(OpenError::Corrupt { .. })),
         "{opened:?}"
     );
-}
-
-#[test]
-fn deferred_flushed_end_does_not_undo_a_truncation() {
-    let mut owner = Owner::new(SimDisk::empty(), 1);
-    (0..3).for_each(|_| owner.append_and_flush(0));
-    owner.logs[0].truncate_to(Offset(1)).unwrap();
-    owner.dir.sync_flushed_ends().unwrap();
-    assert_durable(&owner, 1);
 }
