@@ -26,7 +26,9 @@ const WINDOW_DURATION: Duration = Duration::from_millis(10);
 const BUSY_REQUESTS: u32 = 4;
 
 /// A partition may exceed the mean record count by one sixteenth plus this many records.
-const SKEW_RECORDS_MAX: i64 = 64;
+const SKEW_RECORDS_MAX: usize = 64;
+/// Large records reduce that allowance, so that it holds at most this many bytes.
+const SKEW_BYTES_MAX: usize = 64 * 1024;
 /// The counts are halved once their mean exceeds this, so that a partition that had no leader for a
 /// long time does not receive all later records.
 const DECAY_THRESHOLD_RECORDS: i64 = 10_000;
@@ -53,6 +55,8 @@ struct Window {
     number: u64,
     random_value: u32,
     is_busy: bool,
+    /// The allowance of records above the mean, if they are as large as the window's first request.
+    skew_records: i64,
     requests: u32,
     bytes_left: usize,
     until: Instant,
@@ -115,6 +119,8 @@ impl Window {
                     (last.requests >= BUSY_REQUESTS || last.bytes_left == 0)
                         && now < last.until + WINDOW_DURATION
                 }),
+            skew_records: i64::try_from((SKEW_BYTES_MAX / bytes.max(1)).min(SKEW_RECORDS_MAX))
+                .unwrap_or(0),
             requests: 0,
             bytes_left: WINDOW_BYTES,
             until: now + WINDOW_DURATION,
@@ -187,7 +193,7 @@ fn choose(
         })
         .collect();
     let eligible = match window.is_busy && candidates.len() <= COUNTED_PARTITIONS_MAX {
-        true => load.eligible_partitions(&candidates, local.log_end),
+        true => load.eligible_partitions(&candidates, local.log_end, window.skew_records),
         false => Vec::new(),
     };
     let pool = if eligible.is_empty() {
@@ -207,12 +213,14 @@ struct LoadTracker(HashMap<PartitionIndex, i64>);
 
 impl LoadTracker {
     /// Returns the partitions that are not overloaded, limited to locally led ones if there are
-    /// any. Otherwise other brokers send too little, so those without a local replica are included. Returns an empty list if this broker follows none of the partitions, because it then
-    /// cannot compare the load.
+    /// any. Otherwise other brokers send too little, so those without a local replica are included.
+    /// Returns an empty list if this broker follows none of the partitions, because it then cannot
+    /// compare the load.
     fn eligible_partitions(
         &mut self,
         candidates: &[Candidate],
         log_end: &dyn Fn(PartitionIndex) -> Option<Offset>,
+        skew_records: i64,
     ) -> Vec<Candidate> {
         let ends: Vec<(Candidate, i64)> = candidates
             .iter()
@@ -229,7 +237,7 @@ impl LoadTracker {
             |(it, end): &(Candidate, i64)| (end - self.0.get(&it.partition).unwrap_or(end)).max(0);
         let received: Vec<i64> = ends.iter().map(received).collect();
         let mean = received.iter().sum::<i64>() / i64::try_from(received.len()).unwrap_or(i64::MAX);
-        let limit = mean + mean / 16 + SKEW_RECORDS_MAX;
+        let limit = mean + mean / 16 + skew_records;
         if mean > DECAY_THRESHOLD_RECORDS {
             for ((it, end), received) in ends.iter().zip(&received) {
                 self.0.insert(it.partition, end - received / 2);
@@ -362,7 +370,7 @@ mod tests {
 
     #[test]
     fn partitions_without_a_replica_on_the_only_entry_broker_get_their_share() {
-        let image = image("t", &[1, 2, 3, 4, 5, 6].map(Some));
+        let image = image("t", &[1, 2, 3, 2, 3, 2].map(Some));
         let topic = image.topics.iter().next().expect("a topic");
         let ends = RefCell::new([0_i64; 6]);
         let local = LocalLogs {
@@ -382,6 +390,26 @@ mod tests {
             ends.iter().all(|end| (75_000..125_000).contains(end)),
             "{ends:?}"
         );
+    }
+
+    #[test]
+    fn burst_of_large_records_is_spread_evenly() {
+        let image = image("t", &[1, 2, 3].map(Some));
+        let topic = image.topics.iter().next().expect("a topic");
+        let ends = RefCell::new([0_i64; 3]);
+        let local = LocalLogs {
+            broker_id: BrokerId(1),
+            log_end: &|it| Some(Offset(ends.borrow()[it.0 as usize])),
+        };
+        let mut shared = Shared::default();
+        for draw in 0..90 {
+            let window = Window::advance(shared.window, 20_000, Instant::now(), || draw);
+            shared.window = Some(window);
+            let partition = shared.partition(topic, window, &local);
+            ends.borrow_mut()[partition.0 as usize] += 1;
+        }
+        let ends = ends.into_inner();
+        assert!(ends.iter().all(|end| (24..=36).contains(end)), "{ends:?}");
     }
 
     #[test]
