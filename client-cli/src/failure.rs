@@ -107,6 +107,12 @@ impl Failure {
         self
     }
 
+    /// Marks a failure that TLS, the login or a permission has caused.
+    pub(crate) fn permanent(mut self) -> Self {
+        self.0.is_permanent = true;
+        self
+    }
+
     /// Adds paragraphs that follow the error in its text form.
     pub(crate) fn with_note(mut self, note: impl Into<String>) -> Self {
         self.0.note = Some(note.into());

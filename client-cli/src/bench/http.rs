@@ -13,7 +13,7 @@ use trimaran_api::rest::ProduceResponseV2;
 use trimaran_load::{Sender, json_records};
 use trimaran_types::TopicName;
 
-use super::read_back::Reader;
+use super::read_back::{Reader, Response};
 use super::{Acks, PartitionCycle, Workload};
 use crate::connection::{Connection, MUTATION_TIMEOUT, RequestError};
 use crate::failure::{Failure, Result};
@@ -111,12 +111,13 @@ pub(super) fn readers(
 struct Page {
     records: Vec<IgnoredAny>,
     cursor: String,
+    caught_up: bool,
 }
 
 impl Reader for HttpReader {
     type Position = String;
 
-    async fn read(&mut self, partition: u16, cursor: &mut String) -> Result<u64> {
+    async fn read(&mut self, partition: u16, cursor: &mut String) -> Result<Response> {
         let query = [
             ("partition", partition.to_string()),
             ("cursor", std::mem::take(cursor)),
@@ -124,6 +125,9 @@ impl Reader for HttpReader {
         ];
         let page: Page = self.connection.get(&self.path, &query).await?;
         *cursor = page.cursor;
-        Ok(page.records.len() as u64)
+        Ok(Response {
+            records: page.records.len() as u64,
+            is_last: page.caught_up,
+        })
     }
 }

@@ -14,9 +14,9 @@ use trimaran_kafka_wire::records::produce::{
 };
 use trimaran_load::Sender;
 use trimaran_records::{BatchBuilder, TimestampType, split};
-use trimaran_types::{Timestamp, TopicName};
+use trimaran_types::{KafkaError, Timestamp, TopicName};
 
-use super::read_back::Reader;
+use super::read_back::{Reader, Response};
 use super::{Acks, PartitionCycle, Workload};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
@@ -253,14 +253,19 @@ impl KafkaReader {
             ..FetchRequest::default()
         };
         let response = self.client.call(&leader, &request, check_fetches).await;
-        response.map_err(|error| Failure::failed(error.to_string()))
+        response.map_err(|error| match error.kafka_error() {
+            Some(KafkaError::TopicAuthorizationFailed) => {
+                Failure::failed(error.to_string()).permanent()
+            }
+            _ => Failure::failed(error.to_string()),
+        })
     }
 }
 
 impl Reader for KafkaReader {
     type Position = i64;
 
-    async fn read(&mut self, partition: u16, offset: &mut i64) -> Result<u64> {
+    async fn read(&mut self, partition: u16, offset: &mut i64) -> Result<Response> {
         let position = fetch::RequestPartition {
             partition: partition.into(),
             fetch_offset: *offset,
@@ -268,15 +273,25 @@ impl Reader for KafkaReader {
             ..Default::default()
         };
         let topics = self.fetch(partition, vec![position]).await?.responses;
-        let results = topics.into_iter().flat_map(|topic| topic.partitions);
+        let mut results = topics.into_iter().flat_map(|topic| topic.partitions);
+        // A throttled response has no partitions.
+        let Some(result) = results.next() else {
+            return Ok(Response {
+                records: 0,
+                is_last: false,
+            });
+        };
         let mut records = 0;
-        for batch in results.flat_map(|result| split(result.records.into_bytes())) {
+        for batch in split(result.records.into_bytes()) {
             let batch =
                 batch.map_err(|error| Failure::failed(format!("a batch is invalid: {error}")))?;
             records += u64::from(batch.header().record_count);
             *offset = batch.header().next_offset().0;
         }
-        Ok(records)
+        Ok(Response {
+            records,
+            is_last: *offset >= result.high_watermark,
+        })
     }
 }
 

@@ -232,21 +232,26 @@ impl BenchArguments {
         let replicas = created.replication_factor;
         let result = measured.and_then(|written| {
             let read = read.ok_or_else(|| Failure::interrupted("interrupted"))?;
-            // A caller that may only write still gets the figures of its writes.
-            let read = read.inspect_err(|failure| {
-                notice(&format!(
-                    "{} reads were not measured: {}",
-                    protocol.name(),
-                    failure.message()
-                ));
-            });
-            ProtocolResult::new(protocol, self.workload, replicas, &written, read.ok())
+            let figures = read.as_ref().ok().copied();
+            results.push(ProtocolResult::new(
+                protocol,
+                self.workload,
+                replicas,
+                &written,
+                figures,
+            )?);
+            let context = format!("{} reads were not measured", protocol.name());
+            match read.map_err(|failure| failure.with_context(&context)) {
+                // A caller that may only write has all the figures that it can get.
+                Err(failure) if failure.is_permanent() || failure.is_not_authorized() => {
+                    notice(failure.message());
+                    Ok(())
+                }
+                read => read.map(drop),
+            }
         });
         match result {
-            Ok(result) => {
-                results.push(result);
-                removed
-            }
+            Ok(()) => removed,
             Err(failure) => {
                 if let Err(remaining) = removed {
                     notice(&remaining.text());
