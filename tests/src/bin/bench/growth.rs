@@ -108,8 +108,8 @@ async fn controller_costs(partitions: u32) -> Result<Costs> {
         let response = controller
             .post("/v1/rebalance", &json!({ "without": BROKERS, "sizes": [] }))
             .await?;
-        let is_full = response["has_more"] == true && response["stuck"] == json!([]);
-        ensure!(is_full, "the plan does not drain the broker");
+        let drains = response["plan"]["data"][0].is_object() && response["stuck"] == json!([]);
+        ensure!(drains, "the plan does not drain the broker");
         Ok(())
     };
     let mut costs = vec![("a drain's plan", cpu_ms(&cluster, node, 3, plan).await?)];
