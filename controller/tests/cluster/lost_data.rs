@@ -113,8 +113,8 @@ async fn controller_exits_if_leader_log_contradicts_applied_entries() {
     );
     assert!(message.contains("keep its directory"), "{message}");
     // The controller also exits on the next start. After a fatal error it relies on process exit to
-    // close its store. Here it shares the test process, so retry until the store's lock is
-    // released.
+    // close its store. Here it shares the test process, so retry until the store can be
+    // opened. Until then, the two instances compete for its lock and for its old log files.
     let mut exit_result = Ok(());
     for _ in 0..500 {
         cluster.controllers[old_leader] = None;
@@ -124,7 +124,7 @@ async fn controller_exits_if_leader_log_contradicts_applied_entries() {
             .unwrap()
             .wait_for_exit()
             .await;
-        if !format!("{exit_result:?}").contains("lock hold by current process") {
+        if !matches!(exit_result, Err(Fatal::Open(_))) {
             break;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
