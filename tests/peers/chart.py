@@ -11,10 +11,10 @@ REFERENCE = Path(__file__).resolve().parents[2] / "docs/reference"
 PAGE, CHART = REFERENCE / "performance.md", REFERENCE / "peers.svg"
 SYSTEMS = ("Trimaran", "Kafka")
 TITLE = "Trimaran and Apache Kafka on the same two cores"
-SUBTITLE = "Shorter bars are better. Each pair of bars has its own scale."
-FOOTER = "Three nodes and three replicas, with librdkafka as the client. Medians of three runs of make bench-peers."
+SUBTITLE = "The better figure is bold. Each pair of bars has its own scale."
+FOOTER = "Three nodes and three replicas, with warm JVMs. The first six rows are from Kafka's own performance tools."
 WIDTH, MARGIN, HEADER_HEIGHT, ROW_HEIGHT, FOOTER_HEIGHT = 800, 20, 74, 52, 36
-BAR_LEFT, BAR_LENGTH, BAR_HEIGHT = 400, 290, 16
+BAR_LEFT, BAR_LENGTH, BAR_HEIGHT = 360, 280, 16
 # The background is opaque, because a page's theme can differ from the colour scheme that the browser reports.
 STYLE = """
 text { font: 14px system-ui, sans-serif; fill: #1f2328 }
@@ -37,30 +37,31 @@ line { stroke: #d1d9e0 }
 
 @dataclass(frozen=True)
 class Comparison:
-    """A pair of bars. It must show a figure of which less is better."""
+    """A pair of bars, which show the first figure of each cell in a table's row."""
 
     label: str
     note: str
     unit: str
     section: str
     row: str
-    index: int = 0
-    """The position of the figure in a cell that has several, such as a median and a 99th percentile."""
+
+    @property
+    def is_speed(self) -> bool:
+        """Whether a higher figure is better."""
+        return self.unit.endswith("/s")
 
 
-CLOUD, LOCAL = "Cloud disks", "A local disk"
-UNEQUAL_DURABILITY = "Trimaran waits for a sync of 2 ms; Kafka does not sync"
+DEFAULTS, SYNCED, CLOUD = "Default settings", "Equal durability", "Cloud disks"
 COMPARISONS = (
+    Comparison("Writing records of 100 bytes", "Only Trimaran syncs", "records/s", DEFAULTS, "Writing 100 bytes"),
+    Comparison("Writing records of 1 KiB", "Only Trimaran syncs", "MB/s", DEFAULTS, "Writing 1 KiB"),
+    Comparison("Reading those records", "Trimaran verifies every batch", "MB/s", DEFAULTS, "Reading those: MB/s"),
+    Comparison("CPU time for a record, at 10,000 a second", "Only Trimaran syncs", "µs", DEFAULTS, "10,000 records/s: CPU"),
+    Comparison("A write at 1,000 records/s, median", "Only Trimaran syncs", "ms", DEFAULTS, "1,000 records/s: p50"),
+    Comparison("Writing records of 1 KiB, synced", "Both systems sync", "MB/s", SYNCED, "Writing 1 KiB"),
+    Comparison("A lone write on cloud disks, median", "Only Trimaran waits for a sync of 2 ms", "ms", CLOUD, "50 records/s"),
     Comparison("A write after kill -9 of its leader", "With default timeouts", "ms", CLOUD, "A write after `kill -9`"),
-    Comparison("Replacing a leader that hangs", "With default timeouts", "ms", CLOUD, "Until a silent leader"),
-    Comparison("A transaction on three partitions, median", UNEQUAL_DURABILITY, "ms", CLOUD, "A transaction"),
-    Comparison("Memory of all three nodes", "Kafka has heaps of 1 GiB", "MiB", LOCAL, "Resident memory"),
-    Comparison("CPU time to write 1 GB", "Records of 100 KB; both systems sync", "s", LOCAL, "Synced, 100 KB", 1),
-    Comparison("CPU time to read 1 GB", "Trimaran verifies every batch that it reads", "s", LOCAL, "Reading", 1),
-    Comparison("A write at 50 records/s, median", UNEQUAL_DURABILITY, "ms", CLOUD, "50 records/s"),
-    Comparison(
-        "A write at 50 records/s, 99th percentile", "Only Trimaran waits for a stalled disk", "ms", CLOUD, "50 records/s", 1
-    ),
+    Comparison("Memory of all three nodes", "Kafka has heaps of 1 GiB", "MiB", DEFAULTS, "Resident memory"),
 )
 
 
@@ -71,7 +72,7 @@ def read_figures(page: str, comparison: Comparison) -> list[str]:
     rows = [row for row in table if row[0].startswith(comparison.row)]
     if len(rows) != 1:
         sys.exit(f"{PAGE}: expected one row that starts with '{comparison.row}' under '{comparison.section}'")
-    return [rows[0][table[0].index(system)].split(", ")[comparison.index] for system in SYSTEMS]
+    return [rows[0][table[0].index(system)].split(", ")[0] for system in SYSTEMS]
 
 
 def text(x: int, y: int, content: str, style: str = "label") -> str:
@@ -84,6 +85,7 @@ def bar(x: int, y: int, length: int, system: str) -> str:
 
 def draw_row(top: int, comparison: Comparison, figures: list[str]) -> list[str]:
     values = [float(figure.replace(",", "")) for figure in figures]
+    best = max(values) if comparison.is_speed else min(values)
     elements = [
         f'<line x1="{MARGIN}" y1="{top}" x2="{WIDTH - MARGIN}" y2="{top}"/>',
         text(MARGIN, top + 22, comparison.label),
@@ -92,7 +94,7 @@ def draw_row(top: int, comparison: Comparison, figures: list[str]) -> list[str]:
     for position, (system, figure, value) in enumerate(zip(SYSTEMS, figures, values, strict=True)):
         y = top + 9 + position * (BAR_HEIGHT + 2)
         length = round(BAR_LENGTH * value / max(values))
-        style = "best" if value == min(values) else "label"
+        style = "best" if value == best else "label"
         elements += [
             bar(BAR_LEFT, y, length, system),
             text(BAR_LEFT + length + 6, y + 13, f"{figure} {comparison.unit}", style),

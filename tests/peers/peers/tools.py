@@ -6,7 +6,7 @@ import subprocess
 
 from launcher import ClusterError
 
-from .clusters import Cluster, kafka_class_path
+from .clusters import Cluster, Kafka, kafka_class_path
 from .rows import Rows, Run
 
 SYNCED = {"flush.messages": "1"}
@@ -18,6 +18,9 @@ def run_tool(cluster: Cluster, tool: str, topic: str, count: int, *options: str)
     """Returns the lines of a tool's output, and the CPU-seconds that the nodes have used meanwhile."""
     command = ["java", "-cp", kafka_class_path(), f"org.apache.kafka.tools.{tool}", "--topic", topic, "--num-records"]
     command += [str(count), "--bootstrap-server", ",".join(cluster.servers), *options]
+    # The JVMs recompile code whenever the load changes, so only a repetition shows Kafka's speed.
+    if isinstance(cluster, Kafka):
+        subprocess.run(command, capture_output=True, check=False)
     # An earlier load must not leave its writes to this one.
     os.sync()
     before = cluster.cpu_seconds()
