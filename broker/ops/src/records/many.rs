@@ -98,7 +98,7 @@ impl RecordOps {
     /// Collects the records that the partitions had when the call began. If they are not enough, it waits
     /// for more until the deadline passes or `interrupt` completes.
     ///
-    /// A reader that is known to be at the end of every partition asks no leader until its response would be empty.
+    /// A reader that is known to be at the end of every partition queries no leader until its response would be empty.
     pub(crate) async fn read_many(
         &self,
         context: &RequestContext,

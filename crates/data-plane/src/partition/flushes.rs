@@ -121,7 +121,7 @@ impl Flushes {
         !self.is_syncing_files() && self.deferred_checkpoint.is_none()
     }
 
-    /// Syncs the segment beside the journalled flushes, if the log asks for that.
+    /// Syncs the segment beside the journalled flushes, if the log needs that.
     pub(super) fn sync_segment_if_due(&mut self, log: &Log, flusher: &Flusher) {
         if self.may_sync_files()
             && let Some(request) = log.begin_segment_sync()

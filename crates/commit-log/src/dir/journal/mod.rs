@@ -236,7 +236,7 @@ impl Journal {
         GROUP_BYTES_MAX.min(half_bytes / 4).max(BLOCK_BYTES)
     }
 
-    /// Records a new flush request. `are_waiting` says whether at least that many logs wait for a flush.
+    /// Records a new flush request. `are_waiting` returns whether at least that many logs wait for a flush.
     pub(crate) fn record_request(&self, are_waiting: impl FnOnce(usize) -> bool) {
         let contended_flushes = if are_waiting(self.limits.logs_min) {
             CONTENDED_FLUSHES

@@ -101,12 +101,12 @@ fn read_batches(
             SEPARATE_BATCH_BYTES_MIN.. => 0,
             _ => (bytes_max - boundary) / last_bytes * last_bytes,
         };
-        let wanted = (boundary + guessed_bytes + BATCH_HEADER_BYTES).min(into.len());
+        let target_bytes = (boundary + guessed_bytes + BATCH_HEADER_BYTES).min(into.len());
         read_bytes += file.read_into(
             first.position + read_bytes as u64,
-            &mut into[read_bytes..wanted],
+            &mut into[read_bytes..target_bytes],
         )?;
-        if read_bytes < wanted || read_bytes == into.len() {
+        if read_bytes < target_bytes || read_bytes == into.len() {
             return Ok(read_bytes);
         }
         while boundary + BATCH_HEADER_BYTES <= read_bytes {

@@ -68,7 +68,7 @@ fn append_joins_no_entry_after_a_gap_a_roll_or_a_truncation() {
 fn entry_omits_the_bytes_that_the_previous_one_has_made_durable() {
     let mut owner = Owner::new(SimDisk::empty(), 1);
     let from = owner.disk.recorded().1.len();
-    // Each append has a size of its own, and the log hears of no completion.
+    // Each append has a size of its own, and the log receives no completion.
     for bytes in [100, 200, 300] {
         owner.append(0, bytes);
         queue_flush(&mut owner);

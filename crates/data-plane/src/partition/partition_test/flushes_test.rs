@@ -1,4 +1,4 @@
-//! Tests which sync a write joins. The flusher has no threads, so each sync runs when the test says so.
+//! Tests which sync a write joins. The flusher has no threads, so the test runs each sync itself.
 
 use std::path::Path;
 
@@ -58,7 +58,7 @@ impl Writer {
 }
 
 #[tokio::test]
-async fn write_joins_the_next_sync_even_before_the_owner_hears_of_the_last() {
+async fn write_joins_the_next_sync_even_before_the_owner_observes_the_last() {
     let mut writer = Writer::new();
     for _ in 0..2 {
         (0..3).for_each(|_| writer.write(100));

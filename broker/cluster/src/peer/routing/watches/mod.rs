@@ -142,7 +142,7 @@ impl BoundsWatch {
             && self.leaders.iter().all(|leader| table.is_current(*leader))
     }
 
-    /// Asks the leaders to push the next records of these partitions, each with its index, at whose ends the reader
+    /// Requests pushes of the next records of these partitions, each with its index, at whose ends the reader
     /// is about to wait.
     pub fn await_records(&mut self, partitions: impl Iterator<Item = (usize, TopicIdPartition)>) {
         let mut table = None;

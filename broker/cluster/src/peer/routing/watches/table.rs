@@ -66,7 +66,7 @@ struct Entry {
     readers: Vec<(Weak<Inbox>, usize)>,
     /// Whether a reader has registered since the last sweep.
     is_recent: bool,
-    /// Whether the leader has been asked to push the records, and has not declined since.
+    /// Whether a push of the records has been requested, and the leader has not declined since.
     is_awaited: bool,
 }
 
@@ -107,7 +107,7 @@ struct Link {
     endpoint: Endpoint,
     /// The partitions that the next request adds (`true`) or removes.
     unsent: BTreeMap<TopicIdPartition, bool>,
-    /// The partitions whose records the next request asks for.
+    /// The partitions whose pushes the next request starts.
     awaited: Vec<TopicIdPartition>,
     /// Whether the leader has stopped reporting some partitions since the last request.
     is_paused: bool,
@@ -217,7 +217,7 @@ impl WatchTable {
         })
     }
 
-    /// Asks the partition's leader to push its next records, unless it does so already.
+    /// Requests pushes from the leader of a partition, unless they are already requested.
     pub(super) fn await_records(&mut self, id: TopicIdPartition) {
         if let Some(entry) = self.entries.get_mut(&id).filter(|it| !it.is_awaited)
             && let Some(link) = entry.leader.and_then(|leader| self.links.get_mut(&leader))
