@@ -52,6 +52,7 @@ pub(crate) struct Node {
     config_file: RefCell<String>,
     host_prefix: &'static str,
     first_producer_id: u64,
+    prefers_journal: bool,
     healthy_disk_latency: Duration,
     state: Cell<State>,
     stop: RefCell<CancellationToken>,
@@ -120,6 +121,7 @@ impl Node {
             config_file: RefCell::new(file),
             host_prefix: settings.host_prefix,
             first_producer_id: settings.first_producer_id,
+            prefers_journal: settings.prefers_journal,
             healthy_disk_latency: settings.disk_latency_max,
             state: Cell::new(State::Stopped),
             stop: RefCell::default(),
@@ -207,7 +209,12 @@ impl Node {
                 Box::pin(trimaran_controller::serve_embedded(config, environment)).await?;
             }
             Disk::Broker(disk) => {
-                let config = BrokerConfig::from_settings(settings)?;
+                let mut config = BrokerConfig::from_settings(settings)?;
+                if let Some(journal) = &mut config.logs.journal
+                    && self.prefers_journal
+                {
+                    journal.logs_min = 1;
+                }
                 let environment = trimaran_broker::server::Environment {
                     store: Some(Arc::new(StoreClient {
                         broker: self.id,

@@ -141,6 +141,8 @@ pub(crate) struct Settings {
     controller: Properties,
     /// Whether each broker has two log directories.
     pub(crate) has_two_dirs: bool,
+    /// Whether every small flush uses the journal. The clients are too few to contend for it often.
+    pub(crate) prefers_journal: bool,
     /// Whether `self.healing.mode` is `auto`.
     pub(crate) heals: bool,
     /// Whether the brokers are in racks, of which one is lost before the clients start.
@@ -233,6 +235,7 @@ impl Settings {
         topic.push(("preallocate".to_owned(), random::one_in(2).to_string()));
         Self {
             has_two_dirs: random::one_in(3),
+            prefers_journal: !random::one_in(3),
             heals: random::one_in(3),
             brokers: random::pick(&[3, 3, 4, 4, 5, 6]),
             tick: Duration::from_millis(random::pick(timing.tick_ms)),
@@ -287,6 +290,7 @@ impl Settings {
             brokers: 3,
             first_producer_id: 0,
             has_two_dirs: false,
+            prefers_journal: false,
             heals: false,
             has_racks: false,
             is_tiered: false,
