@@ -7,7 +7,7 @@ use super::workspace::{metadata, short_name};
 /// The layers, lowest first, each with its crates. A crate may use those of lower layers.
 const LAYERS: &[&str] = &[
     "types runtime platform limits load certificates kerberos test-support",
-    "records kafka-wire security replication schemas config logging disk-health clock",
+    "records kafka-wire security replication recovery schemas config logging disk-health clock",
     "metadata transport commit-log remote-log raft-store",
     "api coordinator sim-disk data-plane",
     "kafka-client kafka-admin telemetry rest-body diagnosis test-replicas",
@@ -24,7 +24,7 @@ const LAYERS: &[&str] = &[
 ];
 
 /// The crates that only decide or convert.
-const PURE: &str = "types records kafka-wire security replication schemas metadata \
+const PURE: &str = "types records kafka-wire security replication recovery schemas metadata \
                     coordinator kafka-admin telemetry rest-body diagnosis";
 
 /// Dependencies that a group of crates must not have, whatever their layers.

@@ -1,11 +1,19 @@
 //! [`Checkpoint`]: an immutable cut of the whole cluster, and the [`History`] of the retained ones. Performs no I/O.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
-use trimaran_api::rest::backup::BackupCheckpoint;
+use trimaran_api::rest::backup::{BackupCheckpoint, Restorability};
+use trimaran_recovery::checkpoint::Inconsistency;
+use trimaran_recovery::verdict::{Point, Verdict, judge};
 use trimaran_remote_log::{ClusterIdentity, DatedId, Horizon, SnapshotSummary};
 use trimaran_types::{Timestamp, TopicId, TopicIdPartition};
 
 use super::document::Backup;
+use super::list_names;
+
+/// The most inconsistent topics that the history names for a checkpoint. More count as all topics.
+const LISTED_TOPICS_MAX: usize = 20;
 
 pub(super) fn checkpoint_folder(cluster: &ClusterIdentity) -> String {
     format!("checkpoints/{cluster}")
@@ -26,14 +34,12 @@ pub(super) struct Checkpoint {
     /// Sorted by partition.
     pub snapshots: Vec<(TopicIdPartition, SnapshotSummary)>,
     pub inconsistencies: Vec<Inconsistency>,
-}
-
-/// A part of the cluster that missed a cut. The checkpoint has its earlier state instead.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Inconsistency {
-    /// `None` concerns all topics.
-    pub topic: Option<TopicId>,
-    pub cause: String,
+    /// The mirrored topics that do not end at a cut of their source, so that their transactions may be torn.
+    #[serde(default)]
+    pub uncut_copies: BTreeSet<TopicId>,
+    /// The time of the source's cut, if a standby has later records.
+    #[serde(default)]
+    pub source_cut_at: Option<Timestamp>,
 }
 
 impl Checkpoint {
@@ -62,9 +68,21 @@ impl Checkpoint {
     pub(super) fn has_same_content(&self, other: &Self) -> bool {
         self.snapshots == other.snapshots
             && self.inconsistencies == other.inconsistencies
+            && self.uncut_copies == other.uncut_copies
+            && self.source_cut_at == other.source_cut_at
             && self.backup.topics == other.backup.topics
             && self.backup.records == other.backup.records
             && self.backup.groups() == other.backup.groups()
+    }
+
+    /// Describes the selected topics whose transactions this cut cannot keep whole.
+    pub(super) fn caveat(&self, is_selected: impl Fn(TopicId) -> bool) -> Option<String> {
+        let topics = self.backup.topics.iter();
+        let uncut = topics
+            .filter(|it| self.uncut_copies.contains(&it.topic_id) && is_selected(it.topic_id));
+        let names = list_names(uncut.map(|topic| &topic.name));
+        (!names.is_empty())
+            .then(|| format!("a mirror writes these topics without a cut of its source: {names}"))
     }
 
     pub(super) fn entry(&self) -> HistoryEntry {
@@ -82,10 +100,18 @@ impl Checkpoint {
                 .inconsistencies
                 .first()
                 .map(|first| first.cause.clone()),
+            caveat: self.caveat(|_| true),
+            source_cut_at: self.source_cut_at,
         };
+        let mut inconsistencies = self.inconsistencies.clone();
+        inconsistencies.dedup_by_key(|inconsistency| inconsistency.topic);
+        if inconsistencies.len() > LISTED_TOPICS_MAX {
+            inconsistencies.clear();
+        }
         HistoryEntry {
             id: self.id,
             summary,
+            inconsistencies,
         }
     }
 }
@@ -94,6 +120,42 @@ impl Checkpoint {
 pub(super) struct HistoryEntry {
     pub id: DatedId,
     pub summary: BackupCheckpoint,
+    /// One for each topic. Without any, the summary's inconsistency concerns all topics.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    inconsistencies: Vec<Inconsistency>,
+}
+
+impl HistoryEntry {
+    fn point(&self) -> Point {
+        let mut inconsistencies = self.inconsistencies.clone();
+        if inconsistencies.is_empty() {
+            let cause = self.summary.inconsistency.clone();
+            inconsistencies.extend(cause.map(|cause| Inconsistency { topic: None, cause }));
+        }
+        Point {
+            at: self.summary.at,
+            complete_at: self
+                .summary
+                .source_cut_at
+                .unwrap_or(self.summary.complete_at),
+            inconsistencies,
+        }
+    }
+}
+
+/// Converts a verdict for the API. `damage` is the first damage of the checkpoint's objects.
+pub(super) fn restorability(
+    verdict: &Verdict,
+    damage: Option<String>,
+    now: Timestamp,
+) -> Restorability {
+    let cause = damage.or_else(|| verdict.objection.clone());
+    Restorability {
+        is_restorable: cause.is_none(),
+        cause,
+        consistent_at: verdict.consistent.as_ref().map(|point| point.at),
+        age_ms: verdict.age_ms(now),
+    }
 }
 
 /// The retained checkpoints, oldest first.
@@ -112,6 +174,28 @@ impl History {
 
     pub(super) fn newest(&self) -> Option<DatedId> {
         self.0.last().map(|entry| entry.id)
+    }
+
+    /// Judges a restore of all topics from the newest checkpoint.
+    pub(super) fn verdict(&self) -> Verdict {
+        judge(self.0.iter().rev().map(HistoryEntry::point), |_| true)
+    }
+
+    /// Judges a restore of some topics from `checkpoint`.
+    pub(super) fn verdict_on(
+        &self,
+        (entry, checkpoint): &(HistoryEntry, Checkpoint),
+        is_selected: impl Fn(TopicId) -> bool,
+    ) -> Verdict {
+        let selected = Point {
+            inconsistencies: checkpoint.inconsistencies.clone(),
+            ..entry.point()
+        };
+        let earlier = self.0.iter().rev().filter(|other| other.id < entry.id);
+        judge(
+            std::iter::once(selected).chain(earlier.map(HistoryEntry::point)),
+            is_selected,
+        )
     }
 
     /// Returns the time of the next cut, which follows all earlier ones even if a clock is behind.
@@ -162,10 +246,13 @@ pub(super) fn history_at(times: &[i64]) -> History {
             offsets: 0,
             bytes: 0,
             inconsistency: None,
+            caveat: None,
+            source_cut_at: None,
         };
         history.push(HistoryEntry {
             id: DatedId { at, nonce: 0 },
             summary,
+            inconsistencies: Vec::new(),
         });
     }
     history

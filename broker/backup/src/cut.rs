@@ -1,8 +1,8 @@
 //! [`Cut`]: takes a consistent cut through the cluster, and collects its snapshots (ADR 0064).
 //!
-//! While no commit is being decided or marked, it reads the offsets of groups and then the high watermarks. The
-//! offsets of queues come before, and the metadata after. So the cut has every output that an offset has passed,
-//! and the schema of every record.
+//! While no commit is being decided or marked, it reads the offsets of groups and then the high watermarks. The hold on
+//! the records and the offsets of queues come before, and the metadata after. So the cut has every input that an offset
+//! has not passed, the output of every other, and the schema of every record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,14 +12,18 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 use trimaran_broker_coordinators::runtime::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use trimaran_broker_ops::OpResult;
+use trimaran_metadata::record::{FailoverPoint, MirrorPhase, PartitionPoint};
 use trimaran_metadata::settings::RemoteMode;
-use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_metadata::{MetadataImage, MetadataVersion, TopicImage};
+use trimaran_recovery::checkpoint::{
+    GroupsAtCut, Inconsistency, PartitionResult, SavedGroup, Tolerance,
+};
 use trimaran_remote_log::{DatedId, SnapshotState};
-use trimaran_types::{BrokerId, Timestamp, TopicIdPartition};
+use trimaran_types::{BrokerId, Timestamp, TopicId, TopicIdPartition, TopicPartition};
 
 use super::BackupOps;
-use super::checkpoint::{Checkpoint, Inconsistency};
-use super::document::{Backup, SavedGroup, SavedOffsets};
+use super::checkpoint::Checkpoint;
+use super::document::{Backup, SavedOffsets};
 use super::participant::{BackupStep, PartitionCut, StepResult};
 
 /// Partitions by their leaders. Those without one are under `None`.
@@ -57,6 +61,38 @@ fn mode_of(image: &MetadataImage, id: TopicIdPartition) -> Option<RemoteMode> {
     Some(RemoteMode::of(image, &image.topics.get(id.topic_id)?.name))
 }
 
+/// Returns whether checkpoints have the topic's records. They omit a topic whose restore is unfinished.
+fn is_backed_up(image: &MetadataImage, topic: &TopicImage) -> bool {
+    RemoteMode::of(image, &topic.name) != RemoteMode::Local && !topic.is_closed
+}
+
+/// Returns the source's cut of each topic of a standby that has a complete one.
+fn source_points(image: &MetadataImage) -> BTreeMap<TopicId, Arc<FailoverPoint>> {
+    let standby = image.mirrors.standby().into_iter();
+    let topics = standby.flat_map(|mirror| image.mirrored_topics(&mirror.name));
+    let copied = topics.filter(|(mirrored, _)| mirrored.link.phase == MirrorPhase::Mirroring);
+    let points = copied.filter_map(|(mirrored, _)| mirrored.point.clone());
+    let complete = points.filter(|point| point.is_complete);
+    complete.map(|point| (point.topic_id, point)).collect()
+}
+
+fn groups_at(point: &FailoverPoint) -> impl Iterator<Item = SavedGroup> {
+    point.groups.iter().map(|group| {
+        let offsets = group.positions.iter().map(|(partition, position)| {
+            let id = TopicIdPartition {
+                topic_id: point.topic_id,
+                partition: *partition,
+            };
+            (id, position.start(), position.metadata.clone())
+        });
+        SavedGroup {
+            id: group.id.clone(),
+            is_queue: group.is_queue,
+            offsets: offsets.collect(),
+        }
+    })
+}
+
 /// A cut whose checkpoint is not written yet.
 #[derive(Debug)]
 pub(super) struct Cut {
@@ -72,6 +108,15 @@ pub(super) struct Cut {
     pending: ByLeader,
     states: BTreeMap<TopicIdPartition, SnapshotState>,
     groups: Vec<SavedGroup>,
+    copied_groups: BTreeSet<String>,
+    /// The partitions that lack the marker of a committed transaction.
+    unmarked: BTreeSet<TopicIdPartition>,
+    /// The offsets of the partitions when their holds began. `None` below `metadata.version` 12.
+    held_offsets: Option<BTreeMap<TopicIdPartition, PartitionPoint>>,
+    /// The cuts at which the topics of a standby end.
+    source_points: BTreeMap<TopicId, Arc<FailoverPoint>>,
+    /// The topics that a mirror wrote when the cut began.
+    mirrored: BTreeSet<TopicId>,
     /// The failures that concern all topics.
     failures: Vec<String>,
 }
@@ -83,9 +128,15 @@ impl Cut {
         image: Arc<MetadataImage>,
         previous: Option<Checkpoint>,
     ) -> Self {
-        let mut pending = by_leader(&image, |topic| {
-            RemoteMode::of(&image, &topic.name) != RemoteMode::Local
-        });
+        let mut pending = by_leader(&image, |topic| is_backed_up(&image, topic));
+        let backed_up = image
+            .topics
+            .iter()
+            .filter(|topic| is_backed_up(&image, topic));
+        let mirrored = backed_up
+            .map(|topic| topic.topic_id)
+            .filter(|id| image.mirrors.read_only_phase(*id).is_some());
+        let mirrored = mirrored.collect();
         let offline = pending.remove(&None).into_iter().flatten();
         let states = offline
             .map(|id| (id, SnapshotState::Failed("it has no leader".to_owned())))
@@ -106,6 +157,11 @@ impl Cut {
             pending,
             states,
             groups: Vec::new(),
+            copied_groups: BTreeSet::new(),
+            unmarked: BTreeSet::new(),
+            held_offsets: None,
+            source_points: BTreeMap::new(),
+            mirrored,
             failures,
         }
     }
@@ -125,15 +181,19 @@ impl Cut {
     }
 
     pub(super) fn inconsistencies(&self) -> Vec<Inconsistency> {
-        let of_partitions = self.states.iter().filter_map(|(id, state)| match state {
-            SnapshotState::Failed(cause) => Some(Inconsistency {
+        let of_partitions = self.states.iter().filter_map(|(id, state)| {
+            let cause = match state {
+                SnapshotState::Failed(cause) => cause,
+                _ if self.unmarked.contains(id) => "a committed transaction lacks its marker",
+                _ => return None,
+            };
+            Some(Inconsistency {
                 topic: Some(id.topic_id),
                 cause: format!(
                     "{} is not up to date: {cause}",
                     partition_name(&self.image, *id)
                 ),
-            }),
-            _ => None,
+            })
         });
         let general = self.failures.iter().map(|cause| Inconsistency {
             topic: None,
@@ -142,39 +202,90 @@ impl Cut {
         of_partitions.chain(general).collect()
     }
 
+    /// Returns the first inconsistency for which the cut must be abandoned.
+    pub(super) fn objection(&self, tolerance: Tolerance) -> Option<String> {
+        let mut inconsistencies = self.inconsistencies().into_iter();
+        Some(inconsistencies.find(|it| !tolerance.accepts(it))?.cause)
+    }
+
     /// Returns the checkpoint. Whatever has missed the cut keeps its state from the previous one.
     pub(super) fn checkpoint(&self, now: Timestamp) -> Checkpoint {
         assert!(self.waiting_for().is_none(), "a snapshot is not written");
-        let mut groups = self.groups.clone();
-        if let Some(previous) = self.previous.as_ref().filter(|_| !self.failures.is_empty()) {
-            let current: BTreeSet<&String> = self.groups.iter().map(|group| &group.id).collect();
-            groups.extend(
-                previous
-                    .backup
-                    .groups()
-                    .iter()
-                    .filter(|group| !current.contains(&group.id))
-                    .cloned(),
-            );
-        }
-        groups.retain(|group| !group.offsets.is_empty());
-        groups.sort_by(|left, right| left.id.cmp(&right.id));
+        let closed = self.image.topics.iter().filter(|topic| topic.is_closed);
+        let closed: BTreeSet<TopicId> = closed.map(|topic| topic.topic_id).collect();
         let mut backup = Backup::of(&self.image, self.id.at);
+        backup
+            .topics
+            .retain(|topic| !closed.contains(&topic.topic_id));
+        let previous = self.previous.as_ref().filter(|_| !self.failures.is_empty());
+        let groups = GroupsAtCut {
+            local: self.groups.clone(),
+            copied: self.copied_groups.clone(),
+            previous: previous.map_or_else(Vec::new, |it| it.backup.groups().to_vec()),
+            source_topics: self.source_points.keys().copied().collect(),
+            source: self
+                .source_points
+                .values()
+                .flat_map(|point| groups_at(point))
+                .collect(),
+            omitted_topics: closed,
+        };
         backup.offsets = Some(SavedOffsets {
             taken_at: self.id.at,
-            groups,
+            groups: groups.into_groups(),
         });
-        let snapshots = self.states.iter().filter_map(|(id, state)| match state {
-            SnapshotState::Written(snapshot) => Some((*id, *snapshot)),
-            SnapshotState::Failed(_) => Some((*id, self.previous.as_ref()?.snapshot(*id)?)),
-            SnapshotState::Empty | SnapshotState::Pending => None,
+        let snapshots = self.states.iter().filter_map(|(id, state)| {
+            let result = match state {
+                SnapshotState::Written(snapshot) => PartitionResult::Saved(*snapshot),
+                SnapshotState::Empty => PartitionResult::Empty,
+                SnapshotState::Failed(_) | SnapshotState::Pending => PartitionResult::Missed,
+            };
+            let previous = self.previous.as_ref().and_then(|it| it.snapshot(*id));
+            Some((*id, result.snapshot(previous)?))
         });
+        let uncut = self
+            .mirrored
+            .iter()
+            .filter(|id| !self.source_points.contains_key(id));
         Checkpoint {
             id: self.id,
             written_at: now.max(self.id.at),
             backup,
             snapshots: snapshots.collect(),
             inconsistencies: self.inconsistencies(),
+            uncut_copies: uncut.copied().collect(),
+            source_cut_at: self.source_cut_at(),
+        }
+    }
+
+    fn source_point(&self, id: TopicIdPartition) -> Option<PartitionPoint> {
+        Some(
+            self.source_points
+                .get(&id.topic_id)?
+                .partition(id.partition),
+        )
+    }
+
+    /// Returns the time of the source's cut, if the standby has records after it. A point keeps its time while its
+    /// topic is idle, so the newest one counts.
+    fn source_cut_at(&self) -> Option<Timestamp> {
+        let mut held = self.held_offsets.iter().flatten();
+        let has_later =
+            held.any(|(id, held)| self.source_point(*id).is_some_and(|it| it.end < held.end));
+        let times = self.source_points.values().map(|point| point.taken_at);
+        times.max().filter(|_| has_later)
+    }
+
+    /// Notes the partitions that lack a marker. That of the groups' offsets concerns all topics.
+    fn record_unmarked(&mut self, partitions: Vec<TopicPartition>) {
+        for partition in partitions {
+            if partition.topic.as_str() == OFFSETS_TOPIC {
+                self.failures.push(format!(
+                    "a committed transaction lacks its marker in {partition}"
+                ));
+            }
+            self.unmarked
+                .extend(self.image.resolve_partition_id(&partition));
         }
     }
 
@@ -223,9 +334,7 @@ impl Cut {
         }
         let image = &self.image;
         let mut states = std::mem::take(&mut self.states);
-        let backed_up = by_leader(image, |topic| {
-            RemoteMode::of(image, &topic.name) != RemoteMode::Local
-        });
+        let backed_up = by_leader(image, |topic| is_backed_up(image, topic));
         for id in backed_up.into_values().flatten() {
             let state = states
                 .remove(&id)
@@ -259,10 +368,44 @@ impl BackupOps {
         join_all(calls).await
     }
 
-    /// Takes the cut. Unless it `accepts_inconsistency`, it stops at the first failure.
-    pub(super) async fn take_cut(&self, cut: &mut Cut, accepts_inconsistency: bool) {
+    /// Has the leaders keep the records that the groups have yet to read. That also finds the leaders that do not
+    /// respond, before any commit waits for them.
+    async fn hold_records(&self, cut: &mut Cut) {
         let id = cut.id;
-        let continues = |cut: &Cut| accepts_inconsistency || cut.inconsistencies().is_empty();
+        let step = |partitions| BackupStep::HoldRecords(id, partitions);
+        let results = self.run_at_leaders(&cut.pending, &step).await;
+        let responses = results
+            .iter()
+            .filter_map(|(_, result)| result.as_ref().ok());
+        let offsets = responses
+            .clone()
+            .flat_map(|result| result.exported_offsets.iter().copied());
+        cut.held_offsets = Some(offsets.collect());
+        let index = responses
+            .map(|result| result.metadata_index)
+            .max()
+            .unwrap_or(0);
+        cut.record_states(results);
+        if !cut.mirrored.is_empty() {
+            // A leader may have deleted or compacted up to the points in its own metadata.
+            self.metadata
+                .wait_until(|image| image.position.index >= index)
+                .await;
+            let image = self.metadata.image();
+            if image.position.index >= index {
+                cut.source_points = source_points(&image);
+            }
+        }
+    }
+
+    /// Takes the cut. It stops at the first failure beyond the `tolerance`.
+    pub(super) async fn take_cut(&self, cut: &mut Cut, tolerance: Tolerance) {
+        let id = cut.id;
+        let continues = |cut: &Cut| cut.objection(tolerance).is_none();
+        let has_holds = cut.image.metadata_version() >= MetadataVersion::V12;
+        if continues(cut) && has_holds {
+            self.hold_records(cut).await;
+        }
         if continues(cut) {
             let queues = self.save_queues().await;
             cut.groups = cut
@@ -274,13 +417,14 @@ impl BackupOps {
         }
         let mut coordinators = cut.coordinators(TRANSACTIONS_TOPIC);
         let held_at = (!coordinators.is_empty()).then(Instant::now);
-        for (_, result) in self
-            .run_at_leaders(&coordinators, &|partitions| {
-                BackupStep::Hold(id, partitions)
-            })
-            .await
-        {
-            cut.record("hold the commits of transactions", result);
+        let hold = |partitions| match has_holds {
+            true => BackupStep::HoldCommits(id, partitions),
+            false => BackupStep::Hold(id, partitions),
+        };
+        for (_, result) in self.run_at_leaders(&coordinators, &hold).await {
+            if let Some(result) = cut.record("hold the commits of transactions", result) {
+                cut.record_unmarked(result.unmarked);
+            }
         }
         if continues(cut) {
             self.read_positions(cut).await;
@@ -321,6 +465,7 @@ impl BackupOps {
         {
             if let Some(result) = cut.record("read the offsets of groups", result) {
                 cut.groups.extend(result.groups);
+                cut.copied_groups.extend(result.copied_groups);
             }
         }
         let describe = |id| PartitionCut {
@@ -330,6 +475,8 @@ impl BackupOps {
                 .previous
                 .as_ref()
                 .and_then(|previous| Some(previous.snapshot(id)?.id)),
+            is_held: cut.held_offsets.is_some(),
+            source: cut.source_point(id),
         };
         let step = |partitions: Vec<TopicIdPartition>| {
             BackupStep::Cut(cut.id, partitions.into_iter().map(describe).collect())

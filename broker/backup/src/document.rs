@@ -10,17 +10,18 @@ use trimaran_metadata::settings::{COORDINATOR_TOPICS, RemoteMode};
 use trimaran_metadata::{
     MetadataImage, MetadataRecord, NO_FINGERPRINT, RECOVERY_GAP, TopicImage, portable_records,
 };
+use trimaran_recovery::checkpoint::SavedGroup;
 use trimaran_remote_log::{ClusterIdentity, DatedId};
 use trimaran_types::schemas::{ContextName, SchemaId};
 use trimaran_types::{
-    MetadataOffset, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
+    MetadataOffset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
 };
 
 use super::checkpoint::{Checkpoint, History};
 use super::settings::inherited_settings;
 
-/// How long the objects of a purged topic are deleted again, in case a leader was still uploading.
-const PURGE_MS: i64 = 10 * 60_000;
+/// How long the objects of a purged topic or an abandoned copy are deleted again, in case an upload was under way.
+pub(super) const PURGE_MS: i64 = 10 * 60_000;
 
 pub(super) const BACKUPS_FOLDER: &str = "backups";
 
@@ -77,14 +78,6 @@ pub(super) struct SavedTopic {
 pub(super) struct SavedOffsets {
     pub taken_at: Timestamp,
     pub groups: Vec<SavedGroup>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct SavedGroup {
-    pub id: String,
-    pub is_queue: bool,
-    /// The next offset in each partition, with the client's metadata.
-    pub offsets: Vec<(TopicIdPartition, Offset, String)>,
 }
 
 impl SavedTopic {

@@ -2,7 +2,7 @@
 //!
 //! Leaders upload the records. One broker, the `writer`, saves the `document` with the metadata and the `offsets`
 //! of groups. When its `schedule` is due, it takes a `cut` with every `participant`, and records the `checkpoint`
-//! (ADR 0064). `status`, `verification`, `purge` and `restore` are the operations, which read a `source`. `problems` and
+//! (ADR 0064). Its `cleanup` deletes what neither the history nor the `claims` of restores need. `status`, `verification`, `purge` and `restore` are the operations, which read a `source`. `problems` and
 //! `metrics` report on this broker. `standby_cut` takes the same cut for a standby.
 
 #![expect(
@@ -11,6 +11,8 @@
 )]
 
 mod checkpoint;
+mod claims;
+mod cleanup;
 mod cut;
 mod document;
 mod metrics;
@@ -37,16 +39,19 @@ use trimaran_broker_cluster::peer::routing::PartitionRouter;
 use trimaran_broker_ops::groups::GroupOps;
 use trimaran_broker_ops::queues::QueueOps;
 use trimaran_broker_ops::security::Authorizer;
+use trimaran_broker_ops::topics::TopicOps;
 use trimaran_broker_ops::transactions::TransactionOps;
 use trimaran_broker_ops::{
     AttachedSubject, BrokerMetadata, Components, Controllers, OpError, OpResult, Ops, Reason,
 };
 use trimaran_data_plane::log_tiering::{Failing, LogTiering};
+use trimaran_recovery::verdict::Verdict;
 use trimaran_remote_log::Bucket;
 use trimaran_types::{KafkaError, Timestamp};
 
-pub use offsets::RestoreQueueOffsets;
+pub use offsets::{RestoreGroupOffsets, RestoreQueueOffsets};
 pub use participant::{BackupStep, StepResult};
+pub use restore::Provenance;
 
 /// The timeout of each request that a backup or a restore sends within this cluster.
 const INTERNAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -63,6 +68,7 @@ pub struct BackupOps {
     metadata: Arc<BrokerMetadata>,
     controllers: Arc<Controllers>,
     authorizer: Arc<Authorizer>,
+    topics: Arc<TopicOps>,
     groups: Arc<GroupOps>,
     queues: Arc<QueueOps>,
     transactions: Arc<TransactionOps>,
@@ -82,8 +88,16 @@ pub(crate) struct WriterState {
     checkpoint_failing: Option<Failing>,
     is_checkpoint_requested: bool,
     is_restoring: bool,
-    /// Why the store keeps the objects of a purged topic.
-    denied_deletion: Option<String>,
+    /// When this broker became the writer.
+    began_at: Option<Timestamp>,
+    /// The verdict on the newest checkpoint.
+    verdict: Verdict,
+    /// Why the store keeps objects that have expired or were purged, and whether it denies their deletion.
+    failed_deletion: Option<(Failing, bool)>,
+    /// The URLs of the folders without a recorded owner.
+    unowned: Vec<String>,
+    /// The restores that have not ended.
+    restores: Vec<claims::Claim>,
     /// The names of the topics whose objects are set aside.
     set_aside: Vec<String>,
 }
@@ -104,6 +118,7 @@ impl BackupOps {
             metadata: Arc::clone(&ops.metadata),
             controllers: Arc::clone(&components.controllers),
             authorizer: Arc::clone(&ops.authorizer),
+            topics: Arc::clone(&ops.topics),
             groups: Arc::clone(&ops.groups),
             queues: Arc::clone(&ops.queues),
             transactions: Arc::clone(&ops.transactions),
@@ -111,6 +126,14 @@ impl BackupOps {
             tiering: components.tiering.clone(),
             writer: Arc::default(),
         }
+    }
+
+    /// Checks that this broker has a bucket.
+    ///
+    /// # Errors
+    /// Fails with the setting that gives it one.
+    pub fn require_bucket(&self) -> OpResult<()> {
+        self.bucket().map(drop)
     }
 
     fn tiering(&self) -> OpResult<&LogTiering> {
@@ -135,6 +158,21 @@ fn conflict(message: impl Into<String>) -> OpError {
 /// Returns the error for a request that may succeed when it is repeated.
 fn unavailable(message: impl Into<String>) -> OpError {
     OpError::new(KafkaError::KafkaStorageError, message)
+}
+
+/// Joins the first names, and counts the others.
+fn list_names(names: impl IntoIterator<Item = impl ToString>) -> String {
+    const NAMES_MAX: usize = 20;
+    let mut names = names.into_iter();
+    let mut listed: Vec<String> = names
+        .by_ref()
+        .take(NAMES_MAX)
+        .map(|name| name.to_string())
+        .collect();
+    if let more @ 1.. = names.count() {
+        listed.push(format!("and {more} more"));
+    }
+    listed.join(", ")
 }
 
 /// Formats a time as `--at` accepts it.

@@ -7,6 +7,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 use trimaran_data_plane::log_tiering::UploadStatus;
+use trimaran_metadata::settings::has_checkpoints;
+use trimaran_types::Timestamp;
 
 use super::BackupOps;
 
@@ -89,7 +91,13 @@ impl BackupOps {
         ] {
             registry.register(name, help, ConstCounter::new(value));
         }
-        let written_at = self.writer.lock().complete_at;
+        let writer = self.writer.lock().clone();
+        let written_at = writer.complete_at;
+        let consistent = writer.verdict.consistent.map(|point| point.complete_at);
+        let restorable_at = consistent
+            .or(writer.began_at)
+            .filter(|_| has_checkpoints(&self.metadata.image()));
+        let age_seconds = |at: Timestamp| self.metadata.now().0.saturating_sub(at.0) as f64 / 1e3;
         let gauges = [
             (
                 "cache_bytes",
@@ -109,7 +117,12 @@ impl BackupOps {
             (
                 "backup_age_seconds",
                 "Time since metadata and offsets were last saved; only on the broker that saves them",
-                written_at.map(|at| self.metadata.now().0.saturating_sub(at.0) as f64 / 1e3),
+                written_at.map(age_seconds),
+            ),
+            (
+                "restorable_age_seconds",
+                "Time since the newest consistent checkpoint was up to date; only on the broker that writes them",
+                restorable_at.map(age_seconds),
             ),
         ];
         for (name, help, value) in gauges {

@@ -2,23 +2,28 @@
 //!
 //! A queue is saved as its first unfinished offsets, so a restore delivers later records again.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
-use trimaran_broker_coordinators::groups::CoordinatorHandle;
-use trimaran_broker_coordinators::groups::queues::{ResetShareOffsets, SnapshotQueue};
+use trimaran_broker_coordinators::groups::queues::{
+    ResetShareOffsets, RestoreShareOffsets, SnapshotQueue,
+};
+use trimaran_broker_coordinators::groups::{CoordinatorHandle, RestoreOffsets, SnapshotGroup};
 use trimaran_broker_ops::forwarding::GroupOperation;
 use trimaran_broker_ops::groups::{GroupOps, parse_group_id_allowing_empty};
 use trimaran_broker_ops::security::Access;
 use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_coordinator::{GroupId, OffsetToCommit};
 use trimaran_metadata::record::RemoteState;
+use trimaran_recovery::checkpoint::SavedGroup;
+use trimaran_recovery::position::{Position, decide};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Offset, TopicId, TopicIdPartition, TopicPartition};
 
-use super::document::{SavedGroup, SavedOffsets};
-use super::{BackupOps, INTERNAL_TIMEOUT};
+use super::document::SavedOffsets;
+use super::{BackupOps, INTERNAL_TIMEOUT, list_names};
 
 /// How many groups are queried at once.
 const GROUPS_AT_ONCE: usize = 16;
@@ -30,6 +35,18 @@ pub(super) struct RestoredTopics {
     pub ids: BTreeMap<TopicId, TopicId>,
     /// The ids in this cluster of those that are downloaded from a copy.
     pub copied: BTreeSet<TopicId>,
+    /// The ends of their partitions, as far as they were needed.
+    pub ends: BTreeMap<TopicId, Vec<Offset>>,
+}
+
+/// What a restore has done for one group.
+#[derive(Debug, Default)]
+pub(super) struct RestoredGroup {
+    /// Whether it has set any offset.
+    pub has_offsets: bool,
+    /// How many of them were lowered to the end of the restored records.
+    pub lowered: usize,
+    pub warnings: Vec<String>,
 }
 
 impl BackupOps {
@@ -95,69 +112,127 @@ impl BackupOps {
         Ok(by_id.collect())
     }
 
-    /// Gives a group its offsets in `topics`, unless it has some there. Returns `None` if there was none
-    /// to set, and otherwise how many were lowered to the end of the restored records.
+    /// Returns the ids of the consumer groups that have members.
+    pub(super) async fn groups_with_members(&self) -> BTreeSet<String> {
+        let image = self.metadata.image();
+        let cut = Box::pin(self.cut_for_standby(&image, false)).await;
+        let groups = cut.groups.into_iter();
+        groups
+            .filter_map(|(id, has_members)| has_members.then_some(id))
+            .collect()
+    }
+
+    /// Gives a group its offsets in `topics`, wherever it has none.
     pub(super) async fn restore_group(
         &self,
         saved: &SavedGroup,
-        topics: &RestoredTopics,
-    ) -> OpResult<Option<usize>> {
+        topics: &mut RestoredTopics,
+    ) -> OpResult<RestoredGroup> {
         let group = parse_group_id_allowing_empty(&saved.id)?;
+        let mut restored = RestoredGroup::default();
         let mut selected = saved.offsets.clone();
         selected.retain(|(id, ..)| topics.ids.contains_key(&id.topic_id));
-        for (id, ..) in &mut selected {
+        // A queue's coordinator keeps the existing positions by itself.
+        let existing = match saved.is_queue || selected.is_empty() {
+            true => BTreeMap::new(),
+            false => self.committed(&group).await?,
+        };
+        let (mut offsets, mut kept) = (Vec::new(), Vec::new());
+        for (mut id, offset, metadata) in selected {
             id.topic_id = topics.ids[&id.topic_id];
+            let Some((partition, end)) = self.restored_end(id, topics).await? else {
+                continue;
+            };
+            let next_offset = match decide(offset, end, existing.get(&id).map(|it| it.0)) {
+                Position::Saved(offset) => offset,
+                Position::Lowered(end) => {
+                    restored.lowered += 1;
+                    end
+                }
+                Position::Unchanged => continue,
+                Position::Kept(own) => {
+                    kept.push(format!("{own} instead of {offset} in {partition}"));
+                    continue;
+                }
+            };
+            let offset = OffsetToCommit {
+                next_offset,
+                leader_epoch: None,
+                metadata,
+            };
+            offsets.push((id, partition, offset));
         }
-        if !saved.is_queue && !selected.is_empty() {
-            let existing = self.committed(&group).await?;
-            selected.retain(|(id, ..)| !existing.contains_key(id));
+        if !kept.is_empty() {
+            let kept = list_names(kept);
+            restored.warnings.push(format!(
+                "group '{}' keeps the offsets that it has in this cluster: {kept}",
+                saved.id
+            ));
         }
-        let mut offsets = Vec::new();
-        let mut lowered = 0;
-        for (id, offset, metadata) in selected {
-            // A higher offset would skip the records that are produced after the restore.
-            if let Some((partition, end)) = self
-                .restored_end(id, topics.copied.contains(&id.topic_id))
-                .await?
-            {
-                lowered += usize::from(offset > end);
-                let offset = OffsetToCommit {
-                    next_offset: offset.min(end),
-                    leader_epoch: None,
-                    metadata,
-                };
-                offsets.push((id, partition, offset));
-            }
+        if !offsets.is_empty() {
+            self.set_restored_offsets((group, saved.is_queue), offsets, &mut restored)
+                .await?;
         }
-        if offsets.is_empty() {
-            return Ok(None);
-        }
+        Ok(restored)
+    }
+
+    async fn set_restored_offsets(
+        &self,
+        (group, is_queue): (GroupId, bool),
+        offsets: Vec<(TopicIdPartition, TopicPartition, OffsetToCommit)>,
+        restored: &mut RestoredGroup,
+    ) -> OpResult<()> {
         let groups = &*self.groups;
         let context = RequestContext::internal(INTERNAL_TIMEOUT);
-        if saved.is_queue {
+        if is_queue {
             let offsets = offsets
                 .iter()
-                .map(|(id, _, offset)| (*id, offset.next_offset))
-                .collect();
-            let operation = RestoreQueueOffsets { group, offsets };
-            let restored = groups
+                .map(|(id, _, offset)| (*id, offset.next_offset));
+            let operation = RestoreQueueOffsets {
+                group,
+                offsets: offsets.collect(),
+            };
+            restored.has_offsets = groups
                 .forwarder
-                .run_at_coordinator(groups, &context, &operation);
-            return Ok(restored.await?.then_some(lowered));
+                .run_at_coordinator(groups, &context, &operation)
+                .await?;
+            restored.lowered *= usize::from(restored.has_offsets);
+            return Ok(());
         }
+        let image = self.metadata.image();
         let offsets = offsets
             .into_iter()
-            .map(|(_, partition, offset)| (partition, offset))
-            .collect();
-        groups.set_offsets(&context, &group, offsets).await?;
-        Ok(Some(lowered))
+            .map(|(_, partition, offset)| (partition, offset));
+        let (offsets, open): (Vec<_>, Vec<_>) =
+            offsets.partition(|(it, _)| image.topics.is_closed(&it.topic));
+        if !offsets.is_empty() {
+            let operation = RestoreGroupOffsets {
+                group: group.clone(),
+                offsets,
+            };
+            if groups
+                .forwarder
+                .run_at_coordinator(groups, &context, &operation)
+                .await?
+            {
+                restored.warnings.push(format!(
+                    "group '{group}' has members; they continue at the restored offsets, but restart any that has kept a \
+                     position in an earlier topic of the same name"
+                ));
+            }
+        }
+        if !open.is_empty() {
+            groups.set_offsets(&context, &group, open).await?;
+        }
+        restored.has_offsets = true;
+        Ok(())
     }
 
     /// Returns the partition's name, and the first offset after its restored records.
     async fn restored_end(
         &self,
         id: TopicIdPartition,
-        was_copied: bool,
+        topics: &mut RestoredTopics,
     ) -> OpResult<Option<(TopicPartition, Offset)>> {
         let image = self.metadata.image();
         let Some(topic) = image
@@ -169,15 +244,56 @@ impl BackupOps {
         };
         let end = match topic.remote_state(id.partition) {
             Some(RemoteState::RestoredAt(end) | RemoteState::LoadingUntil(end)) => end,
-            None if !was_copied => Offset::ZERO,
-            // A copy may have left this cluster's bucket after its download.
+            None if !topics.copied.contains(&id.topic_id) => Offset::ZERO,
+            // The partition has downloaded its copy.
             Some(RemoteState::Uploaded) | None => {
-                self.router.offsets(id, None).await?.high_watermark
+                if let Entry::Vacant(entry) = topics.ends.entry(id.topic_id) {
+                    let provenance = self.provenance(id.topic_id).await?;
+                    entry.insert(provenance.map(|it| it.ends).unwrap_or_default());
+                }
+                match topics.ends[&id.topic_id].get(id.partition.0 as usize) {
+                    Some(end) => *end,
+                    None => self.router.offsets(id, None).await?.high_watermark,
+                }
             }
         };
         let topic = topic.name.clone();
         let partition = id.partition;
         Ok(Some((TopicPartition { topic, partition }, end)))
+    }
+}
+
+/// Sets a consumer group's offsets in closed topics. It returns whether the group has members.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RestoreGroupOffsets {
+    group: GroupId,
+    offsets: Vec<(TopicPartition, OffsetToCommit)>,
+}
+
+impl GroupOperation for RestoreGroupOffsets {
+    const NAME: &'static str = "restore-group-offsets";
+    type Subject = GroupOps;
+    type Output = bool;
+
+    fn group(&self) -> &GroupId {
+        &self.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(Operation::Alter, Resource::CLUSTER)
+    }
+
+    async fn run(
+        &self,
+        _ops: &GroupOps,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<bool> {
+        let (group, offsets) = (self.group.clone(), self.offsets.clone());
+        coordinator.send(RestoreOffsets { group, offsets }).await?;
+        let group = self.group.clone();
+        let snapshot = coordinator.send(SnapshotGroup { group }).await?;
+        Ok(!snapshot.description.members.is_empty())
     }
 }
 
@@ -203,7 +319,7 @@ impl GroupOperation for RestoreQueueOffsets {
 
     async fn run(
         &self,
-        _ops: &GroupOps,
+        ops: &GroupOps,
         _context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<bool> {
@@ -218,9 +334,29 @@ impl GroupOperation for RestoreQueueOffsets {
         if offsets.is_empty() {
             return Ok(false);
         }
-        coordinator
-            .send(ResetShareOffsets { group, offsets })
-            .await?;
+        let image = ops.metadata.image();
+        let is_open = |id: &TopicIdPartition| {
+            image
+                .topics
+                .get(id.topic_id)
+                .is_some_and(|it| !it.is_closed)
+        };
+        let (open, offsets): (Vec<_>, Vec<_>) =
+            offsets.into_iter().partition(|(id, _)| is_open(id));
+        if !offsets.is_empty() {
+            let group = group.clone();
+            coordinator
+                .send(RestoreShareOffsets { group, offsets })
+                .await?;
+        }
+        if !open.is_empty() {
+            coordinator
+                .send(ResetShareOffsets {
+                    group,
+                    offsets: open,
+                })
+                .await?;
+        }
         Ok(true)
     }
 }

@@ -9,12 +9,13 @@ use trimaran_api::paths;
 use trimaran_api::rpc::Request;
 use trimaran_broker_ops::OpResult;
 use trimaran_broker_ops::fan_out::join_bounded;
+use trimaran_data_plane::log_tiering::CutRequest;
 use trimaran_metadata::record::PartitionPoint;
 use trimaran_metadata::settings::RemoteMode;
+use trimaran_recovery::checkpoint::SavedGroup;
 use trimaran_remote_log::{DatedId, Horizon, SnapshotState};
-use trimaran_types::{Backoff, BrokerId, Offset, Timestamp, TopicIdPartition};
+use trimaran_types::{Backoff, BrokerId, Offset, Timestamp, TopicIdPartition, TopicPartition};
 
-use super::document::SavedGroup;
 use super::standby_cut::ExportedGroup;
 use super::writer::writer_of;
 use super::{BackupOps, unavailable};
@@ -24,13 +25,18 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(45);
 /// How long a step waits for the slowest of its partitions.
 pub(super) const PARTITION_WAIT: Duration = Duration::from_secs(1);
+const UNCONFIRMED: &str = "its leader cannot confirm its offsets";
 const SNAPSHOT_BACKOFF: Backoff = Backoff::from_millis(10, 200);
 
 /// A request between brokers. Coordinators are given by their partitions.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BackupStep {
-    /// Holds new commits, and waits for the markers of earlier ones.
+    /// Keeps the partitions' records for the cut. It needs `metadata.version` 12.
+    HoldRecords(DatedId, Vec<TopicIdPartition>),
+    /// Holds new commits, and returns the partitions that lack the markers of earlier ones. It needs `metadata.version` 12.
+    HoldCommits(DatedId, Vec<TopicIdPartition>),
+    /// Holds new commits, and fails unless all earlier ones have their markers.
     Hold(DatedId, Vec<TopicIdPartition>),
     /// Returns the committed offsets of all groups.
     ReadOffsets(Vec<TopicIdPartition>),
@@ -60,19 +66,31 @@ pub struct PartitionCut {
     pub(super) id: TopicIdPartition,
     pub(super) is_tiered: bool,
     pub(super) previous: Option<DatedId>,
+    /// Whether [`BackupStep::HoldRecords`] came first. Otherwise the hold begins with the cut.
+    #[serde(default)]
+    pub(super) is_held: bool,
+    /// The cut of a standby's source.
+    #[serde(default)]
+    pub(super) source: Option<PartitionPoint>,
 }
 
 /// The response to a [`BackupStep`]. The lists that do not concern the step are empty.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct StepResult {
-    /// The broker's time and its position in the metadata log, before the step.
+    /// The broker's time before the step.
     pub(super) at: Timestamp,
+    /// Its position in the metadata log after the step.
     pub(super) metadata_index: u64,
     pub(super) groups: Vec<SavedGroup>,
     pub(super) partitions: Vec<(TopicIdPartition, SnapshotState)>,
     pub(super) damage: Vec<String>,
     pub(super) exported_groups: Vec<ExportedGroup>,
     pub(super) exported_offsets: Vec<(TopicIdPartition, PartitionPoint)>,
+    /// The ids of the `groups` that have never had a member, or a client's commit.
+    #[serde(default)]
+    pub(super) copied_groups: Vec<String>,
+    #[serde(default)]
+    pub(super) unmarked: Vec<TopicPartition>,
 }
 
 impl BackupOps {
@@ -108,21 +126,34 @@ impl BackupOps {
         let transactions = &self.transactions.transaction_coordinators;
         let mut result = StepResult {
             at: self.metadata.now(),
-            metadata_index: self.metadata.image().position.index,
+            metadata_index: 0,
             groups: Vec::new(),
             partitions: Vec::new(),
             damage: Vec::new(),
             exported_groups: Vec::new(),
             exported_offsets: Vec::new(),
+            copied_groups: Vec::new(),
+            unmarked: Vec::new(),
         };
         match step {
+            BackupStep::HoldRecords(id, partitions) => {
+                self.hold_partitions(id, partitions, &mut result).await?
+            }
+            BackupStep::HoldCommits(id, coordinators) => {
+                let unmarked = transactions.hold_commits(&coordinators, id.nonce).await?;
+                result.unmarked.extend(unmarked);
+            }
             BackupStep::Hold(id, coordinators) => {
-                if !transactions.hold_commits(&coordinators, id.nonce).await? {
+                if !transactions
+                    .hold_commits(&coordinators, id.nonce)
+                    .await?
+                    .is_empty()
+                {
                     return Err(unavailable("a committed transaction still lacks a marker"));
                 }
             }
             BackupStep::ReadOffsets(coordinators) => {
-                result.groups = self.read_local_offsets(&coordinators).await?
+                self.read_local_offsets(&coordinators, &mut result).await?
             }
             BackupStep::ExportGroups(ids) => {
                 result.exported_groups = self.export_groups(&ids).await?
@@ -163,6 +194,7 @@ impl BackupOps {
                     .map_err(unavailable)?;
             }
         }
+        result.metadata_index = self.metadata.image().position.index;
         Ok(result)
     }
 
@@ -180,23 +212,47 @@ impl BackupOps {
     async fn read_local_offsets(
         &self,
         coordinators: &[TopicIdPartition],
-    ) -> OpResult<Vec<SavedGroup>> {
-        let groups = self
-            .export_groups(coordinators)
-            .await?
-            .into_iter()
-            .map(|group| {
-                let offsets = group
-                    .positions
-                    .into_iter()
-                    .map(|(id, position)| (id, position.next_offset, position.metadata));
-                SavedGroup {
-                    id: group.id,
-                    is_queue: false,
-                    offsets: offsets.collect(),
-                }
+        result: &mut StepResult,
+    ) -> OpResult<()> {
+        for group in self.export_groups(coordinators).await? {
+            result
+                .copied_groups
+                .extend(group.is_copied.then(|| group.id.clone()));
+            let positions = group.positions.into_iter();
+            result.groups.push(SavedGroup {
+                id: group.id,
+                is_queue: false,
+                offsets: positions
+                    .map(|(id, it)| (id, it.next_offset, it.metadata))
+                    .collect(),
             });
-        Ok(groups.collect())
+        }
+        Ok(())
+    }
+
+    async fn hold_partitions(
+        &self,
+        id: DatedId,
+        partitions: Vec<TopicIdPartition>,
+        result: &mut StepResult,
+    ) -> OpResult<()> {
+        let tiering = self.tiering()?;
+        let deadline = Instant::now() + PARTITION_WAIT;
+        let holds = partitions.into_iter().map(|partition| async move {
+            let held = timeout_at(deadline, tiering.hold(partition, id)).await;
+            (
+                partition,
+                held.unwrap_or_else(|_| Err(UNCONFIRMED.to_owned())),
+            )
+        });
+        for (partition, held) in join_bounded(holds).await {
+            result
+                .exported_offsets
+                .extend(held.iter().map(|point| (partition, *point)));
+            let state = held.map_or_else(SnapshotState::Failed, |_| SnapshotState::Pending);
+            result.partitions.push((partition, state));
+        }
+        Ok(())
     }
 
     async fn cut_partitions(
@@ -207,20 +263,25 @@ impl BackupOps {
         let tiering = self.tiering()?;
         let deadline = Instant::now() + PARTITION_WAIT;
         let cuts = partitions.into_iter().map(|partition| async move {
-            let mode = if partition.is_tiered {
-                RemoteMode::Tiered
-            } else {
-                RemoteMode::Copied
+            let request = CutRequest {
+                id,
+                mode: match partition.is_tiered {
+                    true => RemoteMode::Tiered,
+                    false => RemoteMode::Copied,
+                },
+                previous: partition.previous,
+                source: partition.source,
             };
-            let state = match timeout_at(
-                deadline,
-                tiering.cut(partition.id, mode, id, partition.previous),
-            )
-            .await
-            {
+            let cut = async {
+                if !partition.is_held {
+                    tiering.hold(partition.id, id).await?;
+                }
+                tiering.cut(partition.id, request).await
+            };
+            let state = match timeout_at(deadline, cut).await {
                 Ok(Ok(())) => SnapshotState::Pending,
                 Ok(Err(cause)) => SnapshotState::Failed(cause),
-                Err(_) => SnapshotState::Failed("its leader cannot confirm its offsets".to_owned()),
+                Err(_) => SnapshotState::Failed(UNCONFIRMED.to_owned()),
             };
             (partition.id, state)
         });

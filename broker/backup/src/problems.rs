@@ -6,16 +6,24 @@ use std::time::Duration;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_data_plane::failures::REPORT_AFTER;
 use trimaran_data_plane::log_tiering::{Failing, LogTiering, UploadStatus};
+use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{REMOTE_COPY_DISABLE, RemoteMode, backs_up_all_topics};
 use trimaran_remote_log::RemoteError;
+use trimaran_types::Timestamp;
 
-use super::BackupOps;
+use super::claims::Claim;
+use super::{BackupOps, WriterState, format_time, list_names};
 
 /// How long records may wait beyond the upload interval before uploads count as behind.
 const LAG_ALLOWANCE: Duration = Duration::from_secs(60);
 
 /// How long cuts may fail before that is reported. Every election abandons one.
 const CHECKPOINT_ALLOWANCE: Duration = Duration::from_secs(45);
+
+/// How long a cut may hold a partition's records before that is reported.
+const HOLD_ALLOWANCE: Duration = Duration::from_secs(60);
+
+const RESTORE_REMEDY: &str = "if the restore was interrupted, run the same command again, or end it with: trimaran restore --give-up";
 
 const OUTDATED_REMEDY: &str = "stop the producers, and save the leader's newer records with 'trimaran log dump --records --json'; \
     then start the other replicas and follow their advice, or restore the leader's current disk; to give up the bucket's records \
@@ -50,10 +58,20 @@ impl BackupOps {
         };
         let mut problems: Vec<_> = store_problem(tiering).into_iter().collect();
         problems.extend(unshared_bucket_problem(tiering));
-        problems.extend(partition_problems(tiering));
+        let (image, now) = (self.metadata.image(), self.metadata.now());
+        problems.extend(partition_problems(tiering, &image));
+        problems.extend(hold_problem(tiering));
         let writer = self.writer.lock().clone();
-        problems.extend(deletion_problem(tiering, writer.denied_deletion));
-        problems.extend(checkpoint_problem(writer.checkpoint_failing));
+        problems.extend(deletion_problem(tiering, writer.failed_deletion.as_ref()));
+        problems.extend(checkpoint_problem(&writer, now));
+        problems.extend(closed_topic_problem(&image).filter(|_| writer.began_at.is_some()));
+        problems.extend(
+            writer
+                .restores
+                .iter()
+                .map(|claim| restore_problem(claim, now)),
+        );
+        problems.extend(unowned_problem(&writer.unowned));
         problems.extend(self.frozen_topic_problem());
         if let Some(failing) = writer.failing.filter(persists) {
             let summary = "the backup of metadata and offsets is not being written".to_owned();
@@ -70,12 +88,11 @@ impl BackupOps {
         if writer.is_restoring {
             let summary =
                 "a restore is unfinished, and no backup is written until it ends".to_owned();
-            let remedy = "run 'trimaran restore' again if it was interrupted";
             problems.push(problem(
                 Severity::Degraded,
                 summary,
                 "a restore has begun",
-                remedy,
+                RESTORE_REMEDY,
                 0,
             ));
         }
@@ -151,17 +168,86 @@ impl BackupOps {
     }
 }
 
-fn checkpoint_problem(failing: Option<Failing>) -> Option<Problem> {
-    let failing = failing.filter(|failing| failing.since.elapsed() >= CHECKPOINT_ALLOWANCE)?;
-    let summary = "the backup gets no consistent checkpoints".to_owned();
+fn checkpoint_problem(writer: &WriterState, now: Timestamp) -> Option<Problem> {
+    let failing = writer.checkpoint_failing.as_ref();
+    let failing = failing.filter(|failing| failing.since.elapsed() >= CHECKPOINT_ALLOWANCE);
+    let cause = failing
+        .map(|it| &it.cause)
+        .or(writer.verdict.objection.as_ref())?;
+    let last = writer.verdict.age_ms(now).map_or_else(
+        || "it has none".to_owned(),
+        |age_ms| format!("the last one is {} s old", age_ms / 1_000),
+    );
+    let summary = format!("the backup gets no consistent checkpoints; {last}");
     let remedy = "remove the cause; 'trimaran backup list' shows the last consistent checkpoint";
-    Some(problem(
-        Severity::Degraded,
-        summary,
-        &failing.cause,
-        remedy,
-        0,
-    ))
+    Some(problem(Severity::Degraded, summary, cause, remedy, 0))
+}
+
+fn closed_topic_problem(image: &MetadataImage) -> Option<Problem> {
+    let closed: Vec<_> = image
+        .topics
+        .iter()
+        .filter(|topic| topic.is_closed)
+        .collect();
+    let names = list_names(closed.iter().map(|topic| &topic.name));
+    let summary = format!("these topics serve no clients yet: {names}");
+    let cause = "a restore opens its topics once all their records and offsets are in place";
+    let partitions = closed.iter().map(|topic| topic.partition_count()).sum();
+    (partitions > 0).then(|| {
+        problem(
+            Severity::Degraded,
+            summary,
+            cause,
+            RESTORE_REMEDY,
+            partitions,
+        )
+    })
+}
+
+fn restore_problem(claim: &Claim, now: Timestamp) -> Problem {
+    let names = list_names(claim.topics.iter().map(|topic| &topic.name));
+    let summary = format!(
+        "a restore that began at {} is unfinished: {names}",
+        format_time(claim.restore.at)
+    );
+    let mut cause = "the bucket keeps what it has copied".to_owned();
+    if let Some(hold) = claim.hold.filter(|hold| now < hold.deadline) {
+        let [since, deadline] = [hold.since, hold.deadline].map(format_time);
+        cause += &format!(", and it holds the checkpoints since {since} until {deadline}");
+    }
+    problem(Severity::Note, summary, &cause, RESTORE_REMEDY, 0)
+}
+
+fn hold_problem(tiering: &LogTiering) -> Option<Problem> {
+    let statuses = tiering.statuses().into_iter();
+    let held = statuses.filter_map(|status| Some((status.partition, status.hold?)));
+    let held: Vec<_> = held
+        .filter(|(_, (_, age))| *age >= HOLD_ALLOWANCE)
+        .collect();
+    let (partition, (cut, age)) = held.iter().max_by_key(|(_, (_, age))| *age)?;
+    let summary = format!(
+        "a checkpoint has held the records of {partition} for {} s, so deletions and compaction free no space there",
+        age.as_secs()
+    );
+    let cause = format!(
+        "the cut of {} waits for uploads, or for a large transaction",
+        format_time(cut.at)
+    );
+    let remedy =
+        "check the store and the network; the hold ends by itself when the cut is given up";
+    Some(problem(Severity::Note, summary, &cause, remedy, held.len()))
+}
+
+fn unowned_problem(unowned: &[String]) -> Option<Problem> {
+    let summary = format!(
+        "the bucket has folders without a recorded owner: {}, such as {}",
+        unowned.len(),
+        unowned.first()?
+    );
+    let cause = "an earlier release, another cluster or another program has left them, and they may have records";
+    let remedy =
+        "Trimaran never deletes them; if you do not need them, delete them with the store's tools";
+    Some(problem(Severity::Note, summary, cause, remedy, 0))
 }
 
 fn store_problem(tiering: &LogTiering) -> Option<Problem> {
@@ -214,14 +300,27 @@ fn unshared_bucket_problem(tiering: &LogTiering) -> Option<Problem> {
     ))
 }
 
-/// `of_purge` is the denial for the objects of a purged topic.
-fn deletion_problem(tiering: &LogTiering, of_purge: Option<String>) -> Option<Problem> {
+/// `of_writer` is the failure of the backup's cleanup, and whether it is a denial.
+fn deletion_problem(tiering: &LogTiering, of_writer: Option<&(Failing, bool)>) -> Option<Problem> {
     let statuses = tiering.statuses().into_iter();
     let denials: Vec<_> = statuses
         .filter_map(|status| status.denied_deletion)
         .collect();
-    let cause = denials.first().or(of_purge.as_ref())?;
-    let summary = "the bucket keeps deleted records, because the store denies deletions".to_owned();
+    // An outage of the whole store has its own problem.
+    let is_reported = |(failing, is_denied): &&(Failing, bool)| {
+        *is_denied || (persists(failing) && tiering.store_failure().is_none())
+    };
+    let of_writer = of_writer.filter(is_reported);
+    let cause = denials
+        .first()
+        .or(of_writer.map(|(failing, _)| &failing.cause))?;
+    let is_denied = !denials.is_empty() || of_writer.is_some_and(|(_, is_denied)| *is_denied);
+    let reason = if is_denied {
+        "the store denies deletions"
+    } else {
+        "their deletion fails"
+    };
+    let summary = format!("the bucket keeps deleted records, because {reason}");
     let remedy = "allow the brokers to delete objects, or wait until the store's retention ends; uploads continue";
     Some(problem(
         Severity::Degraded,
@@ -232,7 +331,7 @@ fn deletion_problem(tiering: &LogTiering, of_purge: Option<String>) -> Option<Pr
     ))
 }
 
-fn partition_problems(tiering: &LogTiering) -> Vec<Problem> {
+fn partition_problems(tiering: &LogTiering, image: &MetadataImage) -> Vec<Problem> {
     let statuses = tiering.statuses();
     let lag_max = tiering.config().upload_interval + LAG_ALLOWANCE;
     let failure = |status: &UploadStatus| {
@@ -275,8 +374,9 @@ fn partition_problems(tiering: &LogTiering) -> Vec<Problem> {
         "serves no clients until it has its records from the bucket",
         "wait, or remove the cause",
         &|status| {
-            status
-                .is_restoring
+            let is_explained =
+                image.topics.is_closed(&status.partition.topic) && failure(status).is_none();
+            (status.is_restoring && !is_explained)
                 .then(|| failure(status).unwrap_or_else(|| "it is being restored".to_owned()))
         },
     );

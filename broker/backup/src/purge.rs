@@ -1,16 +1,94 @@
-//! Deletes the objects of a topic that has already left the metadata, before its checkpoints expire.
+//! Deletes the objects of a topic that has already left the metadata, before its checkpoints expire, and reports
+//! what a purge leaves.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde_json::json;
-use trimaran_api::rest::backup::{BackupTopicState, PurgedBackups};
+use tokio::time::{Instant, sleep};
+use trimaran_api::rest::backup::{BackupTopicState, PurgeRemains, PurgedBackups};
 use trimaran_broker_ops::{OpResult, RequestContext};
+use trimaran_remote_log::Bucket;
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::{TopicId, TopicName};
+use trimaran_types::{Backoff, TopicId, TopicName};
 
-use super::document::backup_key;
+use super::claims::Claims;
+use super::document::{Backup, backup_key};
 use super::source::read_backup;
 use super::{BackupOps, conflict, unavailable};
 
+/// How long the backup's writer may take to delete the objects of a purged topic before they are reported.
+const DELETION_WAIT: Duration = Duration::from_secs(20);
+const DELETION_BACKOFF: Backoff = Backoff::from_millis(200, 2_000);
+
 impl BackupOps {
+    /// Waits until the bucket has no objects of purged topics, and names whatever may still have records of a topic of
+    /// this name. It needs the permission to delete that topic.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub async fn purge_remains(
+        &self,
+        context: &RequestContext,
+        name: &TopicName,
+    ) -> OpResult<PurgeRemains> {
+        self.topics.require_deletion(context, name)?;
+        let mut remains = Vec::new();
+        let Ok(bucket) = self.bucket() else {
+            return Ok(PurgeRemains { remains });
+        };
+        let (deadline, mut backoff) = (Instant::now() + DELETION_WAIT, DELETION_BACKOFF);
+        let (backup, _) = read_backup(bucket, bucket.cluster()).await?;
+        let claims = Claims::load(bucket).await?;
+        while let count @ 1.. = self
+            .count_purged_folders(bucket, backup.as_ref(), &claims)
+            .await?
+        {
+            if Instant::now() >= deadline {
+                remains.push(format!(
+                    "the bucket still has the objects of purged topics: {count}; the brokers keep trying to delete them, \
+                     and 'trimaran health' names any cause"
+                ));
+                break;
+            }
+            sleep(backoff.next_delay()).await;
+        }
+        let image = self.metadata.image();
+        let mut listed = backup.iter().flat_map(|backup| &backup.topics);
+        if listed.any(|topic| {
+            topic.name == *name
+                && topic.state != BackupTopicState::Live
+                && image.live_or_deleted_topic(topic.topic_id).is_none()
+                && !image.purged_backups.contains(&topic.topic_id)
+        }) {
+            remains.push(format!("the backup has an earlier topic of this name; to erase it too: trimaran backup purge {name}"));
+        }
+        if bucket.keeps_versions() {
+            remains.push(
+                "the bucket has versioning, so the store may keep earlier versions of the deleted objects; \
+                 only its own tools or a lifecycle rule for noncurrent versions erase them"
+                    .to_owned(),
+            );
+        }
+        Ok(PurgeRemains { remains })
+    }
+
+    async fn count_purged_folders(
+        &self,
+        bucket: &Bucket,
+        backup: Option<&Backup>,
+        claims: &Claims,
+    ) -> OpResult<usize> {
+        let folders = bucket.topic_folders().await?;
+        let image = self.metadata.image();
+        let mut purged: BTreeSet<TopicId> = claims.abandoned_copies(&image, backup);
+        purged.extend(&image.purged_backups);
+        Ok(purged
+            .iter()
+            .filter(|id| folders.contains(&id.to_string()))
+            .count())
+    }
+
     /// Purges the topics of this name that only the backup has. It needs Alter on the cluster.
     ///
     /// # Errors
@@ -64,7 +142,10 @@ impl BackupOps {
         bucket
             .save(&backup_key(bucket.cluster()), &backup, version)
             .await?;
-        for id in &topic_ids {
+        let copies = Claims::load(bucket)
+            .await?
+            .abandoned_copies(&image, Some(&backup));
+        for id in topic_ids.iter().chain(&copies) {
             bucket.delete_topic(*id).await?;
         }
         Ok(PurgedBackups { topic_ids })

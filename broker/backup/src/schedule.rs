@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use trimaran_recovery::checkpoint::Tolerance;
 
 /// How many changes of topics in quick succession each get a checkpoint at once.
 const EARLY_CUTS_MAX: u32 = 10;
@@ -24,6 +25,10 @@ pub(super) struct Schedule {
     has_changes: bool,
     /// The first failure since any checkpoint was written.
     failing_since: Option<Instant>,
+    /// The first failure since a consistent checkpoint was written.
+    stuck_since: Option<Instant>,
+    /// When the available topics need their next checkpoint. The cuts before that only try for a consistent one.
+    owed_at: Instant,
 }
 
 impl Schedule {
@@ -36,6 +41,8 @@ impl Schedule {
             early_until: now,
             has_changes: false,
             failing_since: None,
+            stuck_since: None,
+            owed_at: now,
         }
     }
 
@@ -44,7 +51,7 @@ impl Schedule {
     }
 
     pub(super) const fn on_request(&mut self, now: Instant) {
-        self.due_at = now;
+        (self.due_at, self.owed_at) = (now, now);
     }
 
     /// Returns whether a cut begins now.
@@ -68,19 +75,32 @@ impl Schedule {
         self.not_before = now + (held * PAUSE_PER_HOLD).min(PAUSE_MAX);
     }
 
-    /// Returns whether cuts have failed for so long that the available partitions should wait no longer.
-    pub(super) fn accepts_inconsistency(&self, now: Instant) -> bool {
-        self.failing_since
-            .is_some_and(|since| now >= since + self.interval.max(PAUSE_MAX))
+    /// Returns which parts of the cluster have failed for so long that the others wait no longer.
+    pub(super) fn tolerance(&self, now: Instant) -> Tolerance {
+        let has_lasted =
+            |since: Option<Instant>, duration| since.is_some_and(|since| now >= since + duration);
+        if has_lasted(self.failing_since, self.interval.max(PAUSE_MAX)) {
+            Tolerance::Everything
+        } else if has_lasted(self.stuck_since, PAUSE_MAX) && now >= self.owed_at {
+            Tolerance::Topics
+        } else {
+            Tolerance::Nothing
+        }
     }
 
-    pub(super) const fn on_written(&mut self) {
+    /// Notes the checkpoint of a cut that began at `started_at`.
+    pub(super) fn on_written(&mut self, started_at: Instant, is_consistent: bool) {
         self.failing_since = None;
+        self.stuck_since.take_if(|_| is_consistent);
+        if self.owed_at <= started_at {
+            self.owed_at = started_at + self.interval * 9 / 10;
+        }
     }
 
     pub(super) fn on_failure(&mut self, now: Instant) {
-        let lasted = now - *self.failing_since.get_or_insert(now);
-        self.due_at = now + (lasted / 4).min(PAUSE_MAX);
+        self.failing_since.get_or_insert(now);
+        let lasted = now - *self.stuck_since.get_or_insert(now);
+        self.due_at = now + (lasted / 4).min(PAUSE_MAX).min(self.interval);
     }
 }
 
@@ -109,7 +129,31 @@ mod tests {
         schedule.on_failure(start);
         assert!(!schedule.begin(start + 19 * SECOND));
         assert!(schedule.begin(start + 20 * SECOND));
-        assert!(!schedule.accepts_inconsistency(start + 299 * SECOND));
-        assert!(schedule.accepts_inconsistency(start + 300 * SECOND));
+        assert_ne!(
+            schedule.tolerance(start + 299 * SECOND),
+            Tolerance::Everything
+        );
+        assert_eq!(
+            schedule.tolerance(start + 300 * SECOND),
+            Tolerance::Everything
+        );
+    }
+
+    #[test]
+    fn stuck_topic_delays_the_others_once_and_adds_no_checkpoints() {
+        let start = Instant::now();
+        let at = |seconds: u32| start + seconds * SECOND;
+        let mut schedule = Schedule::new(300 * SECOND, 60 * SECOND, start);
+        schedule.on_failure(start);
+        assert_eq!(schedule.tolerance(at(29)), Tolerance::Nothing);
+        assert_eq!(schedule.tolerance(at(30)), Tolerance::Topics);
+        schedule.on_written(at(30), false);
+        schedule.on_failure(at(31));
+        assert_eq!(schedule.tolerance(at(299)), Tolerance::Nothing);
+        assert_eq!(schedule.tolerance(at(300)), Tolerance::Topics);
+        schedule.on_request(at(100));
+        assert_eq!(schedule.tolerance(at(100)), Tolerance::Topics);
+        schedule.on_written(at(100), true);
+        assert_eq!(schedule.tolerance(at(400)), Tolerance::Nothing);
     }
 }

@@ -99,10 +99,10 @@ pub(super) fn restored_settings(
     settings
 }
 
-/// Turns off each retention limit that would delete most of the restored records at once, as it does with an old
-/// backup or a mistaken limit. Returns a warning with the command that turns it on again.
+/// Returns a warning for each retention limit that would delete restored records at once. It turns the limit off if
+/// the operator has asked for this topic by name, or would lose most of it, as with an old backup or a mistaken limit.
 pub(super) fn suspend_retention(
-    name: &TopicName,
+    (name, is_requested): (&TopicName, bool),
     settings: &mut BTreeMap<String, String>,
     image: &MetadataImage,
     manifests: &[Option<Manifest>],
@@ -155,22 +155,32 @@ pub(super) fn suspend_retention(
     for (key, limit, deleted) in by_age
         .into_iter()
         .chain(by_size)
-        .filter(|(.., deleted)| *deleted > total / 2)
+        .filter(|(.., deleted)| *deleted > 0)
     {
+        let percent = (deleted * 100 / total).max(1);
+        if !is_requested && deleted <= total / 2 {
+            warnings.push(format!(
+                "{key}={limit} deletes the oldest records of '{name}' as soon as it is restored, about {percent} % of it; \
+                 a restore with --topic {name} --as NAME keeps them"
+            ));
+            continue;
+        }
         settings.insert(key.to_owned(), "-1".to_owned());
         if is_frozen {
             settings.insert(format!("local.{key}"), "-2".to_owned());
         }
         warnings.push(format!(
-            "{key}={limit} would delete about {} % of '{name}' at once, so it is turned off; to apply it: \
-             trimaran config set --topic {name} {key}={limit}",
-            deleted * 100 / total
+            "{key}={limit} would delete about {percent} % of '{name}' at once, so it is turned off; to apply it: \
+             trimaran config set --topic {name} {key}={limit}"
         ));
     }
     warnings
 }
 
-fn cluster_value<'a>(records: &'a [MetadataRecord], setting: &TopicSetting) -> Option<&'a str> {
+pub(super) fn cluster_value<'a>(
+    records: &'a [MetadataRecord],
+    setting: &TopicSetting,
+) -> Option<&'a str> {
     records.iter().find_map(|record| match record {
         MetadataRecord::Config(config)
             if config.resource_type == ConfigResourceType::Broker
@@ -191,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_limit_that_deletes_most_restored_records_is_turned_off() {
+    fn limit_that_deletes_restored_records_is_reported_or_turned_off() {
         let mut manifest = Manifest::empty(
             ClusterIdentity(String::new()),
             ManifestKind::Tiered,
@@ -210,22 +220,30 @@ mod tests {
         }
         let manifests = [Some(manifest)];
         let name = TopicName::new("t").unwrap();
-        for (key, limit, expected) in [
-            ("retention.ms", "25", "25"),
-            ("retention.ms", "15", "-1"),
-            ("retention.bytes", "200", "200"),
-            ("retention.bytes", "100", "-1"),
+        for (key, limit, is_requested, expected, percent) in [
+            ("retention.ms", "35", true, "35", None),
+            ("retention.ms", "25", false, "25", Some("33 %")),
+            ("retention.ms", "25", true, "-1", Some("33 %")),
+            ("retention.ms", "15", false, "-1", Some("66 %")),
+            ("retention.bytes", "201", true, "201", None),
+            ("retention.bytes", "200", false, "200", Some("33 %")),
+            ("retention.bytes", "200", true, "-1", Some("33 %")),
+            ("retention.bytes", "100", false, "-1", Some("66 %")),
         ] {
             let mut settings = BTreeMap::from([(key.to_owned(), limit.to_owned())]);
             let warnings = suspend_retention(
-                &name,
+                (&name, is_requested),
                 &mut settings,
                 &MetadataImage::default(),
                 &manifests,
                 Timestamp(40),
             );
             assert_eq!(settings[key], expected);
-            assert_eq!(warnings.is_empty(), limit == expected);
+            assert_eq!(warnings.len(), usize::from(percent.is_some()));
+            assert!(
+                percent.is_none_or(|it| warnings[0].contains(it)),
+                "{warnings:?}"
+            );
         }
     }
 }

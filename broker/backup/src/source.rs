@@ -8,6 +8,7 @@ use trimaran_api::rest::backup::{BackupContents, BackupRecords, BackupTopicState
 use trimaran_broker_ops::OpResult;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::COORDINATOR_TOPICS;
+use trimaran_recovery::verdict::Verdict;
 use trimaran_remote_log::store::{StoreUrl, Version};
 use trimaran_remote_log::{
     Bucket, ClusterIdentity, DatedId, Manifest, ManifestKind, Owner, RemoteError,
@@ -278,6 +279,16 @@ impl Source {
         self.checkpoint
             .as_ref()
             .map_or(&self.latest, |(_, checkpoint)| &checkpoint.backup)
+    }
+
+    /// Judges the selected checkpoint for a restore of `topics`.
+    pub(super) fn verdict(&self, topics: &[&SavedTopic]) -> Verdict {
+        let ids: BTreeSet<TopicId> = topics.iter().map(|topic| topic.topic_id).collect();
+        let history = &self.latest.history;
+        let checkpoint = self.checkpoint.as_ref();
+        checkpoint.map_or_else(Verdict::default, |it| {
+            history.verdict_on(it, |id| ids.contains(&id))
+        })
     }
 
     pub(super) fn is_own(&self) -> bool {

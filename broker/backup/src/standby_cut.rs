@@ -26,6 +26,9 @@ pub(super) struct ExportedGroup {
     pub id: String,
     is_queue: bool,
     has_members: bool,
+    /// Whether only a mirror can have given a consumer group its offsets.
+    #[serde(skip)]
+    pub is_copied: bool,
     pub positions: Vec<(TopicIdPartition, GroupPosition)>,
 }
 
@@ -39,7 +42,7 @@ impl BackupOps {
         };
         let groups = by_leader(image, |topic| topic.name.as_str() == OFFSETS_TOPIC);
         let leaders = by_leader(image, |topic| {
-            !COORDINATOR_TOPICS.contains(&topic.name.as_str())
+            !COORDINATOR_TOPICS.contains(&topic.name.as_str()) && !topic.is_closed
         });
         let mut results = self
             .run_everywhere(&groups, &BackupStep::ExportQueues, &mut cut.groups_error)
@@ -112,6 +115,11 @@ impl BackupOps {
             .await?;
         let image = self.metadata.image();
         let groups = snapshots.into_iter().flatten().map(|group| {
+            let is_copied = group.description.protocol_type.is_empty()
+                && group
+                    .offsets
+                    .values()
+                    .all(|offset| offset.leader_epoch < Some(0));
             let positions = group.offsets.into_iter().filter_map(|(partition, offset)| {
                 let id = image.resolve_partition_id(&partition)?;
                 let is_current = offset.topic_id.is_none_or(|topic| topic == id.topic_id);
@@ -127,6 +135,7 @@ impl BackupOps {
                 id: group.description.group_id.as_str().to_owned(),
                 is_queue: false,
                 has_members: !group.description.members.is_empty(),
+                is_copied,
                 positions: positions.collect(),
             }
         });
@@ -149,6 +158,7 @@ impl BackupOps {
                 id: id.as_str().to_owned(),
                 is_queue: true,
                 has_members: false,
+                is_copied: false,
                 positions,
             });
         Ok(queues.collect())

@@ -10,8 +10,9 @@ use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_metadata::settings::{REMOTE_COPY_DISABLE, has_checkpoints};
 use trimaran_remote_log::{Manifest, Owner, RemoteError, RemoteSegment, RestoreStage};
 use trimaran_security::acl::Operation;
-use trimaran_types::{Offset, PartitionIndex, TopicIdPartition, TopicName};
+use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicIdPartition, TopicName};
 
+use super::checkpoint::restorability;
 use super::document::SavedTopic;
 use super::participant::BackupStep;
 use super::source::{Source, read_owner, select_cluster};
@@ -62,7 +63,8 @@ impl BackupOps {
             .iter()
             .filter(|topic| is_shown(&topic.name))
             .collect();
-        let mut status = Box::pin(source.describe(&topics, Depth::Manifests)).await?;
+        let mut status =
+            Box::pin(source.describe(&topics, Depth::Manifests, self.metadata.now())).await?;
         status.later_topics.retain(is_shown);
         status.has_hidden_topics = query.topic.is_none() && topics.len() < source.topics.len();
         status.restored_from = owner
@@ -103,6 +105,11 @@ impl BackupOps {
         Ok(CheckpointList {
             url: source.bucket.location().to_owned(),
             cluster: source.cluster.to_string(),
+            verdict: Some(restorability(
+                &source.latest.history.verdict(),
+                None,
+                self.metadata.now(),
+            )),
             checkpoints: source
                 .latest
                 .history
@@ -149,6 +156,7 @@ impl Source {
         &self,
         topics: &[&SavedTopic],
         depth: Depth,
+        now: Timestamp,
     ) -> OpResult<BackupStatus> {
         let mut ids = Vec::new();
         for (index, topic) in topics.iter().enumerate() {
@@ -171,13 +179,17 @@ impl Source {
                     .collect(),
             )
         });
+        let described: Vec<BackupTopic> = described.collect();
+        let verdict = restorability(&self.verdict(topics), damage(&described).next(), now);
         Ok(BackupStatus {
+            verdict: Some(verdict),
+            keeps_versions: self.bucket.keeps_versions(),
             url: self.bucket.location().to_owned(),
             is_own: self.is_own(),
             restored_from: None,
             has_hidden_topics: false,
             contents: self.contents(),
-            topics: described.collect(),
+            topics: described,
             later_topics: self
                 .omitted(&self.latest)
                 .into_iter()
@@ -233,6 +245,21 @@ impl Source {
         }
         partition
     }
+}
+
+/// Returns the errors of the partitions, each with the partition's name.
+pub(super) fn damage(topics: &[BackupTopic]) -> impl Iterator<Item = String> {
+    topics.iter().flat_map(|topic| {
+        let partitions = topic.partitions.iter();
+        partitions.filter_map(|it| {
+            Some(format!(
+                "{}-{}: {}",
+                topic.name,
+                it.partition,
+                it.error.as_ref()?
+            ))
+        })
+    })
 }
 
 fn describe_manifest(partition: PartitionIndex, manifest: Option<&Manifest>) -> BackupPartition {

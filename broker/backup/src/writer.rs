@@ -1,4 +1,4 @@
-//! Writes the backup and its checkpoints periodically, and deletes the objects of purged topics.
+//! Writes the backup and its checkpoints periodically.
 //!
 //! The active broker with the lowest id does it. Two brokers may briefly both believe that, which the
 //! conditional write and the metadata offset make harmless.
@@ -10,24 +10,29 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use trimaran_api::rest::backup::BackupTopicState;
 use trimaran_broker_ops::OpResult;
 use trimaran_data_plane::log_tiering::Failing;
 use trimaran_metadata::settings::{MaintenanceSettings, RemoteMode, has_checkpoints};
 use trimaran_metadata::{ImageDelta, MetadataImage};
+use trimaran_recovery::checkpoint::Tolerance;
 use trimaran_remote_log::store::Version;
 use trimaran_remote_log::{Bucket, DatedId, Owner, RemoteError, RestoreStage};
 use trimaran_types::{BrokerId, Timestamp, TopicId};
 
-use super::checkpoint::{Checkpoint, History, checkpoint_folder, checkpoint_key};
+use super::checkpoint::{Checkpoint, History, checkpoint_key};
+use super::claims::Claims;
+use super::cleanup::{Cleanup, Recorded};
 use super::cut::Cut;
 use super::document::{Backup, backup_key};
 use super::schedule::Schedule;
 use super::source::read_backup;
 use super::{BackupOps, WriterState, unavailable};
 
-/// The shortest time between two backups, and the pause after a failure.
+/// The shortest time between two backups.
 const PAUSE: Duration = Duration::from_secs(2);
+
+/// The longest pause after a failed backup.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// How much longer than the upload interval a cut may wait for its snapshots before that is reported.
 const UPLOAD_ALLOWANCE: Duration = Duration::from_secs(30);
@@ -119,12 +124,13 @@ impl BackupOps {
                     due_at: Instant::now(),
                     schedule: Schedule::new(upload_interval, interval, Instant::now()),
                     pending: None,
-                    cleaned_before: None,
+                    cleanup: Cleanup::default(),
                 });
-                self.writer
-                    .lock()
-                    .complete_at
-                    .get_or_insert_with(|| self.metadata.now());
+                {
+                    let mut state = self.writer.lock();
+                    let began_at = *state.began_at.get_or_insert_with(|| self.metadata.now());
+                    state.complete_at.get_or_insert(began_at);
+                }
                 Box::pin(writer.step(&mut topics)).await;
             }
         })
@@ -136,7 +142,7 @@ impl BackupOps {
 struct PendingCheckpoint {
     cut: Cut,
     follows: Option<DatedId>,
-    accepts_inconsistency: bool,
+    tolerance: Tolerance,
 }
 
 /// The state of the broker that writes the backup.
@@ -149,8 +155,7 @@ struct Writer<'a> {
     due_at: Instant,
     schedule: Schedule,
     pending: Option<PendingCheckpoint>,
-    /// The checkpoints before this one are deleted.
-    cleaned_before: Option<DatedId>,
+    cleanup: Cleanup,
 }
 
 impl Writer<'_> {
@@ -167,16 +172,27 @@ impl Writer<'_> {
             }
         };
         if finished.is_none() && Instant::now() < self.due_at {
+            if self.cleanup.is_retry_due()
+                && let Err(error) = Box::pin(self.retry_cleanup()).await
+            {
+                self.cleanup.on_failure(self.ops, error.to_string(), false);
+            }
             return;
         }
         self.due_at = Instant::now() + self.interval;
         match Box::pin(self.write_backup(topics, &mut finished)).await {
             Ok(()) => self.ops.writer.lock().failing = None,
             Err(error) => {
-                if Failing::record(&mut self.ops.writer.lock().failing, error.to_string()) {
+                let failing = &mut self.ops.writer.lock().failing;
+                if Failing::record(failing, error.to_string()) {
                     tracing::warn!(target: crate::LOG_TARGET, %error, "cannot write the backup; trying again");
                 }
-                self.due_at = Instant::now();
+                let lasted = failing
+                    .as_ref()
+                    .map_or(Duration::ZERO, |it| it.since.elapsed());
+                self.due_at = self
+                    .due_at
+                    .min(Instant::now() + (lasted / 4).min(RETRY_PAUSE_MAX));
             }
         }
         if finished.is_some() {
@@ -229,16 +245,17 @@ impl Writer<'_> {
         }
         let (backup, _) = read_backup(self.bucket, self.bucket.cluster()).await?;
         let history = backup.map(|backup| backup.history).unwrap_or_default();
+        self.ops.writer.lock().verdict = history.verdict();
         let previous = self.checkpoint(history.newest()).await?;
         let id = DatedId::new(history.next_time(self.ops.metadata.now()));
         let mut cut = Cut::new(id, self.ops.metadata.image(), previous);
-        let accepts_inconsistency = self.schedule.accepts_inconsistency(Instant::now());
-        self.ops.take_cut(&mut cut, accepts_inconsistency).await;
+        let tolerance = self.schedule.tolerance(Instant::now());
+        self.ops.take_cut(&mut cut, tolerance).await;
         self.schedule.on_commits_held(cut.held, Instant::now());
         Ok(Some(PendingCheckpoint {
             cut,
             follows: history.newest(),
-            accepts_inconsistency,
+            tolerance,
         }))
     }
 
@@ -256,7 +273,7 @@ impl Writer<'_> {
         let patience = self.upload_interval + UPLOAD_ALLOWANCE;
         if waited > 2 * patience {
             pending.cut.give_up();
-            pending.accepts_inconsistency = true;
+            pending.tolerance = Tolerance::Everything;
         }
         pending.check()?;
         let Some(partition) = pending.cut.waiting_for() else {
@@ -300,10 +317,9 @@ impl Writer<'_> {
         }
         self.inherit_topics(&mut previous, &owner).await?;
         let removed: BTreeSet<TopicId> = topics.purged.iter().map(|(id, _)| *id).collect();
+        let claims = Claims::load(self.bucket).await?;
         let earliest =
-            Timestamp(self.ops.metadata.expiry_time().0.saturating_sub_unsigned(
-                MaintenanceSettings::from_image(&image).backup_retention_ms,
-            ));
+            claims.history_limit(self.retention_start(), self.ops.metadata.expiry_time());
         let mut backup = previous.follow(&image, &removed, now, earliest);
         if !has_checkpoints(&image) {
             backup.history = History::default();
@@ -316,19 +332,22 @@ impl Writer<'_> {
             .save(&backup_key(self.bucket.cluster()), &backup, version)
             .await?;
         topics.purged.clear();
+        {
+            let mut state = self.ops.writer.lock();
+            state.verdict = backup.history.verdict();
+            state.restores = claims.running().cloned().collect();
+        }
 
-        // The previous cluster needs its objects to take the prefix back.
-        let may_be_reclaimed =
-            owner.restore.and_then(|restore| restore.adopted_at) > Some(earliest);
+        let recorded = self.recorded(backup, version, owner);
         if let Some(finished) = finished.take() {
             self.on_checkpoint_written(&finished.cut);
-            if !may_be_reclaimed
-                && let Some(oldest) = self.checkpoint(backup.history.oldest()).await?
+            if !recorded.may_be_reclaimed
+                && let Some(oldest) = self.checkpoint(recorded.backup.history.oldest()).await?
             {
                 self.ops.announce_horizon(&oldest).await;
             }
         }
-        self.clean_up(backup, version, may_be_reclaimed).await?;
+        self.cleanup.run(self.ops, self.bucket, recorded).await;
         offsets?;
         self.ops.writer.lock().complete_at = Some(now);
         Ok(())
@@ -346,23 +365,37 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Deletes what has expired, and notes what stays in the bucket although the cluster does not use it.
-    async fn clean_up(
-        &mut self,
-        backup: Backup,
-        version: Version,
-        may_be_reclaimed: bool,
-    ) -> OpResult<()> {
-        let set_aside = backup
-            .topics
-            .iter()
-            .filter(|topic| topic.state == BackupTopicState::SetAside);
-        self.ops.writer.lock().set_aside = set_aside.map(|topic| topic.name.to_string()).collect();
-        let denial = match self.delete_expired(backup, version, may_be_reclaimed).await {
-            Err(error @ RemoteError::DeletionDenied { .. }) => Some(error.to_string()),
-            result => result.map(|()| None)?,
-        };
-        self.ops.writer.lock().denied_deletion = denial;
+    /// Returns the earliest time that `remote.log.backup.retention.ms` covers.
+    fn retention_start(&self) -> Timestamp {
+        let settings = MaintenanceSettings::from_image(&self.ops.metadata.image());
+        let now = self.ops.metadata.expiry_time();
+        Timestamp(now.0.saturating_sub_unsigned(settings.backup_retention_ms))
+    }
+
+    fn recorded(&self, backup: Backup, version: Version, owner: Owner) -> Recorded {
+        let adopted_at = owner
+            .restore
+            .as_ref()
+            .and_then(|restore| restore.adopted_at);
+        Recorded {
+            backup,
+            version,
+            owner,
+            may_be_reclaimed: adopted_at > Some(self.retention_start()),
+        }
+    }
+
+    /// Repeats a failed cleanup without writing the backup.
+    async fn retry_cleanup(&mut self) -> OpResult<()> {
+        if let Some(owner) = self.active_owner().await?
+            && let (Some(backup), Some(version)) = self
+                .bucket
+                .load_if_intact(&backup_key(self.bucket.cluster()))
+                .await?
+        {
+            let recorded = self.recorded(backup, version, owner);
+            self.cleanup.run(self.ops, self.bucket, recorded).await;
+        }
         Ok(())
     }
 
@@ -397,68 +430,20 @@ impl Writer<'_> {
     }
 
     fn on_checkpoint_written(&mut self, cut: &Cut) {
-        self.schedule.on_written();
-        match cut.inconsistencies().into_iter().next() {
-            Some(inconsistency) => self.on_checkpoint_failed(inconsistency.cause),
+        let objection = cut.objection(Tolerance::Nothing);
+        self.schedule
+            .on_written(cut.started_at, objection.is_none());
+        match objection {
+            Some(cause) => self.on_checkpoint_failed(cause),
             None => self.ops.writer.lock().checkpoint_failing = None,
         }
-    }
-
-    /// Deletes the objects of purged topics, and the checkpoints that the backup no longer lists.
-    async fn delete_expired(
-        &mut self,
-        mut backup: Backup,
-        version: Version,
-        may_be_reclaimed: bool,
-    ) -> Result<(), RemoteError> {
-        let cluster = self.bucket.cluster();
-        let purges = backup.purges.len();
-        let image = self.ops.metadata.image();
-        for (topic, since) in &mut backup.purges {
-            if may_be_reclaimed && !image.purged_backups.contains(topic) {
-                *since = backup.taken_at;
-            } else {
-                self.bucket.delete_topic(*topic).await?;
-            }
-        }
-        backup.end_purges(backup.taken_at);
-        if backup.purges.len() < purges {
-            self.bucket
-                .save(&backup_key(cluster), &backup, Some(version))
-                .await?;
-        }
-        let oldest = backup.history.oldest();
-        if oldest != self.cleaned_before {
-            let names = self.bucket.names(&checkpoint_folder(cluster)).await?;
-            let expired = names
-                .iter()
-                .filter_map(|name| DatedId::parse(name))
-                .filter(|id| Some(*id) < oldest);
-            let expired: BTreeSet<DatedId> = expired.collect();
-            let mut retained = backup.history.entries().iter();
-            assert!(
-                retained.all(|entry| !expired.contains(&entry.id)),
-                "a retained checkpoint would be deleted"
-            );
-            let keys = expired
-                .into_iter()
-                .map(|id| checkpoint_key(cluster, id))
-                .collect();
-            self.bucket.delete(keys).await?;
-            self.cleaned_before = oldest;
-        }
-        Ok(())
     }
 }
 
 impl PendingCheckpoint {
     /// Fails if the cut should be abandoned.
     fn check(&self) -> OpResult<()> {
-        match self.cut.inconsistencies().into_iter().next() {
-            Some(inconsistency) if !self.accepts_inconsistency => {
-                Err(unavailable(inconsistency.cause))
-            }
-            _ => Ok(()),
-        }
+        let objection = self.cut.objection(self.tolerance);
+        objection.map_or(Ok(()), |cause| Err(unavailable(cause)))
     }
 }

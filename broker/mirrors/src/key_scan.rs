@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use trimaran_broker_ops::{OpError, OpResult};
-use trimaran_metadata::record::MirrorTopic;
 use trimaran_mirror::rules::live_keys::{LiveKeys, Side};
 use trimaran_mirror::source::Source;
 use trimaran_records::{RecordBatch, split};
 use trimaran_types::replica::{Isolation, ReadQuery};
-use trimaran_types::{KafkaError, Offset, ProducerId, TopicIdPartition};
+use trimaran_types::{KafkaError, Offset, ProducerId, TopicId, TopicIdPartition};
 
 use super::MirrorOps;
 use super::verify::WINDOW_BYTES;
@@ -40,6 +39,9 @@ pub(super) enum ScanResult {
     Impossible(&'static str),
 }
 
+/// The name and the id of a topic in the source.
+type SourceName<'a> = (&'a str, Option<TopicId>);
+
 /// Batches, the last stable offset, and the aborted transactions.
 type Window = (Vec<RecordBatch>, Offset, Vec<(ProducerId, Offset)>);
 
@@ -48,7 +50,7 @@ impl MirrorOps {
     pub(super) async fn scan_keys(
         &self,
         source: &mut Source,
-        (link, partition): (&MirrorTopic, TopicIdPartition),
+        (original, partition): (SourceName<'_>, TopicIdPartition),
         offsets: Range<Offset>,
         deadline: Instant,
     ) -> OpResult<ScanResult> {
@@ -78,7 +80,7 @@ impl MirrorOps {
         loop {
             scan.next = scan.next.max(offsets.start);
             let (batches, stable, aborted) =
-                Box::pin(self.read_window(source, link, &scan)).await?;
+                Box::pin(self.read_window(source, original, &scan)).await?;
             let end = *scan.end.get_or_insert(stable);
             scan.next = batches.last().map_or(end, |batch| {
                 batch.header().next_offset().max(scan.next.next())
@@ -112,13 +114,17 @@ impl MirrorOps {
     async fn read_window(
         &self,
         source: &mut Source,
-        link: &MirrorTopic,
+        original: SourceName<'_>,
         scan: &KeyScan,
     ) -> OpResult<Window> {
         if scan.side == Side::Source {
-            let topic = (link.name.as_str(), link.source_topic_id);
             let (content, stable, aborted) = source
-                .read_committed(topic, scan.partition.partition.0, scan.next, WINDOW_BYTES)
+                .read_committed(
+                    original,
+                    scan.partition.partition.0,
+                    scan.next,
+                    WINDOW_BYTES,
+                )
                 .await?;
             return Ok((content.batches, stable, aborted));
         }

@@ -5,6 +5,7 @@
 //! - `background` runs the fetchers of `trimaran_mirror`, and on one broker for each mirror also `sync`,
 //!   which copies topics, settings, `group_offsets`, `schemas` and `access` rules, or all that a `standby` needs.
 //! - `leaders` completes promotions and reversals in the partitions that this broker leads.
+//! - `drill` compares restored topics with their originals, as `verify` does for a mirror.
 //! - `source_queries` serves the mirrors of other clusters.
 //!
 //! Whatever changes a mirror or connects to a source needs Alter on the cluster.
@@ -13,6 +14,7 @@ mod access;
 mod background;
 mod check;
 mod diverged;
+mod drill;
 mod equality;
 mod failover;
 mod fence;

@@ -1,4 +1,4 @@
-//! [`MirrorOps::verify_mirror`]: compares a mirror with its source. This file compares the records.
+//! [`MirrorOps::verify_mirror`]: compares a mirror with its source. [`Verifier`] compares the records, also those of a restore.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,9 +9,9 @@ use trimaran_api::rest::mirrors::{
     Difference, Mismatch, Verification, VerifyCursor, VerifyMirrorRequest,
 };
 use trimaran_broker_ops::{OpError, OpResult, RequestContext};
-use trimaran_metadata::record::{Mirror, MirrorTopic};
+use trimaran_metadata::record::{Mirror, PartitionPoint};
 use trimaran_metadata::settings::is_compacted;
-use trimaran_metadata::{MetadataImage, MirroredTopic};
+use trimaran_metadata::{MetadataImage, MirroredTopic, TopicImage};
 use trimaran_mirror::rules::compare::compare;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster};
 use trimaran_records::{RecordBatch, split};
@@ -28,8 +28,23 @@ const STEP_TIME: Duration = Duration::from_secs(3);
 /// What is read from each side at once.
 pub(super) const WINDOW_BYTES: i32 = 2 * 1024 * 1024;
 
+/// A topic of this cluster, and its original in the source.
+pub(super) struct TopicPair<'a> {
+    pub topic: &'a TopicImage,
+    pub source_name: &'a str,
+    pub origin: Origin<'a>,
+}
+
+/// How a topic has got its records.
+#[derive(Clone, Copy)]
+pub(super) enum Origin<'a> {
+    Mirrored(&'a MirroredTopic),
+    /// A restore has given its partitions these offsets.
+    Restored(&'a [PartitionPoint]),
+}
+
 /// The state of one request.
-struct Verifier<'a> {
+pub(super) struct Verifier<'a> {
     ops: &'a MirrorOps,
     image: &'a MetadataImage,
     source: Source,
@@ -37,7 +52,7 @@ struct Verifier<'a> {
     starts: BTreeMap<String, Vec<Option<Offset>>>,
     ends: BTreeMap<String, Vec<Option<Offset>>>,
     deadline: Instant,
-    result: Verification,
+    pub result: Verification,
 }
 
 impl MirrorOps {
@@ -65,40 +80,25 @@ impl MirrorOps {
                 .map(|(_, topic)| topic.name.as_str())
                 .collect();
 
-            let cluster = Box::pin(source.describe(Some(&names))).await?;
-            let starts = Box::pin(source.offsets(&cluster, Boundary::Start)).await;
-            let ends = Box::pin(source.offsets(&cluster, Boundary::End)).await;
             result.partitions_total = topics
                 .iter()
                 .map(|(_, topic)| topic.partition_count())
                 .sum();
-            let deadline = Instant::now() + STEP_TIME;
-            let mut verifier = Verifier {
-                ops: self,
-                image: &image,
-                source,
-                cluster,
-                starts,
-                ends,
-                deadline,
-                result,
-            };
+            let mut verifier = Verifier::new(self, &image, source, &names, result).await?;
             for (mirrored, topic) in topics {
-                for partition in (0..topic.partition_count() as u32).map(PartitionIndex) {
-                    let Some(cursor) = cursor_in(&topic.name, partition, request.from.as_ref())
-                    else {
-                        continue;
-                    };
-                    verifier.result.next = Box::pin(verifier.verify(mirrored, cursor)).await?;
-                    if verifier.result.next.is_some() {
-                        return Ok(verifier.result);
-                    }
-                    verifier.result.partitions += 1;
+                let pair = TopicPair {
+                    topic,
+                    source_name: mirrored.link.name.as_str(),
+                    origin: Origin::Mirrored(mirrored),
+                };
+                if !verifier.verify_topic(&pair, request.from.as_ref()).await? {
+                    break;
                 }
             }
             Ok(verifier.result)
         })
     }
+
     /// Compares everything but the records, if the verification begins with this request.
     async fn verify_state(
         &self,
@@ -148,27 +148,74 @@ fn cursor_in(
     }
 }
 
-impl Verifier<'_> {
+impl<'a> Verifier<'a> {
+    /// Reads the offsets of the source's topics with these `names`, and begins the request's time.
+    pub(super) async fn new(
+        ops: &'a MirrorOps,
+        image: &'a MetadataImage,
+        mut source: Source,
+        names: &[&str],
+        result: Verification,
+    ) -> OpResult<Self> {
+        let cluster = Box::pin(source.describe(Some(names))).await?;
+        let starts = Box::pin(source.offsets(&cluster, Boundary::Start)).await;
+        let ends = Box::pin(source.offsets(&cluster, Boundary::End)).await;
+        Ok(Self {
+            ops,
+            image,
+            source,
+            cluster,
+            starts,
+            ends,
+            deadline: Instant::now() + STEP_TIME,
+            result,
+        })
+    }
+
+    /// Compares a topic's partitions from the cursor on. Returns `false` if the time has run out.
+    pub(super) async fn verify_topic(
+        &mut self,
+        pair: &TopicPair<'_>,
+        from: Option<&VerifyCursor>,
+    ) -> OpResult<bool> {
+        for partition in (0..pair.topic.partition_count() as u32).map(PartitionIndex) {
+            let Some(cursor) = cursor_in(&pair.topic.name, partition, from) else {
+                continue;
+            };
+            self.result.next = Box::pin(self.verify(pair, cursor)).await?;
+            if self.result.next.is_some() {
+                return Ok(false);
+            }
+            self.result.partitions += 1;
+        }
+        Ok(true)
+    }
+
     /// Compares one partition, and returns where to continue if the time has run out.
     async fn verify(
         &mut self,
-        topic: &MirroredTopic,
+        pair: &TopicPair<'_>,
         mut cursor: VerifyCursor,
     ) -> OpResult<Option<VerifyCursor>> {
         if Instant::now() >= self.deadline {
             return Ok(Some(cursor));
         }
-        let name = topic.link.name.as_str();
+        let name = pair.source_name;
         let index = cursor.partition.0 as usize;
         let id = TopicIdPartition {
-            topic_id: topic.link.topic_id,
+            topic_id: pair.topic.topic_id,
             partition: cursor.partition,
+        };
+        let pinned = match pair.origin {
+            Origin::Mirrored(topic) => topic.link.source_topic_id,
+            // The backup may be that of a standby, whose topics have other ids.
+            Origin::Restored(_) => None,
         };
         if self
             .cluster
             .topics
             .get(name)
-            .is_none_or(|source| source.replaces(topic.link.source_topic_id))
+            .is_none_or(|source| source.replaces(pinned))
         {
             return Ok(self.differ(
                 &cursor,
@@ -186,11 +233,39 @@ impl Verifier<'_> {
                 .with_retriable(true)
             })?;
         let local = self.ops.router.offsets(id, None).await?;
-        let stored = topic.partition(cursor.partition);
-        let copied_end = stored
-            .end
-            .as_ref()
-            .map_or(local.high_watermark, |end| end.offset);
+        // The end of the copy, whether it has stopped growing, and the offset at which its keys must agree.
+        let (copied_end, has_ended, keys_end) = match pair.origin {
+            Origin::Mirrored(topic) => {
+                let stored = topic.partition(cursor.partition);
+                let end = (stored.end.as_ref()).map_or(local.high_watermark, |end| end.offset);
+                let has_ended = stored.stop.is_some() || stored.end.is_some();
+                (
+                    end,
+                    has_ended,
+                    (!topic.link.phase.is_writable()).then_some(end),
+                )
+            }
+            Origin::Restored(points) => {
+                let point = points.get(index).copied().unwrap_or(PartitionPoint::EMPTY);
+                if source_start < point.start {
+                    return Ok(self.differ(
+                        &cursor,
+                        source_start,
+                        "the backup lacks a record that the source still has",
+                    ));
+                }
+                let start = source_start.max(local.log_start).min(point.end);
+                if cursor.end.is_none() && start > point.start {
+                    self.result.not_compared.push(format!(
+                        "the offsets {} to {} of {}-{index}, which one side has deleted since",
+                        point.start,
+                        start.0 - 1,
+                        pair.topic.name
+                    ));
+                }
+                (point.end, true, Some(point.stable_end))
+            }
+        };
         if cursor.end.is_none() {
             self.result.uncopied_offsets +=
                 source_end.distance_from(copied_end).max(0).unsigned_abs();
@@ -199,7 +274,7 @@ impl Verifier<'_> {
         let start = source_start.max(local.log_start);
         cursor.offset = cursor.offset.max(start);
         while cursor.offset < end {
-            let (next, difference) = self.compare_window(topic, id, cursor.offset, end).await?;
+            let (next, difference) = self.compare_window(pair, id, cursor.offset, end).await?;
             if let Some((offset, cause)) = difference {
                 return Ok(self.differ(&cursor, offset, cause));
             }
@@ -209,33 +284,31 @@ impl Verifier<'_> {
             }
         }
         // A running copy can be ahead of the source's end as it was read earlier.
-        if source_end < copied_end && (stored.stop.is_some() || stored.end.is_some()) {
+        if source_end < copied_end && has_ended {
             return Ok(self.differ(&cursor, source_end, "the source's log ends before the copy"));
         }
-        self.verify_keys(topic, id, start..end, cursor).await
+        let keys_end = keys_end.map_or(start, |keys_end| keys_end.min(end));
+        self.verify_keys(pair, id, start..keys_end, cursor).await
     }
 
-    /// Compares the live keys, if the partition is compacted and still copied.
+    /// Compares the live keys, if the partition is compacted.
     async fn verify_keys(
         &mut self,
-        topic: &MirroredTopic,
+        pair: &TopicPair<'_>,
         id: TopicIdPartition,
         offsets: std::ops::Range<Offset>,
         cursor: VerifyCursor,
     ) -> OpResult<Option<VerifyCursor>> {
-        let name = &topic.link.name;
-        if offsets.is_empty() || topic.link.phase.is_writable() || !is_compacted(self.image, name) {
+        let name = &pair.topic.name;
+        if offsets.is_empty() || !is_compacted(self.image, name) {
             return Ok(None);
         }
         // A source that was upgraded has given its topics ids.
-        let link = MirrorTopic {
-            source_topic_id: self.cluster.topics[name.as_str()].id,
-            ..topic.link.clone()
-        };
+        let original = (pair.source_name, self.cluster.topics[pair.source_name].id);
         Ok(
             match Box::pin(self.ops.scan_keys(
                 &mut self.source,
-                (&link, id),
+                (original, id),
                 offsets,
                 self.deadline,
             ))
@@ -258,12 +331,12 @@ impl Verifier<'_> {
     /// Compares what one read of each side covers, and returns the offset after that.
     async fn compare_window(
         &mut self,
-        topic: &MirroredTopic,
+        pair: &TopicPair<'_>,
         id: TopicIdPartition,
         from: Offset,
         end: Offset,
     ) -> OpResult<(Offset, Option<(Offset, &'static str)>)> {
-        let name = topic.link.name.as_str();
+        let name = pair.source_name;
         let source_id = self.cluster.topics[name].id;
         let theirs = self
             .source
@@ -299,7 +372,7 @@ impl Verifier<'_> {
                 Some((from, "the source returned records of earlier offsets")),
             ));
         }
-        let is_compacted = is_compacted(self.image, &topic.link.name);
+        let is_compacted = is_compacted(self.image, &pair.topic.name);
         let comparing = move || compare(&ours, &theirs.batches, from..next, is_compacted);
         let comparison = self
             .ops

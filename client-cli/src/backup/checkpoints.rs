@@ -7,6 +7,7 @@ use trimaran_api::paths;
 use trimaran_api::rest::backup::{BackupCheckpoint, CheckpointList, RequestedCheckpoint};
 
 use super::CONFLICT;
+use super::status::verdict_line;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{Report, counted, notice, printable, timestamp};
@@ -71,31 +72,36 @@ pub(super) async fn write(connection: &Connection, wait: Duration) -> Result<Bac
 }
 
 pub(super) fn format_written(checkpoint: &BackupCheckpoint) -> String {
+    let caveat = checkpoint.caveat.as_ref();
+    let caveat = caveat.map(|it| format!("\nIt may tear transactions, because {}.", printable(it)));
     format!(
-        "The checkpoint of {} is up to date, with {} and {}.",
+        "The checkpoint of {} is up to date, with {} and {}.{}",
         timestamp(Some(checkpoint.at)),
         counted(checkpoint.topics as u64, "topic"),
-        HumanBytes(checkpoint.bytes)
+        HumanBytes(checkpoint.bytes),
+        caveat.unwrap_or_default()
     )
 }
 
 pub(super) fn format_list(list: &CheckpointList) -> String {
     let mut report = Report::default();
-    report.paragraph(format!(
-        "backup    {}\ncluster   {}",
-        printable(&list.url),
-        printable(&list.cluster)
-    ));
+    let mut lines = vec![
+        format!("backup    {}", printable(&list.url)),
+        format!("cluster   {}", printable(&list.cluster)),
+    ];
+    lines.extend(list.verdict.as_ref().map(verdict_line));
+    report.paragraph(lines.join("\n"));
     let rows = list.checkpoints.iter().map(|checkpoint| {
         vec![
             timestamp(Some(checkpoint.at)),
             checkpoint.topics.to_string(),
             checkpoint.offsets.to_string(),
             HumanBytes(checkpoint.bytes).to_string(),
-            checkpoint
-                .inconsistency
-                .as_ref()
-                .map_or_else(|| "yes".to_owned(), |cause| format!("no: {cause}")),
+            match (&checkpoint.inconsistency, &checkpoint.caveat) {
+                (Some(cause), _) => format!("no: {cause}"),
+                (None, Some(caveat)) => format!("unknown: {caveat}"),
+                (None, None) => "yes".to_owned(),
+            },
         ]
     });
     report.table(

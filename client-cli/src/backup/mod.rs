@@ -1,6 +1,8 @@
 //! `trimaran backup` and `trimaran restore`: inspect the backup in a cluster's bucket, and restore it.
 
 mod checkpoints;
+mod compare;
+mod purge;
 mod repair;
 mod restore;
 mod status;
@@ -10,22 +12,24 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use trimaran_api::paths;
-use trimaran_api::rest::backup::{BackupQuery, BackupStatus, PurgeBackupRequest, PurgedBackups};
+use trimaran_api::rest::backup::{BackupQuery, BackupStatus};
 use trimaran_types::{Timestamp, TopicName};
 
-use crate::confirmation::require_confirmation;
 use crate::connection::Connection;
 use crate::consume::parse_time;
 use crate::failure::Result;
+use crate::mirror::options::SourceOptions;
 use crate::output::Printer;
-use crate::steps::{STEP_TIMEOUT, post_step};
+use crate::steps::STEP_TIMEOUT;
+pub(crate) use purge::{remains_of_purge, warn_about_remains};
 pub(crate) use restore::RestoreArguments;
 
 /// The examples in `trimaran backup --help`.
 pub(crate) const EXAMPLES: &str = "Examples:
-  trimaran backup status                    what a restore would get
-  trimaran backup list                      the times to which it can go back
-  trimaran backup verify --topic orders     read the topic's objects, and check their checksums
+  trimaran backup status                      what a restore would get
+  trimaran backup list                        the times to which it can go back
+  trimaran backup verify --topic orders       read the topic's objects, and check their checksums
+  trimaran backup compare --source prod:9092  after a rehearsal: compare its topics with production's
 
 The brokers need remote.log.storage.url. The guide is docs/operate/backup.md.";
 
@@ -92,7 +96,16 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         yes: bool,
     },
-    /// Download every segment, and check its checksums. Exits with 1 if an object is missing or corrupt.
+    /// Compare the records that this cluster has restored with their originals. Exits with 1 if they differ.
+    Compare {
+        #[command(flatten)]
+        source: SourceOptions,
+        /// Compare only this topic. Can be repeated.
+        #[arg(short, long = "topic", value_name = "TOPIC")]
+        topics: Vec<TopicName>,
+    },
+    /// Download every segment, and check its checksums. Exits with 1 if an object is damaged, or a restore would
+    /// reject the newest checkpoint.
     Verify {
         /// Verify only this topic.
         #[arg(short, long)]
@@ -133,21 +146,9 @@ impl BackupCommand {
                 topic,
                 only_missing,
             } => repair::run(topic_query(topic), only_missing, connection, &mut printer).await,
-            Self::Purge { topic, yes } => {
-                require_confirmation(
-                    yes,
-                    &format!("purge '{topic}' from the backup"),
-                    "it can no longer be restored",
-                )?;
-                let request = PurgeBackupRequest { topic };
-                let purged: PurgedBackups =
-                    post_step(connection, paths::BACKUP_PURGE, &request, |_| true).await?;
-                printer.result(&purged, |_| {
-                    format!(
-                        "the deleted topics named '{}' have left the backup",
-                        request.topic
-                    )
-                })
+            Self::Purge { topic, yes } => purge::run(topic, yes, connection, printer).await,
+            Self::Compare { source, topics } => {
+                compare::run(&source, &topics, connection, &mut printer).await
             }
             Self::Verify { topic } => {
                 let status = fetch_status(connection, &topic_query(topic)).await?;

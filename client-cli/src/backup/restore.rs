@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use indicatif::{HumanBytes, ProgressBar};
+use reqwest::Method;
 use trimaran_api::paths;
-use trimaran_api::rest::backup::{BackupTopic, Restoration, RestoreRequest};
+use trimaran_api::rest::backup::{BackupTopic, EndedRestores, Restoration, RestoreRequest};
 use trimaran_types::TopicName;
 
 use super::status::{
@@ -31,7 +32,7 @@ prefix takes it over, so stop the old one first. Repeating an interrupted restor
 guide is docs/operate/backup.md.")]
 pub(crate) struct RestoreArguments {
     /// The backup's location. With --topic, the default is this cluster's own.
-    #[arg(long, value_name = "URL", required_unless_present = "topics")]
+    #[arg(long, value_name = "URL", required_unless_present_any = ["topics", "give_up"])]
     from: Option<String>,
     /// Restore only this topic, and the offsets in it. Can be repeated.
     #[arg(short, long = "topic", value_name = "TOPIC")]
@@ -57,6 +58,9 @@ pub(crate) struct RestoreArguments {
     /// Check that the objects exist, and show what would be restored.
     #[arg(long)]
     dry_run: bool,
+    /// End the unfinished restores instead: delete their incomplete copies, and open their topics as they are.
+    #[arg(long, conflicts_with_all = ["from", "topics", "cluster", "force", "at", "latest", "partial", "undo_revocations", "dry_run"])]
+    give_up: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -64,6 +68,9 @@ pub(crate) struct RestoreArguments {
 
 impl RestoreArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
+        if self.give_up {
+            return self.give_up(connection, printer).await;
+        }
         let request = self.request(connection).await?;
         let needs_preview = self.dry_run || !self.yes;
         let dry_run = RestoreRequest {
@@ -110,6 +117,31 @@ impl RestoreArguments {
         }
         printer.result(&total, |total| {
             format_restoration(total, self.topics.is_empty())
+        })
+    }
+
+    async fn give_up(&self, connection: &Connection, mut printer: Printer) -> Result {
+        let effect = "groups may lack their offsets in the topics that were created, and then skip or repeat records";
+        require_confirmation(self.yes, "give up the unfinished restores", effect)?;
+        let ended: EndedRestores = connection
+            .send_idempotent(Method::DELETE, paths::RESTORE, &())
+            .await?;
+        printer.result(&ended, |ended| {
+            let mut report = Report::default();
+            let names: Vec<_> = ended
+                .opened_topics
+                .iter()
+                .map(ToString::to_string)
+                .collect();
+            report.section(
+                "Topics that are open now, perhaps without the offsets of their groups",
+                &names,
+            );
+            report.paragraph(format!(
+                "Ended {}.",
+                counted(ended.restores as u64, "unfinished restore")
+            ));
+            report.finish()
         })
     }
 
@@ -183,10 +215,13 @@ impl RestoreArguments {
             bar.set_length((sum.topics.len() + sum.remaining_topics) as u64);
             bar.set_position(sum.topics.len() as u64);
             let groups = counted(sum.restored_groups as u64, "group");
-            bar.set_message(format!(
-                "topics, {groups}, {} copied",
-                HumanBytes(sum.copied_bytes)
-            ));
+            let mut message = format!("topics, {groups}, {} copied", HumanBytes(sum.copied_bytes));
+            if sum.loading_partitions > 0 {
+                let loading = counted(sum.loading_partitions as u64, "partition");
+                message +=
+                    &format!("; the brokers are downloading {loading}, see 'trimaran health'");
+            }
+            bar.set_message(message);
             total = Some(sum);
         }
     }
@@ -198,8 +233,14 @@ fn format_preview(plan: &Restoration) -> String {
         Some(preview) => report.paragraph(format_status(&preview.backup, false)),
         None => report.paragraph("The prefix was this cluster's. It gets its own records back, and none of the other cluster's."),
     }
-    report.section("Warnings", &plan.warnings);
+    add_notes(&mut report, plan);
     report.finish()
+}
+
+fn add_notes(report: &mut Report, restoration: &Restoration) {
+    report.section("Differences from the checkpoint", &restoration.differences);
+    report.section("Effects on what this cluster has", &restoration.effects);
+    report.section("Warnings", &restoration.warnings);
 }
 
 fn step_failure(error: RequestError, has_begun: bool, has_lost_response: bool) -> Failure {
@@ -225,7 +266,7 @@ fn accumulate(earlier: Option<Restoration>, step: Restoration) -> Restoration {
     total.restored_groups += step.restored_groups;
     total.copied_bytes += step.copied_bytes;
     total.lowered_offsets += step.lowered_offsets;
-    // Every step tries a failing group again, and repeats its warning.
+    // Every step repeats the warnings so far.
     for warning in step.warnings {
         if !total.warnings.contains(&warning) {
             total.warnings.push(warning);
@@ -233,6 +274,7 @@ fn accumulate(earlier: Option<Restoration>, step: Restoration) -> Restoration {
     }
     Restoration {
         remaining_topics: step.remaining_topics,
+        loading_partitions: step.loading_partitions,
         is_complete: step.is_complete,
         ..total
     }
@@ -292,7 +334,7 @@ fn format_restoration(total: &Restoration, is_whole: bool) -> String {
             total.lowered_offsets
         ));
     }
-    report.section("Warnings", &total.warnings);
+    add_notes(&mut report, total);
     report.paragraph(format!(
         "Restored {} and the offsets of {}. Before you start the clients: trimaran health --wait 5m",
         counted(total.topics.len() as u64, "topic"),
@@ -321,6 +363,9 @@ mod tests {
             copied_bytes: 0,
             is_reclaim: false,
             preview: None,
+            differences: vec!["a new topic id: orders".to_owned()],
+            effects: Vec::new(),
+            loading_partitions: 0,
             warnings: vec!["group 'g' has members".to_owned()],
             is_complete,
         };
@@ -332,6 +377,7 @@ mod tests {
             "without records:\n  scratch\n",
             "aborted:\n  orders-0: producer 7, from offset 8\n",
             "lowered to their end: 3\n",
+            "Differences from the checkpoint:\n  a new topic id: orders\n",
             "Warnings:\n  group 'g' has members\n\nRestored 2 topics and the offsets of 3 groups",
         ] {
             assert!(text.contains(expected), "{expected}\n{text}");

@@ -3,6 +3,7 @@
 use indicatif::HumanBytes;
 use trimaran_api::rest::backup::{
     BackupContents, BackupPartition, BackupRecords, BackupStatus, BackupTopic, BackupTopicState,
+    Restorability,
 };
 use trimaran_types::Timestamp;
 
@@ -24,6 +25,7 @@ pub(super) fn format_status(status: &BackupStatus, with_partitions: bool) -> Str
         metadata_line(contents),
         offsets_line(contents),
     ]);
+    lines.extend(status.verdict.as_ref().map(verdict_line));
     let lines: Vec<_> = lines.iter().map(|it| printable(it)).collect();
     report.paragraph(lines.join("\n"));
     add_topics(&mut report, &status.topics, with_partitions);
@@ -49,7 +51,29 @@ pub(super) fn format_status(status: &BackupStatus, with_partitions: bool) -> Str
         "Partitions that cannot be restored",
         &partition_errors(&status.topics),
     );
+    if status.keeps_versions {
+        report.paragraph(
+            "The bucket has versioning, so the store may keep earlier versions of deleted objects.",
+        );
+    }
     report.finish()
+}
+
+/// Formats the verdict, which `list`, `status`, `verify` and a restore share.
+pub(super) fn verdict_line(verdict: &Restorability) -> String {
+    let age = age(verdict.age_ms);
+    let text = match (&verdict.cause, verdict.consistent_at) {
+        (None, Some(_)) => format!("restorable; it was up to date {age}"),
+        (None, None) => "restorable, but not from a consistent checkpoint".to_owned(),
+        (Some(cause), None) => {
+            format!("NOT RESTORABLE without --partial: {cause}; no checkpoint is consistent")
+        }
+        (Some(cause), at) => format!(
+            "NOT RESTORABLE without --partial: {cause}; the last consistent checkpoint is that of {}, up to date {age}",
+            timestamp(at)
+        ),
+    };
+    format!("verdict   {}", printable(&text))
 }
 
 pub(super) fn later_topics(status: &BackupStatus) -> Vec<String> {
@@ -64,10 +88,11 @@ pub(super) fn checkpoint_line(contents: &BackupContents) -> String {
     let Some(checkpoint) = &contents.checkpoint else {
         return "point     the latest uploads, which are not a consistent cut".to_owned();
     };
-    let state = checkpoint.inconsistency.as_ref().map_or_else(
-        || "consistent".to_owned(),
-        |cause| format!("INCONSISTENT: {}", printable(cause)),
-    );
+    let state = match (&checkpoint.inconsistency, &checkpoint.caveat) {
+        (Some(cause), _) => format!("INCONSISTENT: {}", printable(cause)),
+        (None, Some(caveat)) => format!("possibly torn: {}", printable(caveat)),
+        (None, None) => "consistent".to_owned(),
+    };
     format!(
         "point     the checkpoint of {}, {state}",
         timestamp(Some(checkpoint.at))

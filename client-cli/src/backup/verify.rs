@@ -9,7 +9,8 @@ use trimaran_api::rest::backup::{
 
 use super::CONFLICT;
 use super::status::{
-    later_topics, partition_errors, partition_name, partitions, topics_without_records,
+    checkpoint_line, later_topics, partition_errors, partition_name, partitions,
+    topics_without_records, verdict_line,
 };
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
@@ -19,12 +20,27 @@ use crate::steps::post_step;
 /// How many partitions are verified at once, which hides the store's latency.
 pub(super) const PARTITIONS_AT_ONCE: usize = 4;
 
+const INCONSISTENT: &str = "the checkpoint is inconsistent";
+
 pub(super) async fn run(
     status: &BackupStatus,
     connection: &Connection,
     printer: &mut Printer,
 ) -> Result {
-    let total = verify_all(status, connection).await?;
+    let mut total = verify_all(status, connection).await?;
+    if let Some(mut verdict) = status.verdict.clone() {
+        match &verdict.cause {
+            Some(cause) if !total.errors.contains(cause) => {
+                total.errors.push(format!("{INCONSISTENT}: {cause}"))
+            }
+            None if !total.damaged_offsets.is_empty() => {
+                (verdict.is_restorable, verdict.cause) =
+                    (false, Some("objects are damaged".to_owned()));
+            }
+            _ => {}
+        }
+        total.verdict = Some(verdict);
+    }
     let printed = printer.result(&total, |it| format_verification(it, status));
     match total.errors.is_empty() {
         true => printed,
@@ -52,6 +68,7 @@ pub(super) async fn verify_all(
         total.segments += result.segments;
         total.bytes += result.bytes;
         total.errors.extend(result.errors);
+        total.damaged_offsets.extend(result.damaged_offsets);
     }
     if status.has_hidden_topics {
         total.errors.push(
@@ -114,8 +131,16 @@ fn format_verification(total: &BackupVerification, status: &BackupStatus) -> Str
         &later_topics(status),
     );
     report.section("Errors", &total.errors);
-    if status.is_own && !total.errors.is_empty() {
+    let is_inconsistent = |error: &String| error.starts_with(INCONSISTENT);
+    if status.is_own && !total.errors.iter().all(is_inconsistent) {
         report.paragraph("'trimaran backup repair' uploads again what the brokers still have.");
+    }
+    if let Some(verdict) = &total.verdict {
+        report.paragraph(format!(
+            "{}\n{}",
+            checkpoint_line(&status.contents),
+            verdict_line(verdict)
+        ));
     }
     report.paragraph(format!(
         "{} ({}) in {}; {}",

@@ -75,6 +75,10 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
         ),
         MetadataRecord::SchemaMode(set) => registry_setting(set.subject.as_ref(), "mode", set.mode),
         MetadataRecord::RemotePartition(it) => remote_partition(it, state),
+        MetadataRecord::TopicClosure(it) => {
+            let change = if it.is_closed { "closed" } else { "opened" };
+            format!("{} {change} by a restore", state.topic_name(it.topic_id))
+        }
         MetadataRecord::PurgeBackup(it) => format!("backup of {} purged", it.topic_id),
         MetadataRecord::FileDefaults(it) => file_defaults(it),
         MetadataRecord::Mirror(it) => mirror(it),

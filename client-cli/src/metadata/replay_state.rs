@@ -118,6 +118,7 @@ impl ReplayState {
             | MetadataRecord::SubjectVersion(_)
             | MetadataRecord::RemotePartition(_)
             | MetadataRecord::PurgeBackup(_)
+            | MetadataRecord::TopicClosure(_)
             | MetadataRecord::FileDefaults(_)
             | MetadataRecord::Mirror(_)
             | MetadataRecord::RemoveMirror(_)

@@ -2,10 +2,10 @@
 
 mod check;
 mod cutover;
-mod options;
+pub(crate) mod options;
 mod reverse;
 mod status;
-mod verify;
+pub(crate) mod verify;
 
 use std::time::Duration;
 

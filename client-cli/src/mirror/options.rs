@@ -15,7 +15,7 @@ const OFF: &str = "off";
 
 /// How the brokers connect to the source.
 #[derive(Debug, Args)]
-pub(super) struct SourceOptions {
+pub(crate) struct SourceOptions {
     /// The source's Kafka bootstrap servers, comma-separated, as this cluster's brokers reach them.
     /// Default: bootstrap.servers of --source-config.
     #[arg(long, value_name = "HOST:PORT")]
@@ -53,7 +53,7 @@ impl SourceOptions {
     }
 
     /// Reads the options as [`Self::read`] does, but fails without bootstrap servers.
-    pub(super) fn read_required(&self, connection: &Connection) -> Result<(String, SourceConfig)> {
+    pub(crate) fn read_required(&self, connection: &Connection) -> Result<(String, SourceConfig)> {
         match self.read(connection)? {
             (Some(source), config) => Ok((source, config.unwrap_or_default())),
             (None, _) => Err(Failure::usage("the source's address is missing")

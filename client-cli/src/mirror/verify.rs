@@ -1,8 +1,9 @@
-//! `trimaran mirror verify`: repeats the broker's bounded comparison until it reaches the end.
+//! `trimaran mirror verify`: repeats the broker's bounded comparison until it reaches the end. `trimaran backup compare` does the same.
 
 use indicatif::ProgressBar;
+use serde::Serialize;
 use trimaran_api::paths;
-use trimaran_api::rest::mirrors::{Difference, Verification, VerifyMirrorRequest};
+use trimaran_api::rest::mirrors::{Difference, Verification, VerifyCursor, VerifyMirrorRequest};
 
 use super::Mirror;
 use super::options::TopicFilter;
@@ -19,33 +20,46 @@ pub(super) async fn run(
 ) -> Result {
     // A pattern that matches nothing must not pass as a successful verification.
     filter.select(mirror.fetch(connection).await?)?;
-    let bar = progress_bar();
-    let total = compare(mirror, filter, connection, &bar).await;
-    bar.finish_and_clear();
-    let total = total?;
-    let printed = printer.result(&total, format_verification);
+    let request = |from| VerifyMirrorRequest {
+        topics: filter.patterns(),
+        from,
+    };
+    let total = compare(connection, &mirror.path(paths::MIRROR_VERIFY), request).await?;
+    report(&total, printer)
+}
+
+/// Prints the result, and fails if anything differs.
+pub(crate) fn report(total: &Verification, printer: &mut Printer) -> Result {
+    let printed = printer.result(total, format_verification);
     match total.differences.is_empty() && total.mismatches.is_empty() {
         true => printed,
         false => Err(Failure::verdict(1)),
     }
 }
 
-/// Returns the sum of all steps.
-async fn compare(
-    mirror: &Mirror,
-    filter: &TopicFilter,
+/// Returns the sum of all steps of a comparison. `request` returns the body that continues at a cursor.
+pub(crate) async fn compare<B: Serialize + Sync>(
     connection: &Connection,
+    path: &str,
+    request: impl Fn(Option<VerifyCursor>) -> B,
+) -> Result<Verification> {
+    let bar = progress_bar();
+    let total = sum_steps(connection, path, request, &bar).await;
+    bar.finish_and_clear();
+    total
+}
+
+async fn sum_steps<B: Serialize + Sync>(
+    connection: &Connection,
+    path: &str,
+    request: impl Fn(Option<VerifyCursor>) -> B,
     bar: &ProgressBar,
 ) -> Result<Verification> {
-    let path = mirror.path(paths::MIRROR_VERIFY);
-    let mut request = VerifyMirrorRequest {
-        topics: filter.patterns(),
-        from: None,
-    };
+    let mut from = None;
     let mut total = Verification::default();
     loop {
         // Only a verification that has made progress is worth waiting for.
-        let step = post_step(connection, &path, &request, |_| request.from.is_some()).await;
+        let step = post_step(connection, path, &request(from.clone()), |_| from.is_some()).await;
         let step: Verification = step.map_err(|error| Failure::from_read_error(&error))?;
         total.partitions_total = step.partitions_total;
         total.partitions += step.partitions;
@@ -65,7 +79,7 @@ async fn compare(
             "partitions, {equal}, at {}-{}",
             next.topic, next.partition
         ));
-        request.from = Some(next);
+        from = Some(next);
     }
 }
 

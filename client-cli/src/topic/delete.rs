@@ -9,6 +9,7 @@ use trimaran_api::paths;
 use trimaran_types::TopicName;
 
 use super::undelete::fetch_deleted;
+use crate::backup::{remains_of_purge, warn_about_remains};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{OutputFormat, Printer, notice, timestamp};
@@ -98,7 +99,12 @@ pub(super) async fn run(
         .as_ref()
         .filter(|kept| earlier.as_ref() != Some(kept));
     let until = kept.map(|kept| kept.expires_at);
-    let result = serde_json::json!({ "deleted": topic, "restorable_until": until });
+    let mut result = serde_json::json!({ "deleted": topic, "restorable_until": until });
+    let mut remains = Vec::new();
+    if purge {
+        remains = remains_of_purge(connection, topic).await;
+        result["remains"] = remains.clone().into();
+    }
     printer.result(&result, |_| format!("topic '{topic}' was deleted"))?;
     match latest {
         _ if printer.format() == OutputFormat::Json => {}
@@ -113,6 +119,7 @@ pub(super) async fn run(
         ),
         None => notice("it cannot be restored"),
     }
+    warn_about_remains(&remains, &printer);
     Ok(())
 }
 

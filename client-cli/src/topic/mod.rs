@@ -18,6 +18,7 @@ pub(crate) use delete::delete;
 pub(crate) use delete_records::DeleteRecordsArguments;
 pub(crate) use describe::{DescribeArguments, describe, describe_created, text as description};
 
+use crate::backup::{remains_of_purge, warn_about_remains};
 use crate::config::{ConfigResource, warning as setting_warning};
 use crate::connection::Connection;
 use crate::failure::Result;
@@ -99,10 +100,13 @@ impl TopicCommand {
                 ..
             } => {
                 delete::purge_deleted(connection, &topic).await?;
-                let result = serde_json::json!({ "purged": topic });
+                let remains = remains_of_purge(connection, &topic).await;
+                let result = serde_json::json!({ "purged": topic, "remains": remains });
                 printer.result(&result, |_| {
                     format!("the deleted topics named '{topic}' were purged")
-                })
+                })?;
+                warn_about_remains(&remains, &printer);
+                Ok(())
             }
             Self::Delete {
                 topic, yes, purge, ..

@@ -170,6 +170,7 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         | MetadataRecord::DeferredMarker(_)
         | MetadataRecord::RemotePartition(_)
         | MetadataRecord::PurgeBackup(_)
+        | MetadataRecord::TopicClosure(_)
         | MetadataRecord::RemoveTopic(_)
         | MetadataRecord::ProducerIds(_)
         | MetadataRecord::NoOp(_) => (0, 0, 0),

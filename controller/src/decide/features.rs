@@ -186,6 +186,7 @@ fn downgrade_records(
     }
     if to < MetadataVersion::V12 {
         check_no_origins(view, to)?;
+        check_no_closed_topics(view, to)?;
     }
     if to < MetadataVersion::V11 {
         check_replicas_are_compared(view, to)?;
@@ -279,6 +280,19 @@ fn check_no_origins(view: &MetadataImage, to: MetadataVersion) -> Result<(), Dec
     live.chain(deleted).next().map_or(Ok(()), |(name, remedy)| {
         Err(update_failed(format!(
             "metadata.version {to} does not support {ORIGIN_TOPICS} of topic {name}; {remedy} before the downgrade"
+        )))
+    })
+}
+
+/// Rejects the downgrade while a restore has closed a topic, because an earlier release would open it.
+fn check_no_closed_topics(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
+    let deleted = view.deleted_topics.iter().map(|deleted| &deleted.topic);
+    let closed = view.topics.iter().chain(deleted).find(|it| it.is_closed);
+    closed.map_or(Ok(()), |topic| {
+        Err(update_failed(format!(
+            "metadata.version {to} cannot keep topic {} closed; finish its restore before the downgrade, or run: \
+             trimaran restore --give-up",
+            topic.name
         )))
     })
 }

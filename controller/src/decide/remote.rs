@@ -3,7 +3,7 @@
 use trimaran_api::controller::{CreateTopicRequest, RemoteChange};
 use trimaran_api::limits::Limit;
 use trimaran_metadata::record::{
-    ConfigResourceType, PartitionChange, RemotePartition, RemoteState,
+    ConfigResourceType, PartitionChange, RemotePartition, RemoteState, TopicClosure,
 };
 use trimaran_metadata::settings::{
     COORDINATOR_TOPICS, REMOTE_COPY_DISABLE, REMOTE_DELETE_ON_DISABLE, RemoteMode, is_compacted,
@@ -41,7 +41,20 @@ pub(crate) fn change_remote(
             topic,
             topic_id,
             partitions,
-        } => restore_topic(view, (topic, *topic_id), partitions, seed)?,
+            is_closed,
+        } => {
+            let mut records = restore_topic(view, (topic, *topic_id), partitions, seed)?;
+            let can_close = view.metadata_version() >= MetadataVersion::V12;
+            if *is_closed && can_close && !records.is_empty() {
+                records.push(closure(*topic_id, true));
+            }
+            records
+        }
+        RemoteChange::OpenTopics(ids) => {
+            let topics = ids.iter().filter_map(|id| view.live_or_deleted_topic(*id));
+            let closed = topics.filter(|topic| topic.is_closed);
+            closed.map(|it| closure(it.topic_id, false)).collect()
+        }
         RemoteChange::RestoreRecords(records) => restore_records(view, records)?,
     };
     let mut budget = RecordBudget::full_entry();
@@ -52,6 +65,13 @@ pub(crate) fn change_remote(
     Ok(Decision {
         records,
         response: (),
+    })
+}
+
+fn closure(topic_id: TopicId, is_closed: bool) -> MetadataRecord {
+    MetadataRecord::from(TopicClosure {
+        topic_id,
+        is_closed,
     })
 }
 

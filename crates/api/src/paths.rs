@@ -162,8 +162,10 @@ pub const BACKUP_REPAIR: &str = "/v1/backup/repair";
 pub const BACKUP_PURGE: &str = "/v1/backup/purge";
 /// `POST` runs one broker's part of a checkpoint or a repair, for another broker.
 pub const BACKUP_STEPS: &str = "/v1/backup-steps";
-/// `POST` performs the next step of a restore from the bucket.
+/// `POST` performs the next step of a restore from the bucket, and `DELETE` gives the unfinished ones up.
 pub const RESTORE: &str = "/v1/restore";
+/// `POST` compares restored topics with their originals for a few seconds.
+pub const RESTORE_COMPARE: &str = "/v1/restore/compare";
 /// `POST` records a tiered partition, or restores a part of a backup. Only controllers serve it, and only
 /// to brokers.
 pub const REMOTE_CHANGES: &str = "/v1/remote-changes";

@@ -26,7 +26,7 @@ pub struct ImageDelta {
     /// Partitions that were created, deleted or changed, sorted by topic id and partition index.
     /// This includes the partitions of deleted topics.
     pub partitions: Vec<PartitionDelta>,
-    /// Topics in either image whose topic-level settings or whose phases in a mirror differ.
+    /// Topics in either image whose topic-level settings, closures or phases in a mirror differ.
     pub topic_configs: BTreeSet<TopicName>,
     /// Brokers whose broker-level settings differ.
     pub broker_configs: BTreeSet<BrokerId>,
@@ -160,7 +160,10 @@ impl ImageDelta {
         match (old, new) {
             (None, Some(_)) => self.topics_created.push((topic_id, name.clone())),
             (Some(_), None) => self.topics_removed.push((topic_id, name.clone())),
-            (Some(old), Some(new)) if old.has_kafka_min_isr != new.has_kafka_min_isr => {
+            (Some(old), Some(new))
+                if (old.has_kafka_min_isr, old.is_closed)
+                    != (new.has_kafka_min_isr, new.is_closed) =>
+            {
                 self.topic_configs.insert(name.clone());
             }
             _ => {}

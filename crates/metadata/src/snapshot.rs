@@ -15,7 +15,8 @@ use crate::image::{
 use crate::record::{
     AccessControlEntry, ClientQuota, Config, ConfigResourceType, DecodedRecord, DelegationToken,
     FeatureLevel, FileDefaults, LogDirectories, MetadataRecord, Partition, ProducerIds,
-    PurgeBackup, RegisterBroker, RemotePartition, ScopedToken, Topic, UserScramCredential,
+    PurgeBackup, RegisterBroker, RemotePartition, ScopedToken, Topic, TopicClosure,
+    UserScramCredential,
 };
 use crate::replay::InvalidRecord;
 use crate::snapshot_replay::SnapshotReplay;
@@ -269,6 +270,7 @@ pub fn record_class(record: &MetadataRecord) -> RecordClass {
         | R::MirrorAcl(_)
         | R::FailoverPoint(_)
         | R::FileDefaults(_)
+        | R::TopicClosure(_)
         | R::PurgeBackup(_) => RecordClass::Local,
         // A snapshot has only the results of these changes.
         R::UnregisterBroker(_)
@@ -315,6 +317,13 @@ fn append_topic_records(topic: &TopicImage, records: &mut Vec<MetadataRecord>) {
         }
         .into(),
     );
+    if topic.is_closed {
+        let closure = TopicClosure {
+            topic_id: topic.topic_id,
+            is_closed: true,
+        };
+        records.push(closure.into());
+    }
     for (partition, state) in topic.partitions() {
         records.push(
             partition_record(PartitionRef {

@@ -4,11 +4,9 @@
 
 use trimaran_types::{LeaderEpoch, Timestamp, TopicIdPartition};
 
-use crate::bucket::{ManifestSlot, segment_key};
-use crate::segment::{abort_markers, filler};
-use crate::{
-    Bucket, ClusterIdentity, DatedId, Inventory, Lineage, Manifest, RemoteError, RemoteSegment,
-};
+use crate::bucket::ManifestSlot;
+use crate::segment::abort_markers;
+use crate::{Bucket, ClusterIdentity, DatedId, Lineage, Manifest, RemoteError};
 
 /// The most takeovers in a row that can be undone.
 const TAKEOVERS_MAX: usize = 100;
@@ -134,47 +132,5 @@ impl Bucket {
         manifest.unstable_from = None;
         self.save_manifest(id, &manifest, slot.version).await?;
         Ok(manifest)
-    }
-
-    /// Copies a segment or a page from the partition `from` in `source`, and verifies both objects.
-    ///
-    /// # Errors
-    /// Fails if a store does. Only an error about the original is damage.
-    pub async fn copy(
-        &self,
-        id: TopicIdPartition,
-        entry: &RemoteSegment,
-        source: &Self,
-        from: TopicIdPartition,
-    ) -> Result<(), RemoteError> {
-        let content = source.download(from, entry).await?;
-        let result = self.put_verified(id, entry, vec![content]).await;
-        if result.is_err() {
-            // The next attempt would take an existing object for a finished copy.
-            self.delete(vec![segment_key(id, entry)]).await?;
-        }
-        result
-    }
-
-    /// Replaces the damaged objects of `manifest` with segments that have no records.
-    ///
-    /// # Errors
-    /// Fails if the store does.
-    pub async fn omit_damage(
-        &self,
-        id: TopicIdPartition,
-        manifest: &mut Manifest,
-        inventory: &Inventory,
-    ) -> Result<(), RemoteError> {
-        let mut leaves = inventory.leaves.clone();
-        for leaf in &mut leaves {
-            if inventory.is_damaged(leaf) {
-                let mut upload = filler(manifest, leaf);
-                self.upload(id, &mut upload).await?;
-                *leaf = upload.segment;
-            }
-        }
-        manifest.segments = leaves;
-        Ok(())
     }
 }

@@ -124,7 +124,8 @@ fn snapshot_key(id: TopicIdPartition, snapshot: DatedId) -> String {
     format!("{}/{}", partition_folder(id), snapshot.snapshot_name())
 }
 
-fn topic_folder(topic: TopicId) -> String {
+/// Returns the folder with all objects of a topic.
+pub fn topic_folder(topic: impl fmt::Display) -> String {
     format!("{TOPICS_FOLDER}/{topic}")
 }
 
@@ -559,6 +560,27 @@ impl Bucket {
     /// # Errors
     /// Fails if the store does. Some objects may then remain.
     pub async fn delete_topic(&self, topic: TopicId) -> Result<(), RemoteError> {
-        self.delete(self.list(&topic_folder(topic)).await?).await
+        let folder = topic_folder(topic);
+        self.delete(self.list(&folder).await?).await?;
+        self.delete_leftovers(&folder).await
+    }
+
+    pub(crate) async fn delete_leftovers(&self, folder: &str) -> Result<(), RemoteError> {
+        let deleted = self.writable_store(folder)?.delete_leftovers(folder).await;
+        deleted.map_err(|error| self.error(folder, error))
+    }
+
+    /// Returns the names of the topics' folders. Each should be a topic's id.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub async fn topic_folders(&self) -> Result<BTreeSet<String>, RemoteError> {
+        let names = self.store.folders(TOPICS_FOLDER).await;
+        names.map_err(|error| self.error(TOPICS_FOLDER, error))
+    }
+
+    /// Returns whether the store is known to keep earlier versions of deleted objects.
+    pub fn keeps_versions(&self) -> bool {
+        self.store.keeps_versions()
     }
 }

@@ -104,31 +104,6 @@ impl Bucket {
         Ok(inventory)
     }
 
-    /// Adds the offsets from `start` on that no leaf has to the damage, as if an object with them were lost.
-    pub fn add_gaps(&self, id: TopicIdPartition, start: Offset, inventory: &mut Inventory) {
-        let ends = std::iter::once(start).chain(inventory.leaves.iter().map(|leaf| leaf.end));
-        let separated = ends
-            .zip(&inventory.leaves)
-            .filter(|(end, next)| *end < next.base);
-        let gaps: Vec<_> = separated
-            .map(|(base, next)| RemoteSegment {
-                base,
-                end: next.base,
-                ..*next
-            })
-            .collect();
-        for gap in gaps {
-            let error = RemoteError::Gap {
-                object: self.manifest_url(id),
-                start: gap.base,
-                end: gap.end,
-            };
-            inventory.damage.push((gap, error));
-            inventory.leaves.push(gap);
-        }
-        inventory.leaves.sort_by_key(|leaf| leaf.base);
-    }
-
     /// Returns the newest intact snapshot that `cluster` has of a partition.
     ///
     /// # Errors

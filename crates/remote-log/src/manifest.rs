@@ -3,18 +3,16 @@
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
+use trimaran_recovery::lost_markers::OpenTransaction;
+use trimaran_recovery::upload::Uploaded;
 use trimaran_types::replica::AbortedRange;
-use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
+use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::segment::SegmentUpload;
 use crate::{ClusterIdentity, DatedId, PageSummary};
 
 pub(crate) const SEGMENT_SUFFIX: &str = ".segment";
 const PAGE_SUFFIX: &str = ".page";
-
-/// A last segment below this size is uploaded again with the next records, so that a slow partition's
-/// manifest stays short.
-const SMALL_SEGMENT_BYTES: u64 = 1 << 20;
 
 /// What a partition's objects are for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,17 +98,6 @@ pub struct EpochStart {
     pub epoch: LeaderEpoch,
     /// The offset.
     pub start: Offset,
-}
-
-/// A transaction whose marker is not uploaded yet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OpenTransaction {
-    /// Its producer.
-    pub producer: ProducerId,
-    /// The producer's epoch.
-    pub epoch: ProducerEpoch,
-    /// The offset of its first record.
-    pub first: Offset,
 }
 
 /// The limits on a whole log, wherever its records are.
@@ -243,16 +230,14 @@ impl Manifest {
         gaps.find(|gap| gap.start < gap.end)
     }
 
-    /// Returns the offset at which the next upload begins. It is below `end` if the upload should
-    /// replace a small last segment, which must lie within the local segment that begins at `local_base`.
-    pub fn next_base(&self, local_start: Offset, local_base: Offset) -> Offset {
-        let is_replaceable = |last: &&RemoteSegment| {
-            last.page.is_none()
-                && last.bytes < SMALL_SEGMENT_BYTES
-                && last.base >= local_base.max(local_start)
-        };
-        let last = self.segments.last().filter(is_replaceable);
-        last.map_or(self.end.max(local_start), |last| last.base)
+    /// Returns what decides the next upload.
+    pub fn uploaded(&self) -> Uploaded {
+        let last = self.segments.last().filter(|last| last.page.is_none());
+        Uploaded {
+            end: self.end,
+            last_segment: last.map(|last| (last.base, last.bytes)),
+            purged_end: self.purged_end,
+        }
     }
 
     /// Adds an uploaded segment, in place of those that it covers.
@@ -270,12 +255,7 @@ impl Manifest {
         }
         let unseen = upload.transactions.iter();
         for (batch, is_marker) in unseen.filter(|(batch, _)| batch.first >= self.end) {
-            let open = &mut self.open_transactions;
-            if *is_marker {
-                open.retain(|it| it.producer != batch.producer);
-            } else if open.iter().all(|it| it.producer != batch.producer) {
-                open.push(*batch);
-            }
+            batch.apply_to(&mut self.open_transactions, *is_marker);
         }
         self.end = segment.end;
         self.segments.push(segment);

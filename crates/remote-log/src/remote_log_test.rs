@@ -344,17 +344,6 @@ fn retention_covers_both_tiers() {
 }
 
 #[test]
-fn small_last_segment_is_replaced_only_while_it_is_local() {
-    let mut manifest = manifest_of(&[segment(0..10, 1), segment(10..20, 1)]);
-    assert_eq!(manifest.next_base(Offset(0), Offset(10)), Offset(10));
-    assert_eq!(manifest.next_base(Offset(11), Offset(0)), Offset(20));
-    assert_eq!(manifest.next_base(Offset(0), Offset(20)), Offset(20));
-    manifest.append(&segment(10..25, 1));
-    let ends: Vec<_> = manifest.segments.iter().map(|it| it.end.0).collect();
-    assert_eq!(ends, [10, 25]);
-}
-
-#[test]
 fn manifest_agrees_with_a_log_up_to_its_first_other_epoch() {
     let manifest = manifest_of(&[segment(0..10, 1), segment(10..20, 3)]);
     for (offsets, epochs, agreed) in [

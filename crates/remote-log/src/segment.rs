@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use trimaran_records::{
     BatchHeader, DecompressLimits, EndMarker, RecordBatch, TransactionEnd, decompress, fillers,
 };
+use trimaran_recovery::lost_markers::{OpenTransaction, Transactions};
 use trimaran_types::replica::AbortedRange;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::document::{checksum, to_json};
-use crate::{ClusterIdentity, EpochStart, Manifest, OpenTransaction, RemoteSegment};
+use crate::{ClusterIdentity, EpochStart, Manifest, RemoteSegment};
 
 /// The size of a chunk, unless one batch is larger.
 pub const CHUNK_BYTES: usize = 1 << 20;
@@ -104,6 +105,18 @@ pub(crate) fn batches(bytes: &Bytes) -> impl Iterator<Item = (BatchHeader, Range
         position = range.end;
         (range.end <= bytes.len()).then_some((header, range))
     })
+}
+
+/// Describes a transactional batch, and returns whether it is a marker.
+pub(crate) fn transaction_of(header: &BatchHeader) -> Option<(OpenTransaction, bool)> {
+    let producer = header.producer?;
+    let transaction = OpenTransaction {
+        producer: producer.id,
+        epoch: producer.epoch,
+        first: header.base_offset,
+    };
+    let attributes = header.attributes;
+    (attributes.is_transactional()).then(|| (transaction, attributes.is_control()))
 }
 
 /// Returns the timestamp and offset of each record of a batch.
@@ -198,17 +211,7 @@ impl SegmentBuilder {
         {
             self.epochs.push(EpochStart { epoch, start });
         }
-        if let Some(producer) = header.producer
-            && header.attributes.is_transactional()
-        {
-            let transaction = OpenTransaction {
-                producer: producer.id,
-                epoch: producer.epoch,
-                first: start,
-            };
-            let is_marker = header.attributes.is_control();
-            self.transactions.push((transaction, is_marker));
-        }
+        self.transactions.extend(transaction_of(header));
     }
 
     /// Completes the segment. `aborted` are the aborted transactions that overlap it.
@@ -275,14 +278,37 @@ pub(crate) fn abort_markers(
     (builder.finish(Vec::new(), leader_epoch, now), aborted)
 }
 
-/// Returns a segment without records, which takes the place of a lost object.
-pub(crate) fn filler(manifest: &Manifest, lost: &RemoteSegment) -> SegmentUpload {
+/// Returns a segment that takes the place of a lost object. It has only the markers of the open `transactions`.
+pub(crate) fn filler(
+    manifest: &Manifest,
+    lost: &RemoteSegment,
+    transactions: &mut Transactions,
+) -> SegmentUpload {
     let epoch = manifest.epoch_at(lost.base).unwrap_or(LeaderEpoch(0));
+    let mut aborted = transactions.aborted().to_vec();
+    aborted.retain(|range| range.first < lost.base && !manifest.aborted.contains(range));
     let mut builder = SegmentBuilder::new(lost.base, Origin::Derived);
-    for batch in fillers(lost.base, lost.end) {
-        builder.push(batch.stamped(builder.end(), epoch).into_bytes());
+    let fill = |builder: &mut SegmentBuilder, end| {
+        for batch in fillers(builder.end(), end) {
+            builder.push(batch.stamped(builder.end(), epoch).into_bytes());
+        }
+    };
+    let unfinished = &manifest.open_transactions;
+    for (offset, marker) in transactions.pass_lost(lost.base..lost.end, unfinished) {
+        fill(&mut builder, offset);
+        let end = EndMarker {
+            end: match marker.is_abort {
+                true => TransactionEnd::Abort,
+                false => TransactionEnd::Commit,
+            },
+            coordinator_epoch: 0,
+            timestamp: lost.max_timestamp,
+        };
+        let batch = end.to_batch(marker.transaction.producer, marker.transaction.epoch);
+        builder.push(batch.stamped(offset, epoch).into_bytes());
     }
-    builder.finish(Vec::new(), manifest.leader_epoch, lost.uploaded_at)
+    fill(&mut builder, lost.end);
+    builder.finish(aborted, manifest.leader_epoch, lost.uploaded_at)
 }
 
 /// Describes an object that no manifest lists. Returns `None` if it is not an intact segment.

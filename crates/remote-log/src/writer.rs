@@ -212,6 +212,7 @@ impl ManifestWriter {
                     .collect(),
             )
             .await?;
+        self.bucket.delete_leftovers(&prefix).await?;
         Ok(Sweep::Intact { has_snapshots })
     }
 

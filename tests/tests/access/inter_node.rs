@@ -73,6 +73,7 @@ const ROUTES: &[(Method, &str, Caller)] = &[
     (Method::POST, "/v1/group-operations/requeue-records", Caller::Broker),
     (Method::POST, "/v1/group-operations/seek-queue", Caller::Broker),
     (Method::POST, "/v1/group-operations/describe-queue", Caller::Broker),
+    (Method::POST, "/v1/group-operations/restore-group-offsets", Caller::Broker),
     (Method::POST, "/v1/group-operations/restore-queue-offsets", Caller::Broker),
     (Method::POST, "/v1/group-operations/copy-mirrored-queue", Caller::Broker),
     (Method::POST, "/v1/group-operations/commit-transaction", Caller::Broker),

@@ -1,10 +1,12 @@
-//! Restores a backup into this cluster.
+//! Restores a backup into this cluster (ADR 0078).
 //!
-//! The first request saves a `plan`. The order is then the `ownership` of the prefix, the users and ACLs with their
-//! `revocations`, each `topic`, and the offsets. Each part skips what is done, so a request does a bounded amount of work, and
-//! repeating it continues even on another broker.
+//! The first request saves a `plan` with its `differences`. The order is then the `ownership` of the prefix, the users and
+//! ACLs with their `revocations`, each `partition` and its `topic`, and the offsets. The topics stay closed until the end.
+//! Each part skips what is done, so a request does a bounded amount of work, and repeating it continues even on another broker.
 
+mod differences;
 mod ownership;
+mod partition;
 mod plan;
 mod revocations;
 mod topic;
@@ -12,26 +14,32 @@ mod topic;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use differences::Merge;
 use ownership::Ownership;
-use plan::{Job, user_of};
+use plan::{Job, Plan};
 use revocations::Revocations;
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
+pub use topic::Provenance;
 use trimaran_api::controller::{RemoteChange, RemoteChanged};
 use trimaran_api::paths;
-use trimaran_api::rest::backup::{BackupRecords, Restoration, RestorePreview, RestoreRequest};
+use trimaran_api::rest::backup::{
+    BackupRecords, BackupStatus, EndedRestores, Restoration, RestorePreview, RestoreRequest,
+};
 use trimaran_broker_ops::security::AuthorizerMode;
 use trimaran_broker_ops::{OpResult, RequestContext};
-use trimaran_metadata::{MetadataRecord, portable_records};
+use trimaran_metadata::record::RemoteState;
+use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion, portable_records};
 use trimaran_remote_log::RestoreStage;
 use trimaran_remote_log::store::StoreUrl;
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::KafkaError;
+use trimaran_types::{KafkaError, Timestamp, TopicId};
 
+use super::claims::{Claim, Claims};
 use super::offsets::RestoredTopics;
-use super::source::Source;
+use super::source::{Source, read_backup};
 use super::status::Depth;
-use super::{BackupOps, conflict};
+use super::{BackupOps, conflict, list_names};
 
 /// After this time, a request begins no further object, topic or group.
 const STEP: Duration = Duration::from_secs(5);
@@ -100,19 +108,23 @@ impl BackupOps {
             .warnings
             .extend(self.unenforced_acls_warning(&job.source));
         if job.is_new || request.dry_run {
-            let backup = job
-                .source
-                .describe(&job.saved_topics(), Depth::Objects)
-                .await?;
+            let (topics, now) = (job.saved_topics(), self.metadata.now());
+            let backup = job.source.describe(&topics, Depth::Objects, now).await?;
+            let image = self.projected_image(&job, request);
             // The restore itself finds the damage of an earlier plan, and gives that up.
             if job.is_new {
                 job.assess(&backup, request)?;
+                self.note_differences(&mut job, request, &backup, &image);
+                Box::pin(self.require_idle_groups(&job, request)).await?;
             }
             if request.dry_run {
                 if request.topics.is_empty() && !job.plan.has_metadata {
                     result.warnings.extend(self.select_records(&job, request).1);
                 }
-                result.warnings.extend(job.plan.warnings);
+                result
+                    .warnings
+                    .extend(Box::pin(self.preview_topics(&job, request, &image)).await?);
+                add_notes(&mut result, &job.plan);
                 result.preview = Some(RestorePreview {
                     backup,
                     displaced_cluster: ownership.other_owner(),
@@ -120,13 +132,17 @@ impl BackupOps {
                 return Ok(result);
             }
         }
+        let (own, now) = (self.bucket()?, self.metadata.now());
         ownership
-            .begin(&job, request, &self.metadata.image(), self.metadata.now())
+            .begin(&job, request, &self.metadata.image(), now)
             .await?;
+        let mut claims = Claims::load(own).await?;
+        claims.assert(job.claim(request, now), self.claim_end());
+        claims.save(own).await?;
         if job.is_new {
-            job.save(self.bucket()?).await?;
+            job.save(own).await?;
         }
-        self.execute(context, job, ownership, request, result).await
+        Box::pin(self.execute(context, job, ownership, request, result)).await
     }
 
     /// Does one step's work, and saves how far the plan has come.
@@ -138,23 +154,37 @@ impl BackupOps {
         request: &RestoreRequest,
         mut result: Restoration,
     ) -> OpResult<Restoration> {
-        result.warnings.extend(job.plan.warnings.clone());
-        if let Err(error) =
-            Box::pin(self.continue_restore(context, &mut job, request, &mut result)).await
-        {
-            let error = job
-                .fail(self.bucket()?, &self.metadata.image(), error)
-                .await?;
-            // A failed takeover stays unfinished, so that the old cluster's backup remains the prefix's default.
-            if job.plan.is_complete && job.source.bucket.is_read_only() {
-                ownership.finish(RestoreStage::Partial).await?;
+        let (own, restore) = (self.bucket()?, job.plan.id);
+        if std::mem::take(&mut job.plan.is_complete) {
+            job.plan.passed_groups = 0;
+        }
+        let step = Box::pin(self.continue_restore(context, &mut job, request, &mut result)).await;
+        let image = self.metadata.image();
+        job.plan
+            .created
+            .extend(result.topics.iter().map(|topic| topic.topic_id));
+        job.plan.created_index = job.plan.created_index.max(image.position.index);
+        if let Err(mut error) = step {
+            job.fail(&image, &mut error);
+            let saved = job.save(own).await;
+            if job.plan.is_complete {
+                saved?;
+                self.end_claims(|claim| claim.restore == restore).await?;
+                // A failed takeover stays unfinished, so that the old cluster's backup remains the prefix's default.
+                if job.source.bucket.is_read_only() {
+                    ownership.finish(RestoreStage::Partial).await?;
+                }
             }
             return Err(error);
         }
+        add_notes(&mut result, &job.plan);
         result
             .warnings
-            .extend(job.record_warnings(self.bucket()?, Vec::new()).await?);
+            .extend(job.record_warnings(own, Vec::new()).await?);
         if result.is_complete {
+            self.end_claims(|claim| claim.restore == restore).await?;
+            self.open_topics(context, job.plan.topics.values().copied())
+                .await?;
             let stage = match request.topics.is_empty() {
                 true => RestoreStage::Complete,
                 false => RestoreStage::Partial,
@@ -162,15 +192,167 @@ impl BackupOps {
             ownership.finish(stage).await?;
             job.plan.is_complete = true;
         }
-        job.plan
-            .created
-            .extend(result.topics.iter().map(|topic| topic.topic_id));
-        job.plan.created_index = job
-            .plan
-            .created_index
-            .max(self.metadata.image().position.index);
-        job.save(self.bucket()?).await?;
+        job.save(own).await?;
         Ok(result)
+    }
+
+    /// Ends all unfinished restores: it deletes the copies that have no topic, and opens the closed topics. It needs
+    /// Alter on the cluster.
+    ///
+    /// # Errors
+    /// Fails if the store or the controllers do, and can then be repeated.
+    pub async fn give_up_restores(&self, context: &RequestContext) -> OpResult<EndedRestores> {
+        self.authorizer
+            .require_on_cluster(context, Operation::Alter)?;
+        let result = Box::pin(self.end_restores(context)).await;
+        let details = json!(result.as_ref().ok());
+        self.authorizer.audit_change(
+            context,
+            "give_up_restores",
+            Resource::CLUSTER,
+            details,
+            &result,
+        );
+        result
+    }
+
+    async fn end_restores(&self, context: &RequestContext) -> OpResult<EndedRestores> {
+        let own = self.bucket()?;
+        own.check_owner().await?;
+        let claims = Claims::load(own).await?;
+        for claim in claims.running() {
+            if let (Some(mut plan), version) = own.load_if_intact::<Plan>(&claim.plan_key).await? {
+                plan.end();
+                own.save(&claim.plan_key, &plan, version).await?;
+            }
+        }
+        let restores: BTreeSet<_> = claims.running().map(|claim| claim.restore).collect();
+        self.end_claims(|claim| restores.contains(&claim.restore))
+            .await?;
+        let image = self.metadata.image();
+        let deleted = image.deleted_topics.iter().map(|deleted| &deleted.topic);
+        let closed: Vec<_> = image
+            .topics
+            .iter()
+            .chain(deleted)
+            .filter(|it| it.is_closed)
+            .collect();
+        let ids: Vec<TopicId> = closed.iter().map(|topic| topic.topic_id).collect();
+        self.open_topics(context, ids).await?;
+        let mut ownership = Ownership::read(own).await?;
+        if !ownership.has_lost_prefix() {
+            ownership.finish(RestoreStage::Partial).await?;
+        }
+        Ok(EndedRestores {
+            restores: restores.len(),
+            opened_topics: closed.iter().map(|topic| topic.name.clone()).collect(),
+        })
+    }
+
+    /// Returns the end of a claim whose restore creates no further topic.
+    fn claim_end(&self) -> (Timestamp, u64) {
+        (self.metadata.now(), self.metadata.image().position.index)
+    }
+
+    /// Ends the selected claims, and deletes their unused copies.
+    async fn end_claims(&self, is_selected: impl Fn(&Claim) -> bool + Send) -> OpResult<()> {
+        let own = self.bucket()?;
+        let mut claims = Claims::load(own).await?;
+        claims.end(is_selected, self.claim_end());
+        claims.save(own).await?;
+        let (backup, _) = read_backup(own, own.cluster()).await?;
+        for id in claims.abandoned_copies(&self.metadata.image(), backup.as_ref()) {
+            // The backup's writer repeats the deletion, and reports a failure.
+            if own.delete_topic(id).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn open_topics(
+        &self,
+        context: &RequestContext,
+        ids: impl IntoIterator<Item = TopicId>,
+    ) -> OpResult<()> {
+        // This broker may not know yet that another has closed a topic, so the controllers select them.
+        let ids: Vec<TopicId> = ids.into_iter().collect();
+        if self.metadata.image().metadata_version() >= MetadataVersion::V12 {
+            for ids in ids.chunks(RECORDS_MAX) {
+                self.change(context, RemoteChange::OpenTopics(ids.to_vec()))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the metadata in which the restore will create its topics.
+    fn projected_image(&self, job: &Job, request: &RestoreRequest) -> MetadataImage {
+        let image = self.metadata.image();
+        let mut settings = Vec::new();
+        if request.topics.is_empty() && !job.plan.has_metadata {
+            settings = self.select_records(job, request).0.records;
+            settings.retain(|record| matches!(record, MetadataRecord::Config(_)));
+        }
+        // The controllers reject invalid settings later, with their cause.
+        image
+            .replay_pending(&settings)
+            .unwrap_or_else(|_| MetadataImage::clone(&image))
+    }
+
+    fn note_differences(
+        &self,
+        job: &mut Job,
+        request: &RestoreRequest,
+        status: &BackupStatus,
+        image: &MetadataImage,
+    ) {
+        let backup = job.source.backup();
+        let mut notes = match request.topics.is_empty() {
+            true => self.select_records(job, request).0,
+            false => Merge::default(),
+        };
+        notes.differences.extend(differences::of_topics(
+            &job.missing_topics(image),
+            backup,
+            image,
+        ));
+        match &request.new_name {
+            Some(name) => notes
+                .differences
+                .push(format!("no group gets offsets in '{name}'")),
+            None => notes
+                .differences
+                .extend(differences::of_groups(backup, status)),
+        }
+        if !job.source.is_own() && !job.source.latest.skipped_schema_ids(image).is_empty() {
+            notes.effects.push(
+                "the schema registry skips the ids that the backup's cluster may have issued"
+                    .to_owned(),
+            );
+        }
+        (job.plan.differences, job.plan.effects) = (notes.differences, notes.effects);
+    }
+
+    /// Below `metadata.version` 12, no topic can be closed. A running consumer would then begin before it has its offsets.
+    async fn require_idle_groups(&self, job: &Job, request: &RestoreRequest) -> OpResult<()> {
+        if self.metadata.image().metadata_version() >= MetadataVersion::V12
+            || request.new_name.is_some()
+        {
+            return Ok(());
+        }
+        let active = self.groups_with_members().await;
+        let readers = job.source.backup().groups().iter().filter(|group| {
+            active.contains(&group.id)
+                && (group.offsets.iter()).any(|(id, ..)| job.plan.topics.contains_key(&id.topic_id))
+        });
+        let names = list_names(readers.map(|group| format!("'{}'", group.id)));
+        match names.is_empty() {
+            true => Ok(()),
+            false => Err(conflict(format!(
+                "these groups have members, which could skip restored records: {names}; stop them, or run: trimaran features upgrade"
+            ))),
+        }
     }
 
     fn unenforced_acls_warning(&self, source: &Source) -> Option<String> {
@@ -180,27 +362,21 @@ impl BackupOps {
     }
 
     /// Returns the metadata of a whole restore, and a warning for each revocation since its checkpoint.
-    fn select_records(
-        &self,
-        job: &Job,
-        request: &RestoreRequest,
-    ) -> (Vec<MetadataRecord>, Vec<String>) {
-        let selected = job.source.backup();
-        let latest = &job.source.latest;
-        let mut records = selected.records.clone();
-        records.retain(|record| {
-            user_of(record).is_none_or(|name| !job.plan.existing_users.contains(&name))
-        });
+    fn select_records(&self, job: &Job, request: &RestoreRequest) -> (Merge, Vec<String>) {
+        let (image, users) = (self.metadata.image(), &job.plan.existing_users);
+        let records = job.source.backup().records.clone();
+        let mut merge = Merge::new(records, &image, users, job.has_other_topics(&image));
         if !job.source.has_newer_metadata() {
-            return (records, Vec::new());
+            return (merge, Vec::new());
         }
         let is_open_without_acls = self.authorizer.security.policy.allow_if_no_acl;
-        let revocations = Revocations::find(&records, latest, is_open_without_acls);
+        let revocations =
+            Revocations::find(&merge.records, &job.source.latest, is_open_without_acls);
         let warnings = revocations.warnings(request.undo_revocations);
-        match request.undo_revocations {
-            true => (records, warnings),
-            false => (revocations.into_records(), warnings),
+        if !request.undo_revocations {
+            merge.records = revocations.into_records();
         }
+        (merge, warnings)
     }
 
     async fn restore_metadata(
@@ -210,9 +386,9 @@ impl BackupOps {
         request: &RestoreRequest,
     ) -> OpResult<()> {
         if request.topics.is_empty() {
-            let (records, warnings) = self.select_records(job, request);
+            let (merge, warnings) = self.select_records(job, request);
             job.record_warnings(self.bucket()?, warnings).await?;
-            self.restore_records(context, &records).await?;
+            self.restore_records(context, &merge.records).await?;
         }
         if !job.source.is_own() {
             let skipped = job.source.latest.skipped_schema_ids(&self.metadata.image());
@@ -234,7 +410,11 @@ impl BackupOps {
         }
         let deadline = Instant::now() + STEP;
         let mut restored = RestoredTopics::default();
-        for (topic, id) in job.topics() {
+        let topics = job
+            .topics()
+            .into_iter()
+            .map(|(topic, id)| (topic.clone(), id));
+        for (topic, id) in topics.collect::<Vec<_>>() {
             if job.plan.was_removed(id, &self.metadata.image()) {
                 result.warnings.push(format!(
                     "'{}' was deleted during the restore, and stays deleted",
@@ -254,7 +434,7 @@ impl BackupOps {
             {
                 result.remaining_topics += 1;
             } else {
-                self.restore_topic(context, job, topic, request, deadline, result)
+                self.restore_topic(context, job, &topic, request, deadline, result)
                     .await?;
             }
         }
@@ -263,10 +443,16 @@ impl BackupOps {
         }
         // The groups read the original topic, and would only appear to lag in its copy.
         restored.ids.retain(|_, _| request.new_name.is_none());
-        let earlier_warnings = result.warnings.len();
-        self.restore_groups(&job.source, &restored, deadline, result)
-            .await?;
-        job.plan.has_skipped_groups = result.warnings.len() > earlier_warnings;
+        if Box::pin(self.restore_groups(job, &mut restored, deadline, result)).await? {
+            let loading = |image: &MetadataImage| count_loading(&job.plan, image);
+            let _ = timeout_at(
+                deadline,
+                self.metadata.wait_until(|image| loading(image) == 0),
+            )
+            .await;
+            result.loading_partitions = loading(&self.metadata.image());
+            result.is_complete = result.loading_partitions == 0;
+        }
         Ok(())
     }
 
@@ -305,22 +491,28 @@ impl BackupOps {
         Ok(())
     }
 
+    /// Gives groups their offsets until the deadline, and returns whether none remains.
     async fn restore_groups(
         &self,
-        source: &Source,
-        topics: &RestoredTopics,
+        job: &mut Job,
+        topics: &mut RestoredTopics,
         deadline: Instant,
         result: &mut Restoration,
-    ) -> OpResult<()> {
-        for group in source.backup().groups() {
-            if result.restored_groups > 0 && Instant::now() > deadline {
-                return Ok(());
+    ) -> OpResult<bool> {
+        let (groups, plan) = (job.source.backup().groups(), &mut job.plan);
+        let first = plan.passed_groups;
+        if first == 0 {
+            (plan.has_skipped_groups, plan.group_warnings) = (false, Vec::new());
+        }
+        for group in groups.iter().skip(first) {
+            if plan.passed_groups > first && Instant::now() > deadline {
+                return Ok(false);
             }
             match Box::pin(self.restore_group(group, topics)).await {
-                Ok(None) => {}
-                Ok(Some(lowered)) => {
-                    result.restored_groups += 1;
-                    result.lowered_offsets += lowered;
+                Ok(restored) => {
+                    result.restored_groups += usize::from(restored.has_offsets);
+                    result.lowered_offsets += restored.lowered;
+                    plan.group_warnings.extend(restored.warnings);
                 }
                 Err(error)
                     if error.code.is_retriable() && error.code != KafkaError::GroupIdNotFound =>
@@ -329,15 +521,36 @@ impl BackupOps {
                 }
                 Err(error) => {
                     let id = &group.id;
-                    result.warnings.push(format!(
+                    plan.has_skipped_groups = true;
+                    plan.group_warnings.push(format!(
                         "the offsets of group '{id}' were not restored: {error}; the same command tries again"
                     ));
                 }
             }
+            plan.passed_groups += 1;
         }
-        result.is_complete = true;
-        Ok(())
+        result.warnings.extend(plan.group_warnings.clone());
+        Ok(true)
     }
+}
+
+/// Counts the partitions of closed topics whose leaders are still downloading their records.
+fn count_loading(plan: &Plan, image: &MetadataImage) -> usize {
+    let topics = plan.topics.values().filter_map(|id| image.topics.get(*id));
+    let closed = topics.filter(|topic| topic.is_closed);
+    let states = closed.flat_map(|topic| {
+        topic
+            .partitions()
+            .map(|(index, _)| topic.remote_state(index))
+    });
+    states
+        .filter(|state| matches!(state, Some(RemoteState::LoadingUntil(_))))
+        .count()
+}
+
+fn add_notes(result: &mut Restoration, plan: &Plan) {
+    result.warnings.extend(plan.warnings.clone());
+    (result.differences, result.effects) = (plan.differences.clone(), plan.effects.clone());
 }
 
 fn empty_result(source: &Source) -> Restoration {
@@ -350,6 +563,9 @@ fn empty_result(source: &Source) -> Restoration {
         copied_bytes: 0,
         is_reclaim: false,
         preview: None,
+        differences: Vec::new(),
+        effects: Vec::new(),
+        loading_partitions: 0,
         warnings: Vec::new(),
         is_complete: false,
     }

@@ -205,7 +205,9 @@ impl BackupOps {
             ..empty_result(&source)
         };
         if request.dry_run {
-            let backup = source.describe(&[], Depth::Manifests).await?;
+            let backup = source
+                .describe(&[], Depth::Manifests, self.metadata.now())
+                .await?;
             result.preview = Some(RestorePreview {
                 backup,
                 displaced_cluster: ownership.other_owner(),

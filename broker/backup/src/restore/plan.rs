@@ -14,10 +14,15 @@ use trimaran_remote_log::{Bucket, ClusterIdentity, DatedId, Owner, Restore, Rest
 use trimaran_types::{Timestamp, TopicId, TopicName};
 
 use super::ownership::Ownership;
+use super::partition::TopicProgress;
 use crate::checkpoint::HistoryEntry;
+use crate::claims::{Claim, ClaimedTopic, restores_key, warnings_key};
 use crate::document::{Backup, SavedTopic};
 use crate::source::{Source, other_backups, read_owner, select_cluster};
-use crate::{BackupOps, conflict, format_time};
+use crate::status::damage;
+use crate::{BackupOps, conflict, format_time, list_names};
+
+const TORN: &str = "transactions may be torn, and offsets may be ahead of their output";
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Plan {
@@ -39,6 +44,20 @@ pub(super) struct Plan {
     /// The topics that earlier steps have created, and an index of the metadata log that has them.
     pub created: BTreeSet<TopicId>,
     pub created_index: u64,
+    /// See [`trimaran_api::rest::backup::Restoration`].
+    #[serde(default)]
+    pub differences: Vec<String>,
+    #[serde(default)]
+    pub effects: Vec<String>,
+    /// The topics that are being copied, by their ids in this cluster.
+    #[serde(default)]
+    pub progress: BTreeMap<TopicId, TopicProgress>,
+    /// How many of the backup's groups have been given their offsets.
+    #[serde(default)]
+    pub passed_groups: usize,
+    /// The warnings about those groups.
+    #[serde(default)]
+    pub group_warnings: Vec<String>,
 }
 
 impl Plan {
@@ -55,6 +74,12 @@ impl Plan {
             }
         };
         is_same_point && self.cluster == source.cluster
+    }
+
+    /// Makes sure that no request continues the plan.
+    pub(super) fn end(&mut self) {
+        (self.is_complete, self.has_skipped_groups) = (true, false);
+        self.progress.clear();
     }
 
     fn is_resumable(&self, image: &MetadataImage) -> bool {
@@ -85,7 +110,7 @@ impl Plan {
         );
         conflict(format!(
             "an unfinished restore has created topics from another point in time; continue it with --cluster {} {point}, \
-             unless that has expired; or start again in a new cluster; or mix both points with --partial",
+             unless that has expired; or start again in a new cluster; or mix both points with --partial; or end it with --give-up",
             self.cluster
         ))
     }
@@ -116,6 +141,49 @@ impl Job {
         self.topics().into_iter().map(|(topic, _)| topic).collect()
     }
 
+    /// Returns those of [`Self::topics`] that the restore has yet to create.
+    pub(super) fn missing_topics(&self, image: &MetadataImage) -> Vec<(&SavedTopic, TopicId)> {
+        let mut topics = self.topics();
+        topics.retain(|(_, id)| {
+            image.live_or_deleted_topic(*id).is_none() && !self.plan.was_removed(*id, image)
+        });
+        topics
+    }
+
+    /// Returns whether the cluster has topics of clients besides those that are restored.
+    pub(super) fn has_other_topics(&self, image: &MetadataImage) -> bool {
+        let restored: BTreeSet<&TopicId> = self.plan.topics.values().collect();
+        let mut topics = image.topics.iter();
+        topics.any(|it| {
+            !restored.contains(&it.topic_id) && !COORDINATOR_TOPICS.contains(&it.name.as_str())
+        })
+    }
+
+    /// Returns what the restore owns and needs from `now` on.
+    pub(super) fn claim(&self, request: &RestoreRequest, now: Timestamp) -> Claim {
+        let topics = self.topics();
+        let deletions = topics
+            .iter()
+            .filter_map(|(topic, _)| Some(Timestamp(topic.deleted_at?.0 - 1)));
+        let checkpoint = self.plan.checkpoint.iter().map(|entry| entry.summary.at);
+        let since = deletions
+            .chain(checkpoint)
+            .fold(self.plan.id.at, Timestamp::min);
+        let is_elsewhere = self.source.bucket.is_read_only();
+        let claimed = topics.iter().map(|(topic, id)| ClaimedTopic {
+            name: request.new_name.as_ref().unwrap_or(&topic.name).clone(),
+            origin: topic.topic_id,
+            copy: (is_elsewhere || *id != topic.topic_id).then_some(*id),
+        });
+        Claim {
+            restore: self.plan.id,
+            plan_key: self.key.clone(),
+            topics: claimed.collect(),
+            hold: self.source.is_own().then(|| Claim::hold(since, now)),
+            ended: None,
+        }
+    }
+
     pub(super) async fn save(&mut self, own: &Bucket) -> OpResult<()> {
         self.version = Some(own.save(&self.key, &self.plan, self.version.take()).await?);
         Ok(())
@@ -129,7 +197,7 @@ impl Job {
         new: Vec<String>,
     ) -> OpResult<BTreeSet<String>> {
         let _turn = self.warnings_lock.lock().await;
-        let key = format!("restores/{}/{}-warnings", own.cluster(), self.plan.id);
+        let key = warnings_key(own, self.plan.id);
         let (saved, version) = own.load_if_intact::<BTreeSet<String>>(&key).await?;
         let mut warnings = saved.unwrap_or_default();
         if !new.is_empty() {
@@ -156,27 +224,15 @@ impl Job {
 
     /// Gives the plan up after a permanent `error`, unless it has created a topic. The next attempt can then use
     /// a checkpoint that a repair has written.
-    pub(super) async fn fail(
-        &mut self,
-        own: &Bucket,
-        image: &MetadataImage,
-        mut error: OpError,
-    ) -> OpResult<OpError> {
+    pub(super) fn fail(&mut self, image: &MetadataImage, error: &mut OpError) {
         if error.reason != Some(Reason::BackupConflict) {
-            return Ok(error);
+            return;
         }
         if self.plan.has_created_topics(image) {
             error.message += "; another checkpoint needs a new cluster, or --at with --partial, which mixes both";
         } else {
-            self.plan.is_complete = true;
-            self.save(own).await?;
-            for (original, copy) in &self.plan.topics {
-                if original != copy && self.plan.created.is_empty() {
-                    own.delete_topic(*copy).await?;
-                }
-            }
+            self.plan.end();
         }
-        Ok(error)
     }
 
     /// Rejects damage and inconsistency unless the request accepts them, and notes what the restore leaves out.
@@ -185,23 +241,8 @@ impl Job {
         status: &BackupStatus,
         request: &RestoreRequest,
     ) -> OpResult<()> {
-        let partitions = status.topics.iter().flat_map(|topic| {
-            topic
-                .partitions
-                .iter()
-                .map(move |partition| (topic, partition))
-        });
-        let damage: Vec<String> = partitions
-            .clone()
-            .filter_map(|(topic, partition)| {
-                Some(format!(
-                    "{}-{}: {}",
-                    topic.name,
-                    partition.partition,
-                    partition.error.as_ref()?
-                ))
-            })
-            .collect();
+        let partitions = status.topics.iter().flat_map(|topic| &topic.partitions);
+        let damage: Vec<String> = damage(&status.topics).collect();
         if let Some(first) = damage.first().filter(|_| !request.partial) {
             return Err(damage_error(&format!(
                 "{first} (damaged partitions: {})",
@@ -209,11 +250,10 @@ impl Job {
             )));
         }
         let mut warnings: Vec<String> = self.check_consistency(request)?.into_iter().collect();
+        warnings.extend(self.mirror_warnings());
         warnings.extend(status.topics.iter().filter_map(topic_warning));
         let later: i64 = partitions
-            .filter_map(|(_, partition)| {
-                Some(partition.uploaded_end_offset?.0 - partition.end_offset.0)
-            })
+            .filter_map(|partition| Some(partition.uploaded_end_offset?.0 - partition.end_offset.0))
             .sum();
         if later > 0 && request.at.is_none() {
             warnings.push(format!(
@@ -243,41 +283,60 @@ impl Job {
 
     /// Returns a warning if transactions may be torn.
     fn check_consistency(&self, request: &RestoreRequest) -> OpResult<Option<String>> {
-        const EFFECT: &str = "transactions may be torn, and offsets may be ahead of their output";
-        let Some((entry, checkpoint)) = &self.source.checkpoint else {
-            return Ok(Some(format!(
-                "this restore uses no checkpoint, so {EFFECT}"
-            )));
+        let Some((entry, _)) = &self.source.checkpoint else {
+            return Ok(Some(format!("this restore uses no checkpoint, so {TORN}")));
         };
-        let mut inconsistencies = checkpoint.inconsistencies.iter();
-        let Some(first) = inconsistencies.find(|found| {
-            found
-                .topic
-                .is_none_or(|id| self.plan.topics.contains_key(&id))
-        }) else {
+        let verdict = self.source.verdict(&self.saved_topics());
+        let Some(cause) = verdict.objection else {
             return Ok(None);
         };
         let description = format!(
-            "the checkpoint of {} is inconsistent ({}), so {EFFECT}",
-            format_time(entry.summary.at),
-            first.cause
+            "the checkpoint of {} is inconsistent ({cause}), so {TORN}",
+            format_time(entry.summary.at)
         );
         if request.partial {
-            return Ok(Some(description));
+            return Ok(Some(description + &self.affected_groups()));
         }
-        let mut entries = self.source.latest.history.entries().iter();
-        let consistent = entries
-            .rfind(|earlier| earlier.id < entry.id && earlier.summary.inconsistency.is_none());
-        let alternative = consistent.map(|earlier| {
+        let alternative = verdict.consistent.map(|earlier| {
             format!(
                 ", or restore the last consistent one with --at {}",
-                format_time(earlier.summary.at)
+                format_time(earlier.at)
             )
         });
         Err(conflict(format!(
             "{description}; accept that with --partial{}",
             alternative.unwrap_or_default()
         )))
+    }
+
+    /// Returns the end of a warning, which names the groups with offsets in the restored topics. The cluster cannot
+    /// see where they write.
+    fn affected_groups(&self) -> String {
+        let groups = self.source.backup().groups().iter();
+        let readers = groups.filter(|group| {
+            (group.offsets.iter()).any(|(id, ..)| self.plan.topics.contains_key(&id.topic_id))
+        });
+        let names = list_names(readers.map(|group| format!("'{}'", group.id)));
+        match names.is_empty() {
+            true => names,
+            false => format!("; check these groups: {names}"),
+        }
+    }
+
+    /// Returns the warnings about topics that a mirror wrote.
+    fn mirror_warnings(&self) -> Vec<String> {
+        let Some((_, checkpoint)) = &self.source.checkpoint else {
+            return Vec::new();
+        };
+        let caveat = checkpoint.caveat(|id| self.plan.topics.contains_key(&id));
+        let torn = caveat.map(|caveat| format!("{caveat}; so {TORN}{}", self.affected_groups()));
+        let earlier = checkpoint.source_cut_at.map(|at| {
+            format!(
+                "the topics of the standby end at their source's cut of {}",
+                format_time(at)
+            )
+        });
+        torn.into_iter().chain(earlier).collect()
     }
 }
 
@@ -315,7 +374,7 @@ impl BackupOps {
             names,
             &request.new_name,
         ));
-        let key = format!("restores/{}/{digest:016x}", own.cluster());
+        let key = restores_key(own, format_args!("{digest:016x}"));
         let (saved, version) = own.load_if_intact::<Plan>(&key).await?;
         let image = self.metadata.image();
         let saved = saved.filter(|plan| plan.is_resumable(&image));
@@ -443,6 +502,11 @@ fn new_plan(
         existing_users: portable_records(image).iter().filter_map(user_of).collect(),
         created: BTreeSet::new(),
         created_index: 0,
+        differences: Vec::new(),
+        effects: Vec::new(),
+        progress: BTreeMap::new(),
+        passed_groups: 0,
+        group_warnings: Vec::new(),
     })
 }
 

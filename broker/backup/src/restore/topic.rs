@@ -1,12 +1,11 @@
-//! Gives a topic's partitions their manifests, and creates it.
-//!
-//! A topic that keeps its id and its prefix uses the backup's objects. Any other gets verified copies first, so
-//! it never depends on its source.
+//! Creates a restored topic once its partitions have their manifests, and records where it comes from.
 
-use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, RemoteChange};
@@ -15,84 +14,122 @@ use trimaran_api::rest::backup::{
 };
 use trimaran_broker_ops::security::AuthorizerMode;
 use trimaran_broker_ops::{OpResult, RequestContext};
-use trimaran_metadata::record::RemoteState;
+use trimaran_metadata::record::{PartitionPoint, RemoteState};
 use trimaran_metadata::settings::ORIGIN_TOPICS;
-use trimaran_metadata::{MetadataVersion, origins_for_copy};
-use trimaran_remote_log::{Bucket, Inventory, Manifest, ManifestKind, RemoteError, RemoteSegment};
+use trimaran_metadata::{MetadataImage, MetadataVersion, origins_for_copy};
+use trimaran_remote_log::{ClusterIdentity, Manifest, ManifestKind, RemoteError, topic_folder};
 use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicIdPartition, TopicName};
 
-use super::plan::{Job, damage_error};
+use super::differences::replication_factor;
+use super::partition::{COPIES_AT_ONCE, TopicRestore};
+use super::plan::Job;
 use super::revocations::keep_later_origins;
+use crate::BackupOps;
 use crate::document::SavedTopic;
 use crate::settings::{restored_settings, suspend_retention};
+use crate::source::Source;
 use crate::status::describe_topic;
-use crate::{BackupOps, MANIFESTS_AT_ONCE};
 
-/// The most objects that a step copies at once.
-const COPIES_AT_ONCE: usize = 8;
+/// Where a restored topic comes from. The object is in the topic's folder, and is deleted with it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Provenance {
+    /// The cluster that has restored the topic.
+    cluster: ClusterIdentity,
+    /// The topic's name in the backup.
+    pub name: TopicName,
+    /// The offsets of each partition in the backup.
+    pub partitions: Vec<PartitionPoint>,
+    /// The first offset of each partition after the restore's abort markers.
+    pub(crate) ends: Vec<Offset>,
+}
 
-/// One step's work on a topic.
-struct TopicRestore<'a> {
-    job: &'a Job,
-    topic: &'a SavedTopic,
-    own: &'a Bucket,
-    target: TopicId,
-    accepts_damage: bool,
-    deadline: Instant,
-    memory: Semaphore,
-    copied_bytes: AtomicU64,
-    has_progress: AtomicBool,
-    is_unfinished: AtomicBool,
+fn provenance_key(topic: TopicId) -> String {
+    format!("{}/provenance", topic_folder(topic))
 }
 
 impl BackupOps {
+    /// Returns where a topic comes from, if this cluster has restored its records.
+    ///
+    /// # Errors
+    /// Fails if the broker has no bucket, or the store fails.
+    pub async fn provenance(&self, topic: TopicId) -> OpResult<Option<Provenance>> {
+        let bucket = self.bucket()?;
+        let (stored, _) = bucket
+            .load_if_intact::<Provenance>(&provenance_key(topic))
+            .await?;
+        Ok(stored.filter(|provenance| provenance.cluster == *bucket.cluster()))
+    }
+
+    async fn save_provenance(
+        &self,
+        (topic, id): (&SavedTopic, TopicId),
+        manifests: &[Option<Manifest>],
+    ) -> OpResult<()> {
+        let (bucket, key) = (self.bucket()?, provenance_key(id));
+        let ends = manifests
+            .iter()
+            .map(|manifest| manifest.as_ref().map_or(Offset::ZERO, |it| it.end));
+        let points = manifests.iter().map(|manifest| {
+            manifest
+                .as_ref()
+                .map_or(PartitionPoint::EMPTY, backed_up_offsets)
+        });
+        let provenance = Provenance {
+            cluster: bucket.cluster().clone(),
+            name: topic.name.clone(),
+            partitions: points.collect(),
+            ends: ends.collect(),
+        };
+        let (_, version) = bucket.load_if_intact::<IgnoredAny>(&key).await?;
+        bucket.save(&key, &provenance, version).await?;
+        Ok(())
+    }
+
     /// Adds the topic to the `result` as restored, or as remaining if the deadline passes first.
     pub(super) async fn restore_topic(
         &self,
         context: &RequestContext,
-        job: &Job,
+        job: &mut Job,
         topic: &SavedTopic,
         request: &RestoreRequest,
         deadline: Instant,
         result: &mut Restoration,
     ) -> OpResult<()> {
-        let topic_id = job.plan.topics[&topic.topic_id];
+        let (own, topic_id) = (self.bucket()?, job.plan.topics[&topic.topic_id]);
+        let memory = Semaphore::new(self.tiering()?.config().uploads_max.min(COPIES_AT_ONCE));
+        let progress = job.plan.progress.remove(&topic_id).unwrap_or_default();
         let restore = TopicRestore {
             job,
             topic,
-            own: self.bucket()?,
+            own,
             target: topic_id,
             accepts_damage: request.partial,
             deadline,
-            memory: Semaphore::new(self.tiering()?.config().uploads_max.min(COPIES_AT_ONCE)),
+            memory,
+            progress: Mutex::new(progress),
             copied_bytes: AtomicU64::new(0),
             has_progress: AtomicBool::new(false),
-            is_unfinished: AtomicBool::new(false),
         };
-        let manifests = restore.prepare_all().await?;
-        result.copied_bytes += restore.copied_bytes.load(Ordering::Relaxed);
-
-        let Some(manifests) = manifests else {
+        let manifests = restore.prepare_all().await;
+        result.copied_bytes += restore.copied_bytes.into_inner();
+        let progress = restore.progress.into_inner();
+        job.plan.progress.insert(topic_id, progress);
+        let Some(manifests) = manifests? else {
             result.remaining_topics += 1;
             return Ok(());
         };
-        let name = request.new_name.as_ref().unwrap_or(&topic.name);
-        let mut renamed = topic.clone();
-        let mut warnings = Vec::new();
-        if self.metadata.image().metadata_version() >= MetadataVersion::V12
-            && job.source.has_newer_metadata()
-        {
-            warnings.extend(keep_later_origins(
-                &mut renamed,
-                &job.source.latest,
-                request.undo_revocations,
-            ));
+        if topic.records != BackupRecords::None {
+            self.save_provenance((topic, topic_id), &manifests).await?;
         }
-        renamed.name = name.clone();
-        warnings.extend(self.attach_to_origin(&mut renamed, &topic.name));
-        let creation = self.creation(job, &renamed, &manifests, &mut warnings);
+        let (renamed, creation, warnings) = self.creation(
+            &job.source,
+            topic,
+            request,
+            &manifests,
+            &self.metadata.image(),
+        );
         if !warnings.is_empty() {
-            job.record_warnings(restore.own, warnings).await?;
+            job.record_warnings(own, warnings).await?;
         }
         let change = RemoteChange::RestoreTopic {
             topic: creation,
@@ -101,8 +138,10 @@ impl BackupOps {
                 .iter()
                 .map(|manifest| initial_state(topic, manifest.as_ref()))
                 .collect(),
+            is_closed: true,
         };
         self.change(context, change).await?;
+        job.plan.progress.remove(&topic_id);
         let described = topic.partition_ids().zip(&manifests).map(|(id, manifest)| {
             let mut partition = job.source.describe_selected(topic, id, manifest.as_ref());
             partition.open_transactions = manifest.iter().flat_map(aborted_by_adoption).collect();
@@ -113,6 +152,38 @@ impl BackupOps {
             ..describe_topic(&renamed, described.collect())
         });
         Ok(())
+    }
+
+    /// Returns the warnings that the creation of the remaining topics in the cluster of `image` would give now.
+    pub(super) async fn preview_topics(
+        &self,
+        job: &Job,
+        request: &RestoreRequest,
+        image: &MetadataImage,
+    ) -> OpResult<Vec<String>> {
+        let preview = async |topic: &SavedTopic| {
+            let manifests = stream::iter(topic.partition_ids())
+                .map(|id| unfolded(&job.source, topic, id).boxed());
+            let manifests: Vec<_> = manifests
+                .buffered(COPIES_AT_ONCE)
+                .boxed()
+                .try_collect()
+                .await?;
+            OpResult::Ok(
+                self.creation(&job.source, topic, request, &manifests, image)
+                    .2,
+            )
+        };
+        let previews: Vec<_> = job
+            .missing_topics(image)
+            .into_iter()
+            .map(|(topic, _)| preview(topic).boxed())
+            .collect();
+        stream::iter(previews)
+            .buffered(COPIES_AT_ONCE)
+            .boxed()
+            .try_concat()
+            .await
     }
 
     /// Closes a copy under another name to those who may not read `source`. Returns what the operator must
@@ -140,20 +211,31 @@ impl BackupOps {
         (self.authorizer.security.mode() != AuthorizerMode::Off).then_some(warning)
     }
 
-    /// Returns the request that creates the topic in a cluster that may be smaller and have other defaults.
+    /// Returns the topic as it is restored, the request that creates it in a cluster that may be smaller and have other
+    /// defaults, and the warnings about that.
     fn creation(
         &self,
-        job: &Job,
-        topic: &SavedTopic,
+        source: &Source,
+        saved: &SavedTopic,
+        request: &RestoreRequest,
         manifests: &[Option<Manifest>],
-        warnings: &mut Vec<String>,
-    ) -> CreateTopicRequest {
-        let image = self.metadata.image();
-        let mut settings = restored_settings(topic, &job.source.backup().records, &image);
+        image: &MetadataImage,
+    ) -> (SavedTopic, CreateTopicRequest, Vec<String>) {
+        let (mut topic, mut warnings) = (saved.clone(), Vec::new());
+        if image.metadata_version() >= MetadataVersion::V12 && source.has_newer_metadata() {
+            warnings.extend(keep_later_origins(
+                &mut topic,
+                &source.latest,
+                request.undo_revocations,
+            ));
+        }
+        topic.name = request.new_name.as_ref().unwrap_or(&saved.name).clone();
+        warnings.extend(self.attach_to_origin(&mut topic, &saved.name));
+        let mut settings = restored_settings(&topic, &source.backup().records, image);
         warnings.extend(suspend_retention(
-            &topic.name,
+            (&topic.name, !request.topics.is_empty()),
             &mut settings,
-            &image,
+            image,
             manifests,
             self.metadata.now(),
         ));
@@ -161,251 +243,49 @@ impl BackupOps {
             name,
             value: Some(value),
         });
-        let brokers = image
-            .brokers
-            .iter()
-            .filter(|broker| broker.is_active())
-            .count();
-        CreateTopicRequest {
+        let creation = CreateTopicRequest {
             name: topic.name.to_string(),
             partitions: Some(topic.partitions.into()),
-            replication_factor: i64::try_from(topic.replication_factor.min(brokers)).ok(),
+            replication_factor: i64::try_from(replication_factor(&topic, image)).ok(),
             assignments: None,
             configs: configs.collect(),
             validate_only: false,
-        }
+        };
+        (topic, creation, warnings)
     }
 }
 
-impl TopicRestore<'_> {
-    /// Returns whether the rest must wait for the next step. Every step reads at least one object.
-    fn is_out_of_time(&self) -> bool {
-        let is_late = self.has_progress.load(Ordering::Relaxed) && Instant::now() > self.deadline;
-        self.is_unfinished.fetch_or(is_late, Ordering::Relaxed) || is_late
-    }
-
-    /// Returns the partition's manifest in this cluster, unless it has no records or the time has run out.
-    async fn prepare(&self, from: TopicIdPartition) -> OpResult<Option<Manifest>> {
-        if self.topic.records == BackupRecords::None || self.is_out_of_time() {
-            return Ok(None);
-        }
-        let id = TopicIdPartition {
-            topic_id: self.target,
-            ..from
-        };
-        let source = &self.job.source.bucket;
-        let is_occupied = match self.own.manifest(id).await {
-            Ok(Some(stored)) if stored.value.lineage.restore == Some(self.job.plan.id) => {
-                return Ok(Some(stored.value));
-            }
-            Err(error) if error.is_damage() => true,
-            result => result?.is_some(),
-        };
-        let empty =
-            || Manifest::empty(self.own.cluster().clone(), ManifestKind::Copy, Offset::ZERO);
-        let Some(mut manifest) = self
-            .source_manifest(from)
-            .await?
-            .or_else(|| is_occupied.then(empty))
-        else {
-            return Ok(None);
-        };
-        let existing = self.own.object_names(id).await?;
-        let mut inventory;
-        if id == from && !source.is_read_only() {
-            inventory = source.examine(id, &manifest, &existing).await?;
-            if manifest.kind == ManifestKind::Copy
-                && !self.verify_objects(id, &mut inventory).await?
-            {
-                return Ok(None);
-            }
-        } else {
-            inventory = source
-                .expand(from, manifest.segments.clone(), manifest.start)
-                .await?;
-            if !self.copy_objects(from, &mut inventory, &existing).await? {
-                return Ok(None);
-            }
-        }
-        source.add_gaps(from, manifest.start, &mut inventory);
-        if !inventory.damage.is_empty() {
-            let mut warnings = Vec::new();
-            for (lost, error) in &inventory.damage {
-                let effect = format!("the offsets {} to {} are lost", lost.base, lost.end.0 - 1);
-                warnings.push(self.accept_damage(from, error, &effect)?);
-            }
-            self.job.record_warnings(self.own, warnings).await?;
-            self.own.omit_damage(id, &mut manifest, &inventory).await?;
-        }
-        Ok(Some(self.own.adopt(id, manifest, self.job.plan.id).await?))
-    }
-
-    /// Returns the selected manifest. In place of a damaged one, it returns the nearest that is intact.
-    async fn source_manifest(&self, id: TopicIdPartition) -> OpResult<Option<Manifest>> {
-        let source = &self.job.source;
-        let error = match source.manifest(self.topic, id).await {
-            Err(error) if error.is_damage() => error,
-            result => return Ok(result?),
-        };
-        let substitute = match source.latest_manifest(self.topic, id).await {
-            Err(error) if error.is_damage() => {
-                source.bucket.newest_snapshot(id, &source.cluster).await?
-            }
-            result => result?,
-        };
-        let effect = substitute.as_ref().map_or_else(
-            || "the partition is empty".to_owned(),
-            |manifest| {
-                format!(
-                    "the partition has the offsets from {} up to {}, from another point in time",
-                    manifest.start, manifest.end
-                )
-            },
-        );
-        let warning = self.accept_damage(id, &error, &effect)?;
-        self.job.record_warnings(self.own, vec![warning]).await?;
-        Ok(substitute)
-    }
-
-    /// Returns the warning about some damage, or fails unless the request accepts that.
-    fn accept_damage(
-        &self,
-        id: TopicIdPartition,
-        error: &RemoteError,
-        effect: &str,
-    ) -> OpResult<String> {
-        let damage = format!("{}-{}: {error}", self.topic.name, id.partition);
-        if !self.accepts_damage {
-            return Err(damage_error(&damage));
-        }
-        Ok(format!("{damage}, so {effect}"))
-    }
-
-    /// Reads a copy that is taken over, because its leader could not load it past a corrupt object. Returns
-    /// whether no object remains. Otherwise it saves the offset at which to continue, and the damaged offsets.
-    async fn verify_objects(
-        &self,
-        id: TopicIdPartition,
-        inventory: &mut Inventory,
-    ) -> OpResult<bool> {
-        let key = format!(
-            "restores/{}/{}-{}-{}",
-            self.own.cluster(),
-            self.job.plan.id,
-            id.topic_id,
-            id.partition
-        );
-        let (progress, version) = self
-            .own
-            .load_if_intact::<(Offset, Vec<Offset>)>(&key)
-            .await?;
-        let (next, mut damaged) = progress.unwrap_or((Offset::ZERO, Vec::new()));
-        for leaf in inventory.leaves.clone() {
-            let is_read = leaf.base < next;
-            if inventory.is_damaged(&leaf) || (is_read && !damaged.contains(&leaf.base)) {
-                continue;
-            }
-            let _memory = self.memory.acquire().await;
-            if !is_read && self.is_out_of_time() {
-                self.own.save(&key, &(leaf.base, damaged), version).await?;
-                return Ok(false);
-            }
-            let result = self.own.verify(id, &leaf).await;
-            damaged.extend((result.is_err() && !is_read).then_some(leaf.base));
-            inventory.record(leaf, result)?;
-            self.has_progress.fetch_or(!is_read, Ordering::Relaxed);
-        }
-        Ok(true)
-    }
-
-    /// Lists the segments in place of their pages, whose summaries would hide what retention deletes.
-    async fn unfold(
-        &self,
-        from: TopicIdPartition,
-        manifest: Option<Manifest>,
-    ) -> OpResult<Option<Manifest>> {
-        let Some(mut manifest) = manifest else {
-            return Ok(None);
-        };
-        let id = TopicIdPartition {
-            topic_id: self.target,
-            ..from
-        };
-        manifest.segments = self
-            .own
-            .expand(id, manifest.segments.clone(), manifest.start)
+/// Returns a partition's intact manifest in the backup, with its segments in place of their pages.
+async fn unfolded(
+    source: &Source,
+    topic: &SavedTopic,
+    id: TopicIdPartition,
+) -> Result<Option<Manifest>, RemoteError> {
+    let mut manifest = match source.manifest(topic, id).await {
+        Err(error) if error.is_damage() => None,
+        result => result?,
+    };
+    if let Some(manifest) = &mut manifest {
+        let entries = std::mem::take(&mut manifest.segments);
+        manifest.segments = source
+            .bucket
+            .expand(id, entries, manifest.start)
             .await?
             .leaves;
-        Ok(Some(manifest))
     }
+    Ok(manifest)
+}
 
-    /// Returns the manifests of all partitions, or `None` if the time has run out.
-    async fn prepare_all(&self) -> OpResult<Option<Vec<Option<Manifest>>>> {
-        let prepared = stream::iter(self.topic.partition_ids()).map(|id| self.prepare(id).boxed());
-        let manifests: Vec<_> = prepared
-            .buffered(MANIFESTS_AT_ONCE)
-            .boxed()
-            .try_collect()
-            .await?;
-        if self.is_unfinished.load(Ordering::Relaxed) {
-            return Ok(None);
-        }
-        let unfolded = stream::iter(self.topic.partition_ids().zip(manifests))
-            .map(|(id, manifest)| self.unfold(id, manifest).boxed());
-        unfolded
-            .buffered(MANIFESTS_AT_ONCE)
-            .boxed()
-            .try_collect()
-            .await
-            .map(Some)
-    }
-
-    /// Copies the objects that are not `existing` yet, and notes their damage. Returns whether none remains.
-    async fn copy_objects(
-        &self,
-        from: TopicIdPartition,
-        inventory: &mut Inventory,
-        existing: &BTreeSet<String>,
-    ) -> OpResult<bool> {
-        let id = TopicIdPartition {
-            topic_id: self.target,
-            ..from
-        };
-        let remaining: Vec<RemoteSegment> = inventory
-            .objects()
-            .filter(|entry| !existing.contains(&entry.name()) && !inventory.is_damaged(entry))
-            .copied()
-            .collect();
-        let copies = stream::iter(remaining).map(|entry| async move {
-            let _memory = self.memory.acquire().await;
-            if self.is_out_of_time() {
-                return None;
-            }
-            let result = self
-                .own
-                .copy(id, &entry, &self.job.source.bucket, from)
-                .await;
-            if result.as_ref().is_err_and(|error| !error.is_damage()) {
-                self.is_unfinished.store(true, Ordering::Relaxed);
-            } else if result.is_ok() {
-                self.has_progress.store(true, Ordering::Relaxed);
-                self.copied_bytes.fetch_add(
-                    entry.page.map_or(entry.bytes, |_| entry.index_bytes),
-                    Ordering::Relaxed,
-                );
-            }
-            Some((entry, result))
-        });
-        let results: Vec<_> = copies
-            .buffer_unordered(COPIES_AT_ONCE)
-            .boxed()
-            .collect()
-            .await;
-        let is_complete = results.iter().all(Option::is_some);
-        for (entry, result) in results.into_iter().flatten() {
-            inventory.record(entry, result)?;
-        }
-        Ok(is_complete)
+/// Returns the offsets that an adopted manifest had in the backup.
+fn backed_up_offsets(manifest: &Manifest) -> PartitionPoint {
+    let firsts: Vec<Offset> = aborted_by_adoption(manifest)
+        .map(|it| it.first_offset)
+        .collect();
+    let end = Offset(manifest.end.0.saturating_sub_unsigned(firsts.len() as u64));
+    PartitionPoint {
+        start: manifest.start,
+        stable_end: firsts.into_iter().fold(end, Offset::min),
+        end,
     }
 }
 

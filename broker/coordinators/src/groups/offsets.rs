@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_coordinator::{
-    CommitOptions, CommittedOffset, GroupId, MemberEpoch, MemberId, OffsetCommit, RejectedOffset,
+    CommitOptions, CommittedOffset, GroupId, MemberEpoch, MemberId, OffsetCommit, OffsetToCommit,
+    RejectedOffset,
 };
 use trimaran_types::TopicPartition;
 
@@ -43,6 +44,36 @@ impl Request<Shard> for CommitOffsets {
     }
 }
 
+/// Gives a group its offsets in topics that a restore has closed, even while it has members.
+#[derive(Debug)]
+pub struct RestoreOffsets {
+    /// The group.
+    pub group: GroupId,
+    /// The offsets.
+    pub offsets: Vec<(TopicPartition, OffsetToCommit)>,
+}
+
+impl Request<Shard> for RestoreOffsets {
+    type Response = ();
+
+    fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
+        shard.reject_share_group(&self.group)?;
+        let mut starts = Vec::new();
+        for (partition, offset) in &self.offsets {
+            let id = shard.image.resolve_partition_id(partition);
+            let id = id.filter(|_| shard.image.topics.is_closed(&partition.topic));
+            // This broker's metadata is behind the restore's, which then tries again.
+            starts.push((
+                id.ok_or(CoordinationError::NotCoordinator)?,
+                offset.next_offset,
+            ));
+        }
+        shard.decide(|groups, context| groups.restore_offsets(context, &self.group, &self.offsets));
+        shard.start_waiting_consumers(&self.group, &starts);
+        Ok(())
+    }
+}
+
 /// Returns a group's offsets. An unknown group has none.
 #[derive(Debug)]
 pub struct FetchOffsets {
@@ -61,7 +92,7 @@ pub struct FetchOffsets {
 pub struct StoredOffsets {
     /// The offsets exactly as they were committed, including negative ones.
     pub committed: BTreeMap<TopicPartition, CommittedOffset>,
-    /// The partitions whose offset an open transaction may change.
+    /// The partitions whose offset an open transaction or an unfinished restore may change.
     pub pending: BTreeSet<TopicPartition>,
 }
 
@@ -78,11 +109,14 @@ impl Request<Shard> for FetchOffsets {
             .filter(|(partition, _)| requested.is_none_or(|set| set.contains(partition)))
             .map(|(partition, offset)| (partition.clone(), offset.clone()))
             .collect();
-        let pending = if self.reports_pending {
+        let mut pending = if self.reports_pending {
             shard.groups.pending_offsets_of(&self.group)
         } else {
             BTreeSet::new()
         };
+        let is_closed =
+            |partition: &&TopicPartition| shard.image.topics.is_closed(&partition.topic);
+        pending.extend(requested.into_iter().flatten().filter(is_closed).cloned());
         Ok(StoredOffsets { committed, pending })
     }
 }

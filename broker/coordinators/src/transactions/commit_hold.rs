@@ -3,12 +3,12 @@
 //! A held commit is retried like one that follows an unfinished transaction. Aborts continue, because a
 //! restore aborts every open transaction anyway. A hold is not persisted, so it does not survive a reload.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
 use trimaran_coordinator::TransactionState;
-use trimaran_types::{Backoff, TopicIdPartition};
+use trimaran_types::{Backoff, TopicIdPartition, TopicPartition};
 
 use super::{TransactionCoordinators, TransactionShard};
 use crate::runtime::{CoordinationError, Request};
@@ -45,31 +45,54 @@ impl CommitHold {
     }
 }
 
-/// A step of a hold. Its response is whether the cut may continue.
+/// Begins the hold with this id, if there is one, and reports the commits that lack markers.
 #[derive(Debug, Clone, Copy)]
-enum HoldStep {
-    Begin(u32),
-    CheckMarkers,
-    Release(u32),
+struct FindUnmarked(Option<u32>);
+
+/// The partitions that lack the marker of a decided commit.
+#[derive(Debug, Default)]
+struct Unmarked {
+    partitions: BTreeSet<TopicPartition>,
+    /// Whether one of those commits is so recent that its markers are worth the wait.
+    is_recent: bool,
 }
 
-impl Request<TransactionShard> for HoldStep {
+impl Request<TransactionShard> for FindUnmarked {
+    type Response = Unmarked;
+
+    fn apply(self, shard: &mut TransactionShard) -> Result<Unmarked, CoordinationError> {
+        if let Some(id) = self.0 {
+            shard.commit_hold.begin(id);
+        }
+        let mut unmarked = Unmarked::default();
+        for (_, transaction) in shard.transactions.iter() {
+            if transaction.state == TransactionState::PrepareCommit {
+                let age_ms = shard.wall_time.0.abs_diff(transaction.updated_at.0);
+                unmarked.is_recent |= Duration::from_millis(age_ms) < MARKERS_LIMIT;
+                unmarked
+                    .partitions
+                    .extend(shard.marked.unmarked(transaction));
+            }
+        }
+        Ok(unmarked)
+    }
+}
+
+/// Ends the hold with this id, and responds whether it has lasted.
+#[derive(Debug, Clone, Copy)]
+struct Release(u32);
+
+impl Request<TransactionShard> for Release {
     type Response = bool;
 
     fn apply(self, shard: &mut TransactionShard) -> Result<bool, CoordinationError> {
-        match self {
-            Self::Begin(id) => shard.commit_hold.begin(id),
-            Self::CheckMarkers => {}
-            Self::Release(id) => return Ok(shard.commit_hold.release(id)),
-        }
-        let mut transactions = shard.transactions.iter();
-        Ok(transactions
-            .all(|(_, transaction)| transaction.state != TransactionState::PrepareCommit))
+        Ok(shard.commit_hold.release(self.0))
     }
 }
 
 impl TransactionCoordinators {
-    /// Holds the commits of these coordinators. Returns whether all earlier commits got their markers in time.
+    /// Holds the commits of these coordinators, and returns the partitions that still lack the marker of an earlier
+    /// one. It waits only for recent commits, so a stuck partition does not delay the commits of others again.
     ///
     /// # Errors
     /// Fails unless all the coordinators run on this broker and respond.
@@ -77,15 +100,18 @@ impl TransactionCoordinators {
         &self,
         coordinators: &[TopicIdPartition],
         id: u32,
-    ) -> Result<bool, CoordinationError> {
+    ) -> Result<BTreeSet<TopicPartition>, CoordinationError> {
         let deadline = Instant::now() + MARKERS_LIMIT;
-        let mut backoff = MARKERS_BACKOFF;
-        let mut has_markers = self.send_step(coordinators, HoldStep::Begin(id)).await?;
-        while !has_markers && Instant::now() < deadline {
+        let (mut backoff, mut begin) = (MARKERS_BACKOFF, Some(id));
+        loop {
+            let found = self
+                .send_to_each(coordinators, FindUnmarked(begin.take()))
+                .await?;
+            if Instant::now() >= deadline || !found.iter().any(|it| it.is_recent) {
+                return Ok(found.into_iter().flat_map(|it| it.partitions).collect());
+            }
             tokio::time::sleep(backoff.next_delay()).await;
-            has_markers = self.send_step(coordinators, HoldStep::CheckMarkers).await?;
         }
-        Ok(has_markers)
     }
 
     /// Ends a hold, and returns whether none of the coordinators has decided a commit since it began.
@@ -97,18 +123,8 @@ impl TransactionCoordinators {
         coordinators: &[TopicIdPartition],
         id: u32,
     ) -> Result<bool, CoordinationError> {
-        self.send_step(coordinators, HoldStep::Release(id)).await
-    }
-
-    async fn send_step(
-        &self,
-        coordinators: &[TopicIdPartition],
-        step: HoldStep,
-    ) -> Result<bool, CoordinationError> {
-        Ok(!self
-            .send_to_each(coordinators, step)
-            .await?
-            .contains(&false))
+        let has_lasted = self.send_to_each(coordinators, Release(id)).await?;
+        Ok(!has_lasted.contains(&false))
     }
 }
 

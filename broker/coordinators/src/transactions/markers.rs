@@ -1,9 +1,11 @@
 //! [`MarkerSender`]: writes a transaction's commit or abort marker to each of its partitions, on any broker.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use trimaran_api::paths;
@@ -11,12 +13,14 @@ use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rpc::Request;
 use trimaran_broker_cluster::ControllerClient;
 use trimaran_broker_cluster::peer::routing::PartitionRouter;
-use trimaran_coordinator::{PendingMarkers, ProducerIdentity};
+use trimaran_coordinator::{PendingMarkers, ProducerIdentity, Transaction};
 use trimaran_data_plane::replicas::marker_in;
 use trimaran_metadata::record::DeferredMarker;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{EndMarker, RecordBatch, TransactionEnd};
-use trimaran_types::{Backoff, KafkaError, LeaderEpoch, TopicIdPartition, TopicPartition};
+use trimaran_types::{
+    Backoff, KafkaError, LeaderEpoch, ProducerId, TopicIdPartition, TopicPartition,
+};
 
 use super::connection_order::ConnectionId;
 use super::requests::CompleteTransaction;
@@ -26,6 +30,27 @@ use crate::runtime::{CoordinationError, Handle};
 /// Timeout of one attempt, including the search for the leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
+
+/// The partitions that have their markers, of each transaction of one coordinator that still lacks some.
+#[derive(Debug, Clone, Default)]
+pub(super) struct MarkedPartitions(Arc<Mutex<BTreeMap<ProducerId, Vec<TopicPartition>>>>);
+
+impl MarkedPartitions {
+    /// Returns the partitions of a decided transaction that are not known to have its marker.
+    pub(super) fn unmarked(&self, transaction: &Transaction) -> BTreeSet<TopicPartition> {
+        let mut partitions = transaction.partitions.clone();
+        for marked in self
+            .0
+            .lock()
+            .get(&transaction.producer)
+            .into_iter()
+            .flatten()
+        {
+            partitions.remove(marked);
+        }
+        partitions
+    }
+}
 
 /// Writes transaction markers. Clones share the same state.
 #[derive(Debug, Clone)]
@@ -57,6 +82,7 @@ impl MarkerSender {
         epoch: LeaderEpoch,
         load_start: ConnectionId,
         coordinator: Handle<TransactionShard>,
+        marked: MarkedPartitions,
     ) {
         let ProducerIdentity {
             producer,
@@ -72,8 +98,14 @@ impl MarkerSender {
         } else {
             marker.to_batch(producer, producer_epoch)
         };
-        let partitions = pending.partitions.iter();
-        join_all(partitions.map(|partition| self.write(partition, &batch))).await;
+        let write = async |partition: &TopicPartition| {
+            self.write(partition, &batch).await;
+            let mut marked = marked.0.lock();
+            marked.entry(producer).or_default().push(partition.clone());
+        };
+        join_all(pending.partitions.iter().map(write)).await;
+        // The producer's next transaction can follow as soon as this one is complete.
+        marked.0.lock().remove(&producer);
         let mut backoff = RETRY_BACKOFF;
         loop {
             let request = CompleteTransaction {

@@ -14,7 +14,7 @@ use trimaran_types::{LeaderEpoch, MonotonicTime, Timestamp};
 use super::commit_hold::CommitHold;
 use super::connection_order::{ConnectionId, ConnectionOrder};
 use super::http::{HTTP_ID_PREFIX, HttpTransactions};
-use super::markers::MarkerSender;
+use super::markers::{MarkedPartitions, MarkerSender};
 use super::metrics::{OutcomeCounts, TransactionCounts};
 use crate::runtime::{
     CoordinatedState, CoordinationError, Handle, InternalTopicConfig, LogRecord, PendingWrite,
@@ -89,6 +89,7 @@ pub struct TransactionShard {
     /// writes all markers again.
     marker_tasks: JoinSet<()>,
     markers: MarkerSender,
+    pub(super) marked: MarkedPartitions,
     /// The epoch in which a recovery has elected this log, unless a coordinator has written since. The outdated
     /// coordinator may have written abort markers for the transactions that are ongoing here, so their commits must fail.
     recovery_epoch: Option<LeaderEpoch>,
@@ -130,6 +131,7 @@ impl CoordinatedState for TransactionShard {
             counts: counts.clone(),
             marker_tasks: JoinSet::new(),
             markers: markers.clone(),
+            marked: MarkedPartitions::default(),
             recovery_epoch: (context.image.partition(context.partition))
                 .and_then(|state| state.history.recovery_epoch),
             epoch: context.epoch,
@@ -238,6 +240,7 @@ impl CoordinatedState for TransactionShard {
                 self.epoch,
                 self.load_start,
                 handle,
+                self.marked.clone(),
             ));
         }
     }

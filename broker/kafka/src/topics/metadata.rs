@@ -59,10 +59,22 @@ pub(super) async fn handle(
             .topics
             .retain(|topic| !topic.as_ref().is_ok_and(is_diverged));
     }
+    if selected.is_none() {
+        metadata
+            .topics
+            .retain(|topic| !topic.as_ref().is_ok_and(|topic| topic.is_closed));
+    }
     let addresses = BrokerAddresses::of(caller);
     let mut selectors = selected.into_iter().flatten();
     let topics = metadata.topics.iter().map(|topic| {
         let mut response = match (topic, selectors.next()) {
+            // A client that sees no partitions looks up no offsets before the restore has set them.
+            (Ok(topic), _) if topic.is_closed => ResponseTopic {
+                name: Some(topic.name.to_string()),
+                topic_id: topic.topic_id.as_uuid(),
+                error_code: KafkaError::LeaderNotAvailable.into(),
+                ..Default::default()
+            },
             (Ok(topic), _) => to_topic(topic, &metadata.brokers, addresses, version),
             (Err(error), selector) => unresolved_topic(selector, *error),
         };

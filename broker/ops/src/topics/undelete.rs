@@ -78,7 +78,11 @@ impl TopicOps {
         Ok(purged)
     }
 
-    fn require_deletion(&self, context: &RequestContext, name: &TopicName) -> OpResult<()> {
+    /// Requires that the caller may delete topics of this name.
+    ///
+    /// # Errors
+    /// Fails without Delete on the topic or on the cluster.
+    pub fn require_deletion(&self, context: &RequestContext, name: &TopicName) -> OpResult<()> {
         let access = self.authorizer.access(context);
         if access.is_granted(Operation::Delete, Resource::CLUSTER) {
             return Ok(());

@@ -11,7 +11,7 @@ mod queries;
 use std::sync::Arc;
 
 use axum::Router;
-use trimaran_broker_backup::RestoreQueueOffsets;
+use trimaran_broker_backup::{RestoreGroupOffsets, RestoreQueueOffsets};
 use trimaran_broker_mirrors::{CopyOffsets, CopyQueue};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::groups::{
@@ -33,6 +33,7 @@ pub fn routes() -> Router<Arc<App>> {
         .merge(route::<ListOffsets>(|ops| &ops.groups))
         .merge(route::<SetOffsets>(|ops| &ops.groups))
         .merge(route::<ClearOffsets>(|ops| &ops.groups))
+        .merge(route::<RestoreGroupOffsets>(|ops| &ops.groups))
         .merge(route::<RestoreQueueOffsets>(|ops| &ops.groups))
         .merge(route::<CopyOffsets>(|ops| &ops.groups))
         .merge(route::<CopyQueue>(|ops| &ops.groups))

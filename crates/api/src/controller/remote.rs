@@ -28,7 +28,12 @@ pub enum RemoteChange {
         topic_id: TopicId,
         /// The first leader epoch of each partition, and where its records are.
         partitions: Vec<(LeaderEpoch, Option<RemoteState>)>,
+        /// Whether it stays closed until [`Self::OpenTopics`], if the cluster has `metadata.version` 12.
+        #[serde(default)]
+        is_closed: bool,
     },
+    /// Lets clients use those of these topics that are closed.
+    OpenTopics(Vec<TopicId>),
     /// Adds the settings, users, ACLs, quotas and schemas of a backup. What the cluster has is kept.
     RestoreRecords(Vec<MetadataRecord>),
 }

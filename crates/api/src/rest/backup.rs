@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use trimaran_types::{Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicName};
 
+use super::mirrors::{SourceConfig, VerifyCursor};
+
 /// Query of `GET /v1/backup`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct BackupQuery {
@@ -26,6 +28,23 @@ pub struct CheckpointList {
     pub cluster: String,
     /// The retained checkpoints, oldest first. An idle cluster adds none.
     pub checkpoints: Vec<BackupCheckpoint>,
+    /// The verdict on the newest one. It does not cover damaged objects. Earlier releases give none.
+    #[serde(default)]
+    pub verdict: Option<Restorability>,
+}
+
+/// Whether a restore accepts a checkpoint without `partial`, and how old the state is that it can get.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Restorability {
+    /// Whether it accepts the checkpoint.
+    pub is_restorable: bool,
+    /// Why it does not.
+    pub cause: Option<String>,
+    /// The `at` of this checkpoint or the last earlier one that is consistent for the topics.
+    pub consistent_at: Option<Timestamp>,
+    /// The time for which a restore of that checkpoint would lose the changes.
+    pub age_ms: Option<u64>,
 }
 
 /// A cut through all records, offsets and metadata.
@@ -44,6 +63,12 @@ pub struct BackupCheckpoint {
     pub bytes: u64,
     /// Why some parts are older than the rest, so that transactions may be torn.
     pub inconsistency: Option<String>,
+    /// Which topics it cannot cut consistently, because a mirror writes them. A restore warns about those.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caveat: Option<String>,
+    /// On a standby that has later records, the time of its source's cut, at which the mirrored topics end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_cut_at: Option<Timestamp>,
 }
 
 /// Response of `POST /v1/backup/checkpoints`.
@@ -75,6 +100,12 @@ pub struct BackupStatus {
     /// Whether a query for all topics leaves out some that the caller may not describe.
     #[serde(default)]
     pub has_hidden_topics: bool,
+    /// The verdict on a restore of these topics. Earlier releases give none.
+    #[serde(default)]
+    pub verdict: Option<Restorability>,
+    /// Whether the store may keep earlier versions of deleted objects.
+    #[serde(default)]
+    pub keeps_versions: bool,
 }
 
 /// The parts of a backup other than its topics.
@@ -242,6 +273,9 @@ pub struct BackupVerification {
     pub damaged_offsets: Vec<Offset>,
     /// Where the next step continues, unless the partition is finished.
     pub next_offset: Option<Offset>,
+    /// The verdict, which only the sum of all steps has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Restorability>,
 }
 
 /// Body of `POST /v1/backup/purge`.
@@ -259,6 +293,42 @@ pub struct PurgeBackupRequest {
 pub struct PurgedBackups {
     /// Their ids.
     pub topic_ids: Vec<TopicId>,
+}
+
+/// Response of `GET /v1/backup/purge`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct PurgeRemains {
+    /// Whatever may still have records of the purged topic.
+    pub remains: Vec<String>,
+}
+
+/// Response of `DELETE /v1/restore`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct EndedRestores {
+    /// The number of unfinished restores.
+    pub restores: usize,
+    /// The topics that were closed. Groups may lack their offsets there.
+    pub opened_topics: Vec<TopicName>,
+}
+
+/// Body of `POST /v1/restore/compare`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct CompareRestoreRequest {
+    /// The Kafka bootstrap servers of the cluster that was backed up, as `host:port` with commas.
+    pub source: String,
+    /// How to connect to it.
+    #[serde(default)]
+    pub source_config: SourceConfig,
+    /// The restored topics to compare; all by default.
+    #[serde(default)]
+    pub topics: Vec<TopicName>,
+    /// The `next` of the previous response.
+    #[serde(default)]
+    pub from: Option<VerifyCursor>,
 }
 
 /// Body of `POST /v1/restore`.
@@ -330,8 +400,17 @@ pub struct Restoration {
     /// The result of a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preview: Option<RestorePreview>,
+    /// How the restored topics, groups and metadata differ from the checkpoint.
+    #[serde(default)]
+    pub differences: Vec<String>,
+    /// How the restore changes what the cluster already has.
+    #[serde(default)]
+    pub effects: Vec<String>,
+    /// The number of partitions whose records the brokers are still downloading.
+    #[serde(default)]
+    pub loading_partitions: usize,
     /// What was not restored, and why.
     pub warnings: Vec<String>,
-    /// Whether the restore has ended.
+    /// Whether the restore has ended. Its topics serve no clients before that.
     pub is_complete: bool,
 }

@@ -56,6 +56,14 @@ pub(crate) struct ReadState {
     pub tail: TailCache,
 }
 
+impl ReadState {
+    /// Returns the first offset for a reader that also sees the hidden records from `hidden_from` on.
+    pub(crate) fn readable_start(&self, hidden_from: Option<Offset>) -> Offset {
+        let hidden = hidden_from.map(|from| from.max(self.segments[0].base));
+        hidden.map_or(self.log_start, |from| from.min(self.log_start))
+    }
+}
+
 /// The state shared between a log's owner and its readers.
 #[derive(Debug)]
 pub(crate) struct Shared {

@@ -11,7 +11,7 @@ use crate::offsets::{self, CommitKind};
 use crate::records::{ClassicGroupValue, Payload};
 use crate::{
     CommitOptions, CommittedOffset, Committer, Context, Decision, GroupError, GroupId,
-    OffsetCommit, RejectedOffset,
+    OffsetCommit, OffsetToCommit, RejectedOffset,
 };
 
 impl Coordinator {
@@ -47,6 +47,18 @@ impl Coordinator {
         let (settings, retention_ms) = (&self.settings, options.retention_ms);
         let reply = offsets::commit(&mut changes, context, settings, request, retention_ms);
         Ok(changes.into_decision(reply))
+    }
+
+    /// Gives a group its offsets in closed topics. No member can have read those, so the group may have members.
+    pub fn restore_offsets(
+        &mut self,
+        context: Context<'_>,
+        group: &GroupId,
+        offsets: &[(TopicPartition, OffsetToCommit)],
+    ) -> Decision<()> {
+        let mut changes = Changes::new(&mut self.groups);
+        offsets::restore(&mut changes, context, group, offsets);
+        changes.into_decision(())
     }
 
     pub(super) fn check_committer(

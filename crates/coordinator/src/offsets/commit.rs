@@ -5,7 +5,8 @@ use trimaran_types::{KafkaError, Timestamp, TopicIdPartition, TopicPartition};
 use crate::groups::Changes;
 use crate::records::Payload;
 use crate::{
-    CommittedOffset, Context, CoordinatorSettings, OffsetCommit, OffsetToCommit, RejectedOffset,
+    CommittedOffset, Context, CoordinatorSettings, GroupId, OffsetCommit, OffsetToCommit,
+    RejectedOffset,
 };
 
 /// Stores the valid offsets of a request, and returns the others with their errors.
@@ -41,6 +42,29 @@ pub(crate) fn commit(
     rejected
 }
 
+/// Stores the offsets of a backup in those partitions whose topics are closed, whether or not the group has members.
+pub(crate) fn restore(
+    changes: &mut Changes<'_>,
+    context: Context<'_>,
+    group: &GroupId,
+    offsets: &[(TopicPartition, OffsetToCommit)],
+) {
+    for (partition, offset) in offsets {
+        let topic = context.image.topics.by_name(&partition.topic);
+        if let Some(topic) = topic.filter(|topic| topic.is_closed) {
+            let committed = CommittedOffset {
+                next_offset: offset.next_offset,
+                leader_epoch: None,
+                metadata: offset.metadata.clone(),
+                committed_at: context.wall_time,
+                expires_at: None,
+                topic_id: Some(topic.topic_id),
+            };
+            changes.write(group, Payload::Offset(partition.clone(), Some(committed)));
+        }
+    }
+}
+
 /// The checks that reject one offset without affecting the others of the request.
 pub(super) fn check_offset(
     context: Context<'_>,
@@ -57,6 +81,10 @@ pub(super) fn check_offset(
         let message = format!("there is no partition {partition}");
         return Err(rejection(KafkaError::UnknownTopicOrPartition, message));
     };
+    if context.image.topics.is_closed(&partition.topic) {
+        let message = format!("topic '{}' is being restored", partition.topic);
+        return Err(rejection(KafkaError::UnknownTopicOrPartition, message));
+    }
     // Despite the setting's name, Kafka measures the metadata in UTF-16 code units.
     let length = offset.metadata.encode_utf16().count();
     let limit = settings.offset_metadata_bytes_max;

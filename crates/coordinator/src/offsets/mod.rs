@@ -12,7 +12,7 @@ mod transactional_test;
 #[cfg(test)]
 mod validation_test;
 
-pub(crate) use commit::commit;
+pub(crate) use commit::{commit, restore};
 pub(crate) use delete::{
     delete_group, delete_group_metadata, delete_offsets, delete_topic_offsets,
     park_or_restore_offsets,

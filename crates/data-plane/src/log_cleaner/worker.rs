@@ -7,6 +7,7 @@ use trimaran_commit_log::{
     CompactionSettings, LogConfig, ReplaceError, ReplacedFiles, filthiest,
 };
 use trimaran_metadata::MetadataImage;
+use trimaran_recovery::hold::Destruction;
 use trimaran_runtime::catch_panic;
 use trimaran_types::{BrokerId, Offset, TopicName};
 
@@ -83,6 +84,7 @@ impl Shared {
         let candidates = handles.into_iter().filter_map(|handle| {
             let topic = &handle.topic().topic;
             if !handle.status().needs_keys
+                || handle.status().is_restoring
                 || !handle.is_in_service()
                 || !self.queue.lock().is_available(&handle, scan_time)
             {
@@ -94,9 +96,8 @@ impl Shared {
             let limit = status.high_watermark.min(status.flushed_end);
             let limit = status.first_unstable.map_or(limit, |at| limit.min(at));
             // A record after a checkpoint's cut must not supersede one that the checkpoint has yet to upload.
-            let limit = handle
-                .checkpoint_cut()
-                .map_or(limit, |cut| limit.min(cut.stable_end));
+            let compaction = Destruction::Compaction(status.local_start);
+            let limit = limit.min(handle.remote().destruction_limit(compaction));
             // A standby must be able to return to its failover point.
             let point = image.mirrors.failover_limits(handle.id());
             let limit = point.map_or(limit, |point| limit.min(point.stable_end));

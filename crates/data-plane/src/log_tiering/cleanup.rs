@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use trimaran_metadata::settings::{MaintenanceSettings, has_checkpoints};
+use trimaran_recovery::hold::Destruction;
 use trimaran_remote_log::{Horizon, ManifestKind, RemoteError, Sweep};
 
 use super::Failing;
@@ -88,7 +89,9 @@ impl LeaderTask {
         let horizon = self.leadership.progress.lock().horizon;
         let input = (writer.manifest().revision, horizon);
         let interval = Duration::from_millis(retention_ms / SWEEPS_PER_RETENTION);
+        let limit = self.handle().remote().destruction_limit(Destruction::Sweep);
         if (horizon.is_none() && has_checkpoints(&image))
+            || writer.manifest().start > limit
             || !self.cleanup.is_sweep_due(input, interval)
         {
             return Ok(None);

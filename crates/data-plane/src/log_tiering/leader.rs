@@ -8,11 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use trimaran_clock::ClusterClock;
+use trimaran_commit_log::LogReader;
 use trimaran_metadata::record::RemoteState;
 use trimaran_metadata::settings::{RemoteMode, has_checkpoints};
 use trimaran_metadata::{MetadataImage, MetadataVersion};
+use trimaran_recovery::hold::Destruction;
 use trimaran_remote_log::{
-    Bucket, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter, RemoteError,
+    Bucket, DatedId, EpochStart, LocalLog, Manifest, ManifestKind, ManifestWriter, RemoteError,
     SnapshotState, SnapshotSummary, Stored,
 };
 use trimaran_types::Offset;
@@ -68,6 +70,8 @@ pub(super) struct LeaderTask {
     pub(super) writer: Option<ManifestWriter>,
     /// The new generation of a copy, which replaces the manifest once it is complete.
     pub(super) generation: Option<Manifest>,
+    /// The manifest from before a deletion, from which the snapshot for this cut continues.
+    pub(super) held_manifest: Option<(DatedId, Manifest)>,
     pub(super) cleanup: CleanupSchedule,
     /// The latest snapshot of this claim, with the revision and the cut that determine its content.
     pub(super) last_snapshot: Option<((u64, Option<Offset>), SnapshotSummary)>,
@@ -85,6 +89,7 @@ impl LeaderTask {
             leadership,
             writer: None,
             generation: None,
+            held_manifest: None,
             cleanup: CleanupSchedule::default(),
             last_snapshot: None,
         }
@@ -220,12 +225,14 @@ impl LeaderTask {
         }
         self.apply_retention(settings).await?;
         self.check_objects().await?;
-        let next = match settings.is_frozen {
+        let mut next = match settings.is_frozen {
             true => Next::Later,
             false => self.upload(settings).await?,
         };
         if let Some(cut) = cut.filter(|_| next == Next::Later) {
-            self.save_snapshot(cut, settings.is_frozen).await?;
+            next = self.save_snapshot(cut, settings.is_frozen).await?;
+            // The next step may belong to the next cut, and be held again.
+            self.apply_retention(settings).await?;
         }
         self.sweep().await?;
         Ok(next)
@@ -418,11 +425,19 @@ impl LeaderTask {
     }
 
     pub(super) fn empty_manifest(&self, kind: ManifestKind) -> Manifest {
-        let reader = self.handle().reader();
+        let reader = self.upload_reader(kind);
         Manifest {
             purged_end: reader.purged_end(),
             first_purged_end: Some(reader.purged_end()),
             ..Manifest::empty(self.bucket.cluster().clone(), kind, reader.log_start())
+        }
+    }
+
+    /// Returns the log that the manifest follows. A copy also gets the hidden records that a cut holds.
+    pub(super) fn upload_reader(&self, kind: ManifestKind) -> LogReader {
+        match kind {
+            ManifestKind::Copy => self.handle().held_reader(),
+            ManifestKind::Tiered => self.handle().reader().clone(),
         }
     }
 
@@ -452,7 +467,11 @@ impl LeaderTask {
         if has_checkpoints(&self.tiering.replicas.context().current_image()) {
             writer.paginate(&mut next).await?;
         }
+        let end = next.end;
         writer.commit(next).await?;
+        if self.held_manifest.is_none() {
+            self.release_uploaded(end);
+        }
         self.show_manifest().await
     }
 
@@ -464,15 +483,28 @@ impl LeaderTask {
             link.deletions.iter().map(|it| it.before).max()
         };
         let retained = match manifest.kind {
-            ManifestKind::Copy => status.local_start,
+            ManifestKind::Copy => self.handle().held_reader().log_start(),
+            ManifestKind::Tiered if status.is_restoring => manifest.start,
             ManifestKind::Tiered => {
                 let segments = self.handle().reader().segment_sizes().into_iter();
                 let pending = segments.filter(|(base, _)| *base >= manifest.end);
                 let local_bytes = pending.map(|(_, bytes)| bytes).sum();
-                manifest.retained_start(settings.retention, local_bytes, self.clock().expiry_time())
+                let now = self.clock().expiry_time();
+                let limit = self
+                    .handle()
+                    .remote()
+                    .destruction_limit(Destruction::RemoteRetention);
+                manifest
+                    .retained_start(settings.retention, local_bytes, now)
+                    .min(limit)
             }
         };
         let start = retained.max(requested.unwrap_or(Offset::ZERO));
+        let deleted = requested.filter(|_| manifest.kind == ManifestKind::Tiered);
+        self.keep_for_snapshot(
+            &manifest,
+            manifest.start.max(deleted.unwrap_or(Offset::ZERO)),
+        );
         if start > manifest.start {
             let mut next = Manifest::clone(&manifest);
             next.advance_start(start);

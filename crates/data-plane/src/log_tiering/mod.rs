@@ -35,6 +35,7 @@ use trimaran_types::{BrokerId, ClusterId, LeaderEpoch, TopicIdPartition, TopicPa
 use crate::network::RpcError;
 use crate::partition::{PartitionHandle, PartitionRole, RemoteShared, RemoteStorage};
 use crate::replicas::{Replicas, leads_in};
+pub use checkpoint::CutRequest;
 use leader::LeaderTask;
 
 /// The most manifests that a broker claims at once.
@@ -118,6 +119,8 @@ pub struct UploadStatus {
     pub remote_bytes: u64,
     /// Whether the leader serves no clients until it has read from the bucket.
     pub is_restoring: bool,
+    /// The cut that holds the partition's records, and for how long it has.
+    pub hold: Option<(DatedId, Duration)>,
     /// Why the task makes no progress.
     pub failing: Option<Failing>,
     /// Whether `failing` reports that the leader lacks uploaded records.
@@ -471,6 +474,7 @@ impl Leadership {
                 .map_or(Duration::ZERO, |it| it.elapsed()),
             remote_bytes: manifest.map_or(0, |it| it.bytes()),
             is_restoring: status.is_restoring,
+            hold: (handle.remote().hold()).map(|hold| (hold.owner, hold.since.elapsed())),
             failing: progress.failing.clone(),
             is_outdated: progress.is_outdated,
             denied_deletion: progress.denied_deletion.clone(),

@@ -138,7 +138,9 @@ impl LeaderTask {
         let mut segments: Vec<RemoteSegment> = Vec::new();
         loop {
             let next = segments.last().map_or(start, |last| last.end);
-            let uploads = self.upload_segments(next..end, end, &origin).await?;
+            let uploads = self
+                .upload_segments(self.handle().reader(), next..end, end, &origin)
+                .await?;
             if uploads.is_empty() {
                 return Ok(segments);
             }

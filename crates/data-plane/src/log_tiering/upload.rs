@@ -13,6 +13,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use trimaran_commit_log::{LogReader, ReadError};
 use trimaran_metadata::settings::{MaintenanceSettings, RemoteMode, is_compacted};
+use trimaran_recovery::upload::{LocalExtent, Outcome, Upload};
 use trimaran_remote_log::segment::{
     CHUNK_BYTES, Origin, SEGMENT_BYTES, SegmentBuilder, SegmentUpload,
 };
@@ -59,16 +60,19 @@ impl LeaderTask {
     /// Uploads a few segments, if any are due, and records them in the manifest.
     pub(super) async fn upload(&mut self, settings: RemoteSettings) -> Result<Next, StepError> {
         let (started, now, current) = (Instant::now(), self.clock().now(), self.manifest()?);
-        let reader = self.handle().reader().clone();
         let stable = stable_end(&self.handle().status());
-        let cut = self.handle().checkpoint_cut();
-        let (stable, complete_at) = cut
-            .filter(|cut| cut.end < stable)
-            .map_or((stable, now), |cut| (cut.end, cut.id.at));
+        let cut = self.live_cut();
+        let cut_end = cut
+            .filter(|cut| !cut.is_source_cut)
+            .and_then(|cut| Some((cut.needs.end?, cut.owner.at)));
+        let (stable, complete_at) = cut_end
+            .filter(|(end, _)| *end < stable)
+            .unwrap_or((stable, now));
         let is_due = cut.is_some() || self.is_timer_due(&current, now);
         if current.kind == ManifestKind::Copy && self.is_outdated_copy(&current, now) {
             self.begin_generation();
         }
+        let reader = self.upload_reader(current.kind);
         let is_generation = self.generation.is_some();
         let target = self.generation.as_ref().unwrap_or(&current);
         let (local_start, segments) = (reader.log_start(), reader.segment_sizes());
@@ -82,17 +86,28 @@ impl LeaderTask {
         if until <= from && !is_generation {
             return Ok(Next::Later);
         }
-        let local_base = bases.rfind(|base| *base <= from).unwrap_or(from);
-        let (base, mut next) = (target.next_base(local_start, local_base), target.clone());
-        let (purged_before, purged_now) = (next.purged_end, reader.purged_end());
+        let log = LocalExtent {
+            start: local_start,
+            segment_base: bases.rfind(|base| *base <= from).unwrap_or(from),
+            purged_end: reader.purged_end(),
+        };
+        let (plan, mut next) = (Upload::plan(target.uploaded(), log), target.clone());
+        // A copy drops the records that a hold has kept, but no longer does.
+        if next.kind == ManifestKind::Copy && next.end < local_start {
+            next.advance_start(local_start);
+        }
         let origin = Origin::Log(self.bucket.cluster().clone());
-        let uploads = self.upload_segments(base..until, stable, &origin).await?;
-        // The cleaner may have removed a tombstone for a record that the copy has, before its upload.
+        let uploads = self
+            .upload_segments(&reader, plan.base..until, stable, &origin)
+            .await?;
         let purged = reader.purged_end();
-        let has_missed_purge = purged > from && (purged != purged_now || purged != purged_before);
-        if next.kind == ManifestKind::Copy && has_missed_purge {
-            self.generation = Some(self.empty_manifest(ManifestKind::Copy));
-            return Ok(Next::Later);
+        match (next.kind, plan.outcome(purged)) {
+            (ManifestKind::Tiered, _) | (_, Outcome::Append) => {}
+            (_, Outcome::Discard) => return Ok(Next::Now),
+            (_, Outcome::NewGeneration) => {
+                self.generation = Some(self.empty_manifest(ManifestKind::Copy));
+                return Ok(Next::Later);
+            }
         }
         if uploads.is_empty() && !is_generation {
             return Ok(Next::Later);
@@ -150,12 +165,13 @@ impl LeaderTask {
     /// Builds the first segments of `offsets` in order, and uploads them concurrently.
     pub(super) async fn upload_segments(
         &self,
+        log: &LogReader,
         offsets: Range<Offset>,
         stable: Offset,
         origin: &Origin,
     ) -> Result<Vec<SegmentUpload>, StepError> {
         let until = offsets.end;
-        let build = move |base| self.build_next(base..until, stable, origin).boxed();
+        let build = move |base| self.build_next(log, base..until, stable, origin).boxed();
         let built = stream::try_unfold(offsets.start, build).take(ROUND_SEGMENTS);
         let uploads = built.map_ok(|built| self.upload_one(built).boxed());
         uploads
@@ -168,6 +184,7 @@ impl LeaderTask {
     /// Builds the first segment of `offsets` once there is memory for it, and returns it with its end.
     async fn build_next(
         &self,
+        log: &LogReader,
         offsets: Range<Offset>,
         stable: Offset,
         origin: &Origin,
@@ -176,7 +193,7 @@ impl LeaderTask {
             return Ok(None);
         }
         let memory = Arc::clone(&self.tiering.uploads).acquire_owned().await.ok();
-        let (reader, epoch) = (self.handle().reader().clone(), self.leadership.epoch);
+        let (reader, epoch) = (log.clone(), self.leadership.epoch);
         let (origin, now) = (origin.clone(), self.clock().now());
         let build = move || build_segment(&reader, offsets, stable, epoch, origin, now);
         let built = trimaran_runtime::spawn_blocking(build).await;

@@ -170,7 +170,7 @@ pub(crate) struct RetentionRequests {
 }
 
 impl RetentionTrigger {
-    pub(super) fn records_deleted(&self, id: TopicIdPartition) {
+    pub(crate) fn records_deleted(&self, id: TopicIdPartition) {
         self.trigger(|requests| {
             requests.records_deleted.insert(id);
         });

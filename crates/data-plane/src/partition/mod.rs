@@ -20,6 +20,7 @@ mod flushes;
 mod following;
 mod handle;
 mod high_watermarks;
+mod hold;
 mod mailbox;
 mod owner;
 mod parked_fetches;
@@ -44,10 +45,11 @@ pub use status::{LocalReplicaStatus, PartitionRole};
 pub use topic_settings::{LogDefaults, TopicSettings, batch_bytes_max, honoured_value};
 
 pub(crate) use dir_shared::RetentionRequests;
+pub(crate) use hold::CutHold;
 pub(crate) use mailbox::{Event, FetchReply, Fetched, FollowerRequest, IsrResponded};
 pub(crate) use parked_fetches::{FetchWaiter, PushedAppend, RESEND_BOUNDS_AFTER};
 pub(crate) use read::{describe_end, to_ranges};
-pub(crate) use remote::{CheckpointCut, Deposed, RemoteEvent, remote_error};
+pub(crate) use remote::{Deposed, RemoteEvent, remote_error};
 
 #[cfg(test)]
 mod partition_test;

@@ -15,9 +15,7 @@ use tokio::sync::{Notify, oneshot};
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::MirrorCut;
 use trimaran_metadata::settings::{REMOTE_COPY_DISABLE, RemoteMode};
-use trimaran_remote_log::{
-    Bucket, DatedId, Manifest, ManifestKind, RemoteError, RemoteReader, Retention,
-};
+use trimaran_remote_log::{Bucket, Manifest, ManifestKind, RemoteError, RemoteReader, Retention};
 use trimaran_types::replica::{
     AbortedRange, Isolation, OffsetAndTimestamp, ReadQuery, TimestampQuery,
 };
@@ -25,6 +23,7 @@ use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition, TopicNam
 
 use super::error::{PartitionError, not_serving};
 use super::handle::PartitionHandle;
+use super::hold::CutHold;
 use super::mailbox::{DeleteRecordsRequest, Event};
 use super::read::{PartitionRecords, last_batch, to_ranges};
 use super::status::{LocalReplicaStatus, PartitionRole};
@@ -138,22 +137,7 @@ pub(crate) struct LinkState {
     /// The deletions that the manifest must record first.
     pub(crate) deletions: Vec<DeleteRecordsRequest>,
     /// The cut that awaits its snapshot.
-    pub(crate) checkpoint: Option<CheckpointCut>,
-}
-
-/// A partition's part of a consistent cut (ADR 0064). Neither uploads nor compaction pass it before its snapshot.
-/// Both read the replica's status first and the cut second, so a later cut cannot lie below what they use.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct CheckpointCut {
-    pub(crate) id: DatedId,
-    /// The high watermark at the cut.
-    pub(crate) end: Offset,
-    /// The last stable offset at the cut.
-    pub(crate) stable_end: Offset,
-    /// The snapshot in the previous checkpoint.
-    pub(crate) previous: Option<DatedId>,
-    /// When the backup's writer last asked for the snapshot.
-    pub(crate) requested_at: tokio::time::Instant,
+    pub(crate) hold: Option<CutHold>,
 }
 
 impl RemoteLink {
@@ -218,10 +202,6 @@ pub(crate) struct Deposed;
 pub(crate) type RemoteRequest = (RemoteEvent, LeaderEpoch, oneshot::Sender<bool>);
 
 impl PartitionHandle {
-    pub(crate) fn checkpoint_cut(&self) -> Option<CheckpointCut> {
-        self.remote().state.lock().checkpoint
-    }
-
     /// Returns the manifest of a tiered partition that this replica leads, once it has read it.
     pub fn tiered_manifest(&self) -> Option<Arc<Manifest>> {
         let state = self.remote().state.lock();

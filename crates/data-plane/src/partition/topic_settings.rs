@@ -60,6 +60,8 @@ pub struct TopicSettings {
     pub clamped: Vec<InvalidLogConfig>,
     /// The topic's phase in a mirror, while clients cannot write.
     pub mirror: Option<MirrorPhase>,
+    /// Whether an unfinished restore keeps clients, retention and compaction away.
+    pub is_closed: bool,
     /// The settings for the bucket.
     pub remote: RemoteSettings,
 }
@@ -94,6 +96,7 @@ impl TopicSettings {
         Self {
             log,
             mirror,
+            is_closed: image.topics.is_closed(topic),
             remote,
             min_isr: image.min_insync_replicas(topic, state).max(1),
             clamped,

@@ -19,6 +19,9 @@ pub struct TopicImage {
     /// Whether the default of `min.insync.replicas` is Kafka's 1.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_kafka_min_isr: bool,
+    /// Whether an unfinished restore keeps clients, retention and compaction away from it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_closed: bool,
     partitions: OrdMap<PartitionIndex, Arc<PartitionState>>,
     #[serde(skip)]
     deferred_markers: OrdMap<MarkerKey, DeferredMarker>,
@@ -44,6 +47,7 @@ impl TopicImage {
             topic_id,
             name,
             has_kafka_min_isr: false,
+            is_closed: false,
             partitions: OrdMap::new(),
             deferred_markers: OrdMap::new(),
             remote_partitions: OrdMap::new(),

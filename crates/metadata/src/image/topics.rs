@@ -46,6 +46,11 @@ impl TopicsImage {
         self.get(*self.by_name.get(name)?)
     }
 
+    /// Returns whether an unfinished restore has closed the topic with this name.
+    pub fn is_closed(&self, name: &TopicName) -> bool {
+        self.by_name(name).is_some_and(|topic| topic.is_closed)
+    }
+
     /// Returns the existing topic name that equals `name` or collides with it.
     pub fn colliding_name(&self, name: &TopicName) -> Option<&TopicName> {
         match collision_key(name) {

@@ -18,8 +18,8 @@ use super::{
     NoOp, Partition, PartitionChange, ProducerIds, PurgeBackup, RegisterBroker, RemotePartition,
     RemoveAccessControlEntry, RemoveMirror, RemoveTopic, RemoveUserScramCredential,
     ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode,
-    SchemaOptions, ScopedToken, SoftDeleteTopic, SubjectVersion, Topic, UnregisterBroker,
-    UserScramCredential,
+    SchemaOptions, ScopedToken, SoftDeleteTopic, SubjectVersion, Topic, TopicClosure,
+    UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 use crate::settings::{is_consumer_setting, is_streams_setting};
@@ -177,6 +177,8 @@ metadata_records! {
     DelegationToken = 0;
     /// The topic defaults of the brokers' files were replaced.
     FileDefaults = 0;
+    /// A restore closed or opened a topic.
+    TopicClosure = 0;
 }
 
 impl MetadataRecord {
@@ -297,7 +299,7 @@ impl MetadataRecord {
             (RecordType::Config, 2) => MetadataVersion::V11,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
             (RecordType::Partition | RecordType::FeatureLevel, 2)
-            | (RecordType::FileDefaults, _)
+            | (RecordType::FileDefaults | RecordType::TopicClosure, _)
             | (RecordType::PartitionChange | RecordType::Topic, 1) => MetadataVersion::V12,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)
             | (RecordType::Mirror | RecordType::MirrorTopic | RecordType::MirrorPartition, 1)

@@ -686,6 +686,14 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
             ("file-defaults", file_defaults()),
             ("topic-kafka-min-isr", topic_with_kafka_min_isr()),
             (
+                "topic-closure",
+                TopicClosure {
+                    topic_id: topic_id(),
+                    is_closed: true,
+                }
+                .into(),
+            ),
+            (
                 "purge-backup",
                 crate::record::PurgeBackup {
                     topic_id: topic_id(),

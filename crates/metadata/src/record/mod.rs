@@ -58,7 +58,7 @@ pub use partition_change::PartitionChange;
 pub use producer_ids::ProducerIds;
 pub use reason::{ChangeReason, FenceReason};
 pub use register_broker::{ListenerEndpoint, RegisterBroker};
-pub use remote_partition::{RemotePartition, RemoteState};
+pub use remote_partition::{RemotePartition, RemoteState, TopicClosure};
 pub use remove_topic::RemoveTopic;
 pub use replica_history::{Holders, ReplicaHistory, TopicGrowth};
 pub use schemas::{

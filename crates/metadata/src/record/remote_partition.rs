@@ -1,7 +1,7 @@
-//! [`RemotePartition`]: the record that says that a partition has a manifest in the bucket (ADR 0058).
+//! The records of tiered storage and of restores: [`RemotePartition`] (ADR 0058) and [`TopicClosure`] (ADR 0078).
 
 use serde::{Deserialize, Serialize};
-use trimaran_types::{Offset, TopicIdPartition};
+use trimaran_types::{Offset, TopicId, TopicIdPartition};
 
 /// A partition got a manifest in the bucket, or no longer has one.
 ///
@@ -26,4 +26,16 @@ pub enum RemoteState {
     RestoredAt(Offset),
     /// The partition is being restored from a copy, which its leader must append up to this offset.
     LoadingUntil(Offset),
+}
+
+/// A restore has closed a topic that it creates, or has opened it.
+///
+/// A closed topic serves no clients and loses no records, so none sees it before its records and offsets are in place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TopicClosure {
+    /// The topic.
+    pub topic_id: TopicId,
+    /// Whether it is closed now.
+    pub is_closed: bool,
 }

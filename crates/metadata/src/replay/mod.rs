@@ -249,6 +249,9 @@ impl MetadataImage {
             MetadataRecord::SchemaCompatibility(record) => self.schemas.set_level(record),
             MetadataRecord::SchemaOptions(record) => self.schemas.set_options(record),
             MetadataRecord::ReservedSchemaIds(record) => self.schemas.reserve_ids(record),
+            MetadataRecord::TopicClosure(record) => {
+                topics::live_or_deleted(self, record.topic_id)?.is_closed = record.is_closed;
+            }
             MetadataRecord::PurgeBackup(record) => topics::purge_backup(self, record.topic_id),
             MetadataRecord::RemotePartition(record) => topics::set_remote_state(self, record)?,
             MetadataRecord::Mirror(record) => self.mirrors.set_mirror(record)?,

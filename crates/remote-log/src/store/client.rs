@@ -1,5 +1,6 @@
 //! [`StoreClient`]: the [`Store`] for S3, Google Cloud Storage, Azure and directories, on `object_store`.
 
+use std::collections::BTreeSet;
 use std::error::Error as _;
 use std::fmt;
 use std::fs::DirBuilder;
@@ -8,6 +9,7 @@ use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path as FilePath, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,7 +28,9 @@ use object_store::{
 use url::Url;
 
 use super::address::Provider;
-use super::{Condition, Store, StoreError, StoreFuture, StoreUrl, Version};
+use super::{
+    Condition, Store, StoreError, StoreFuture, StoreUrl, Version, folder_names, leftovers,
+};
 
 /// Callers retry too, and report what fails. So the library gives up early.
 const RETRIES: RetryConfig = RetryConfig {
@@ -54,6 +58,7 @@ pub struct StoreClient {
     unsigned_objects: Option<Arc<dyn ObjectStore>>,
     /// The file whose lock serialises conditional writes to a directory, which has none of its own.
     lock_file: Option<PathBuf>,
+    keeps_versions: Arc<AtomicBool>,
 }
 
 /// Omits the library's client, which holds credentials.
@@ -104,6 +109,7 @@ impl StoreClient {
             objects: Arc::new(InMemory::new()),
             unsigned_objects: None,
             lock_file: None,
+            keeps_versions: Arc::default(),
         }
     }
 
@@ -116,6 +122,7 @@ impl StoreClient {
             objects: Arc::new(files.with_fsync(true).with_automatic_cleanup(true)),
             unsigned_objects: None,
             lock_file: Some(path.join(".lock")),
+            keeps_versions: Arc::default(),
         })
     }
 
@@ -145,6 +152,7 @@ impl StoreClient {
             objects,
             unsigned_objects,
             lock_file: None,
+            keeps_versions: Arc::default(),
         })
     }
 
@@ -237,10 +245,15 @@ impl Store for StoreClient {
             self.create_top_folder(key).await;
             let path = Path::from(key);
             match objects.put_opts(&path, payload, mode.into()).await {
-                Ok(written) => Ok(Version {
-                    tag: written.e_tag,
-                    generation: written.version,
-                }),
+                Ok(written) => {
+                    if written.version.as_ref().is_some_and(|it| it != "null") {
+                        self.keeps_versions.store(true, Ordering::Relaxed);
+                    }
+                    Ok(Version {
+                        tag: written.e_tag,
+                        generation: written.version,
+                    })
+                }
                 // The bucket is missing, which only the store's own words explain.
                 Err(error @ Error::NotFound { .. }) => {
                     Err(StoreError::Unavailable(describe(&error)))
@@ -284,6 +297,33 @@ impl Store for StoreClient {
         let objects = self.objects.list(Some(&Path::from(folder)));
         let keys = objects.map_ok(|object| object.location.to_string());
         Box::pin(async move { Ok(keys.try_collect().await?) })
+    }
+
+    fn folders<'a>(&'a self, folder: &'a str) -> StoreFuture<'a, BTreeSet<String>> {
+        Box::pin(async move {
+            let path = Path::from(folder);
+            let listing = self.objects.list_with_delimiter(Some(&path)).await?;
+            // A store that ignores the delimiter lists the objects instead.
+            let objects = listing.objects.iter().map(|it| it.location.to_string());
+            let prefixes = listing.common_prefixes.iter().map(|it| format!("{it}/"));
+            let keys: Vec<String> = objects.chain(prefixes).collect();
+            Ok(folder_names(folder, &keys))
+        })
+    }
+
+    fn delete_leftovers<'a>(&'a self, folder: &'a str) -> StoreFuture<'a, ()> {
+        let Some(lock_file) = &self.lock_file else {
+            return Box::pin(async { Ok(()) });
+        };
+        let root = lock_file.with_file_name(folder);
+        Box::pin(async move {
+            let deleted = tokio::task::spawn_blocking(move || leftovers::delete(&root)).await;
+            deleted.map_err(unavailable)?.map_err(unavailable)
+        })
+    }
+
+    fn keeps_versions(&self) -> bool {
+        self.keeps_versions.load(Ordering::Relaxed)
     }
 
     fn delete(&self, keys: Vec<String>) -> StoreFuture<'_, ()> {

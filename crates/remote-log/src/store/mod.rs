@@ -2,7 +2,9 @@
 
 mod address;
 mod client;
+mod leftovers;
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::Arc;
@@ -70,12 +72,36 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// Returns the keys of all objects below `folder`.
     fn list<'a>(&'a self, folder: &'a str) -> StoreFuture<'a, Vec<String>>;
 
+    /// Returns the names of the folders directly below `folder`.
+    fn folders<'a>(&'a self, folder: &'a str) -> StoreFuture<'a, BTreeSet<String>> {
+        Box::pin(async move { Ok(folder_names(folder, &self.list(folder).await?)) })
+    }
+
     /// Deletes objects. Those that do not exist are ignored.
     fn delete(&self, keys: Vec<String>) -> StoreFuture<'_, ()>;
+
+    /// Deletes what interrupted writes have left below `folder`, which no listing shows.
+    fn delete_leftovers<'a>(&'a self, _folder: &'a str) -> StoreFuture<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Returns whether a write has shown that the store keeps earlier versions of its objects.
+    fn keeps_versions(&self) -> bool {
+        false
+    }
 
     /// Returns a client for another prefix, with the same credentials.
     ///
     /// # Errors
     /// Fails if an option is invalid, or the URL names a directory that does not exist.
     fn open_other(&self, url: &StoreUrl) -> Result<Arc<dyn Store>, String>;
+}
+
+/// Returns the first part after `folder` of each key that has a further one.
+fn folder_names(folder: &str, keys: &[String]) -> BTreeSet<String> {
+    let names = keys.iter().filter_map(|key| {
+        let rest = key.strip_prefix(folder)?.strip_prefix('/')?;
+        Some(rest.split_once('/')?.0.to_owned())
+    });
+    names.collect()
 }

@@ -444,5 +444,8 @@ fn backup() -> Vec<Row> {
         http("POST /v1/backup/repair").body(partition).needs("Alter C").audits("repair_backup").fails_with(409),
         http("POST /v1/backup/purge").body(r#"{"topic": "old"}"#).needs("Alter C").audits("purge_backup").fails_with(409),
         http("POST /v1/restore").body(r#"{"from": "file:///missing"}"#).needs("Alter C").audits("restore_backup").fails_with(409),
+        http("GET /v1/backup/purge?topic={topic}").needs("Delete C | Delete T"),
+        http("DELETE /v1/restore").needs("Alter C").audits("give_up_restores").fails_with(409),
+        http("POST /v1/restore/compare").body(r#"{"source": "127.0.0.1:1"}"#).needs("Alter C").audits("compare_restore").fails_with(409),
     ]
 }

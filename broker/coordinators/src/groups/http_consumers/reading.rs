@@ -319,6 +319,28 @@ impl Shard {
         }
     }
 
+    /// Gives restored offsets to the group's consumers that already hold their partitions, and wait for a start.
+    pub(in crate::groups) fn start_waiting_consumers(
+        &mut self,
+        group: &GroupId,
+        starts: &[(TopicIdPartition, Offset)],
+    ) {
+        let mut started = Vec::new();
+        for (instance, consumer) in self.consumers.by_group.get_mut(group).into_iter().flatten() {
+            let resolved = starts
+                .iter()
+                .filter(|(id, start)| consumer.progress.resolve_start(*id, *start));
+            if resolved.count() > 0 {
+                consumer.notify_changed();
+                started.push(ConsumerName {
+                    group: group.clone(),
+                    instance: instance.clone(),
+                });
+            }
+        }
+        started.iter().for_each(|name| self.checkpoint(name));
+    }
+
     /// Sets the positions that `auto.offset.reset` has resolved. A member that starts at the
     /// end also commits them: otherwise the next owner would skip the records that arrive in between.
     pub(crate) fn set_start_offsets(

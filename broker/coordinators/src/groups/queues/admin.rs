@@ -87,6 +87,35 @@ impl Request<Shard> for ResetShareOffsets {
     }
 }
 
+/// Gives a group its start offsets in topics that a restore has closed, even while it has workers.
+#[derive(Debug)]
+pub struct RestoreShareOffsets {
+    /// The group.
+    pub group: GroupId,
+    /// The start offsets, in partitions that exist.
+    pub offsets: Vec<(TopicIdPartition, Offset)>,
+}
+
+impl Request<Shard> for RestoreShareOffsets {
+    type Response = ();
+
+    fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
+        shard.admit_share_group(&self.group)?;
+        if (self.offsets.iter()).any(|(id, _)| shard.image.partition(*id).is_none()) {
+            // This broker's metadata is behind the restore's, which then tries again.
+            return Err(CoordinationError::NotCoordinator);
+        }
+        shard.with_queues(|queues, context| {
+            queues.groups.create(&self.group);
+            for (partition, offset) in self.offsets {
+                queues.groups.seek(context, &self.group, partition, offset);
+                queues.request_report_if_low(&self.group, partition);
+            }
+        });
+        Ok(())
+    }
+}
+
 /// Returns the progress of every share group of the partition, for a standby.
 #[derive(Debug, Clone, Copy)]
 pub struct ExportQueues;

@@ -22,7 +22,7 @@ use crate::runtime::{CoordinationError, OFFSETS_TOPIC, batch_bytes_max};
 
 pub use admin::{
     DeleteShareOffsets, ExportQueues, ImportQueue, QueueSnapshot, ResetShareOffsets,
-    SeekPartitions, SnapshotQueue, SnapshotQueues,
+    RestoreShareOffsets, SeekPartitions, SnapshotQueue, SnapshotQueues,
 };
 pub use leases::{Exchange, LeaseRequest, ReleaseAll, Requeue};
 pub use tasks::{

@@ -4,10 +4,11 @@ use axum::http::Method;
 use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::rest::backup::{
-    BackupRepair, BackupStatus, BackupVerification, CheckpointList, PurgeBackupRequest,
-    PurgedBackups, RepairBackupRequest, RequestedCheckpoint, Restoration, RestoreRequest,
-    VerifyBackupRequest,
+    BackupRepair, BackupStatus, BackupVerification, CheckpointList, CompareRestoreRequest,
+    EndedRestores, PurgeBackupRequest, PurgeRemains, PurgedBackups, RepairBackupRequest,
+    RequestedCheckpoint, Restoration, RestoreRequest, VerifyBackupRequest,
 };
+use trimaran_api::rest::mirrors::Verification;
 
 use super::{ApiGroup, JSON, Operation};
 
@@ -48,7 +49,12 @@ pub(super) fn operations() -> Vec<Operation> {
         operation(Method::POST, paths::BACKUP_REPAIR, "Repair a partition's objects")
             .body::<RepairBackupRequest>(partition.clone())
             .response::<BackupRepair>(200),
-operation(Method::POST, paths::BACKUP_PURGE, "Purge a deleted topic").body::<PurgeBackupRequest>(json!({ "topic": "orders" })).response::<PurgedBackups>(200),
+        operation(Method::POST, paths::BACKUP_PURGE, "Purge a deleted topic")
+            .body::<PurgeBackupRequest>(json!({ "topic": "orders" }))
+            .response::<PurgedBackups>(200),
+        operation(Method::GET, paths::BACKUP_PURGE, "Wait for a purge, and name what it leaves")
+            .query("topic", text(), "The name of the purged topic. It is required.")
+            .response::<PurgeRemains>(200),
         operation(
             Method::POST,
             paths::BACKUP_VERIFY,
@@ -65,5 +71,9 @@ operation(Method::POST, paths::BACKUP_PURGE, "Purge a deleted topic").body::<Pur
         )
         .body::<RestoreRequest>(json!({ "from": "s3://bucket/prefix" }))
         .response::<Restoration>(200),
+        operation(Method::DELETE, paths::RESTORE, "Give the unfinished restores up").response::<EndedRestores>(200),
+        operation(Method::POST, paths::RESTORE_COMPARE, "Compare restored topics with their originals")
+            .body::<CompareRestoreRequest>(json!({ "source": "production:9092" }))
+            .response::<Verification>(200),
     ]
 }

@@ -112,7 +112,7 @@ impl Cleaner {
         let shared = job.log.shared.as_ref();
         shared.context.health.check()?;
         let _guard = shared.cleaning.enter().ok_or(CleanError::Stopped)?;
-        let aborted = aborted_between(shared, Offset::ZERO, plan.end_offset)?;
+        let aborted = aborted_between(shared, None, Offset::ZERO, plan.end_offset)?;
         let context = PassContext {
             shared,
             plan,

@@ -40,10 +40,10 @@ struct SearchPlan {
 }
 
 impl SearchPlan {
-    fn new(shared: &Shared, from: Offset) -> Self {
+    fn new(shared: &Shared, hidden_from: Option<Offset>, from: Offset) -> Self {
         let state = shared.read();
         // Data below the log start offset was deleted, but may partly remain on disk.
-        let from = from.max(state.log_start);
+        let from = from.max(state.readable_start(hidden_from));
         let first = state
             .segments
             .partition_point(|segment| segment.base <= from)
@@ -77,11 +77,12 @@ impl SearchPlan {
 /// Fails if an index is corrupt, or on an I/O error.
 pub(crate) fn aborted_between(
     shared: &Shared,
+    hidden_from: Option<Offset>,
     from: Offset,
     before: Offset,
 ) -> Result<Vec<AbortedTransaction>, ReadError> {
     for _ in 0..ATTEMPTS_MAX {
-        let plan = SearchPlan::new(shared, from);
+        let plan = SearchPlan::new(shared, hidden_from, from);
         if shared.is_retired() {
             break;
         }

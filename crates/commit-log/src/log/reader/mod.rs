@@ -103,6 +103,8 @@ impl ReadError {
 #[derive(Debug, Clone)]
 pub struct LogReader {
     pub(crate) shared: Arc<Shared>,
+    /// The offset from which this reader also sees records below the log start offset.
+    hidden_from: Option<Offset>,
 }
 
 impl LogReader {
@@ -127,13 +129,27 @@ impl LogReader {
     }
 
     pub(crate) const fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+        Self {
+            shared,
+            hidden_from: None,
+        }
+    }
+
+    /// Returns a reader for which the log starts at `start`, as far as the segments still exist. That affects only
+    /// [`Self::log_start`], [`Self::read`] and [`Self::aborted_transactions`]. The caller must keep those segments from
+    /// being deleted or compacted.
+    #[must_use]
+    pub fn including_hidden(&self, start: Offset) -> Self {
+        Self {
+            shared: Arc::clone(&self.shared),
+            hidden_from: Some(start),
+        }
     }
 
     /// Returns the log start offset, which is the first readable offset.
     #[must_use]
     pub fn log_start(&self) -> Offset {
-        self.shared.read().log_start
+        self.shared.read().readable_start(self.hidden_from)
     }
 
     /// Returns the total size of all segments, excluding their indexes.
@@ -179,7 +195,7 @@ impl LogReader {
         from: Offset,
         before: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        aborted_between(&self.shared, from, before)
+        aborted_between(&self.shared, self.hidden_from, from, before)
     }
 
     /// Reads complete batches, starting with the one that contains `from` and ending at or before
@@ -197,7 +213,7 @@ impl LogReader {
                 if self.shared.is_retired() {
                     break;
                 }
-                let (log_start, log_end) = (state.log_start, state.log_end);
+                let (log_start, log_end) = (state.readable_start(self.hidden_from), state.log_end);
                 if from < log_start || from > log_end {
                     return Err(ReadError::OutOfRange {
                         offset: from,

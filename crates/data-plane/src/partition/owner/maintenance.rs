@@ -12,6 +12,7 @@ use trimaran_commit_log::{
     AppendError, CleanedSegment, DeleteError, DeletedSegments, ReplaceError, ReplacedFiles,
     RetentionOutcome,
 };
+use trimaran_recovery::hold::Destruction;
 use trimaran_types::{KafkaError, Offset};
 
 use super::Owner;
@@ -56,6 +57,9 @@ impl Owner {
         let high_watermark = match self.replication.role() {
             Role::Leader(leader) if leader.high_watermark() < leader.epoch_start() => {
                 return Err(PartitionError::CommittedEndUnknown { partition });
+            }
+            Role::Leader(_) if self.settings.is_closed => {
+                return Err(not_serving(&partition, KafkaError::NotLeaderOrFollower));
             }
             Role::Leader(leader) => leader.high_watermark(),
             Role::Failed => {
@@ -116,7 +120,7 @@ impl Owner {
         // Appends expire producers too, but an idle partition has none.
         self.log.expire_producers(self.context.wall_time());
         let retained = match self.replication.role() {
-            Role::Leader(_) => self
+            Role::Leader(_) if !self.is_restoring() => self
                 .log
                 .apply_retention(self.deletable_end(), self.context.expiry_time()),
             _ => self.log.apply_log_start(),
@@ -136,7 +140,11 @@ impl Owner {
         if matches!(self.replication.role(), Role::Failed) {
             return;
         }
-        let deleted = self.log.delete_segments(durable_start);
+        let limit = self
+            .remote
+            .link
+            .destruction_limit(Destruction::SegmentRemoval);
+        let deleted = self.log.delete_segments(durable_start.min(limit));
         let _ = reply.send(self.handle_delete_result(deleted));
     }
 
@@ -178,7 +186,12 @@ impl Owner {
         cleaned: &CleanedSegment,
         reply: oneshot::Sender<Result<ReplacedFiles, ReplaceError>>,
     ) {
-        let replaced = self.log.replace_segments(cleaned);
+        // Records may have been hidden since the pass began.
+        let compaction = Destruction::Compaction(self.log.log_start());
+        let replaced = match self.remote.link.destruction_limit(compaction) {
+            Offset::ZERO => Err(ReplaceError::Changed),
+            _ => self.log.replace_segments(cleaned),
+        };
         if let Err(ReplaceError::DirFailed(failed)) = &replaced {
             self.fail(&failed.to_string());
         }

@@ -58,7 +58,7 @@ impl RemoteView {
         let mut state = self.link.state.lock();
         (state.manifest, state.error) = (None, None);
         state.deletions = Vec::new();
-        state.checkpoint = None;
+        state.hold = None;
         // Lets the upload task end.
         self.link.wake.notify_waiters();
     }
@@ -132,14 +132,18 @@ impl Owner {
         uploaded_end.min(high_watermark).max(self.log.log_start())
     }
 
-    /// Returns whether consumers must wait, because the log is incomplete.
+    /// Returns whether consumers and retention must wait, because the log or its restore is incomplete.
     pub(super) fn is_restoring(&self) -> bool {
-        self.remote.is_held || self.remote.loads_beyond(self.replication.high_watermark())
+        self.settings.is_closed
+            || self.remote.is_held
+            || self.remote.loads_beyond(self.replication.high_watermark())
     }
 
-    /// Returns whether producers must wait, because their offsets belong to records in the bucket.
+    /// Returns whether producers must wait, because the topic is closed, or their offsets belong to records in the bucket.
     pub(super) fn awaits_remote_records(&self) -> bool {
-        self.remote.is_held || self.remote.loads_beyond(self.log.log_end())
+        self.settings.is_closed
+            || self.remote.is_held
+            || self.remote.loads_beyond(self.log.log_end())
     }
 
     /// Returns the offset at which the log must restart, because the bucket has everything before it.

@@ -40,6 +40,7 @@ pub(super) struct Fixture {
 fn settings(min_isr: usize) -> TopicSettings {
     TopicSettings {
         mirror: None,
+        is_closed: false,
         remote: crate::partition::RemoteSettings::default(),
         log: LogConfig::default(),
         min_isr,
