@@ -346,6 +346,16 @@ groups:
           summary: "Metadata and offsets were last backed up {{ $value | humanizeDuration }} ago."
           runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-backup-stale'
 
+      # Raise the threshold if remote.log.upload.interval.ms is above 10 minutes.
+      - alert: TrimaranBackupUnrestorable
+        expr: max by (cluster) (trimaran_broker_remote_restorable_age_seconds) > 1200
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A consistent restore would lose the changes of the last {{ $value | humanizeDuration }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-backup-unrestorable'
+
   - name: trimaran-load
     rules:
       - alert: TrimaranProduceErrors

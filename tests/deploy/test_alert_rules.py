@@ -58,6 +58,7 @@ DAMAGED_OBJECTS = 'trimaran_broker_remote_damaged_objects{topic="orders"}'
 UPLOAD_LAG = 'trimaran_broker_remote_upload_lag_seconds{topic="orders"}'
 UPLOAD_INTERVAL = "trimaran_broker_remote_upload_interval_seconds"
 BACKUP_AGE = "trimaran_broker_remote_backup_age_seconds"
+RESTORABLE_AGE = "trimaran_broker_remote_restorable_age_seconds"
 LOADING = 'trimaran_broker_coordinators_loading{topic="__consumer_offsets"}'
 COMMITTED = "trimaran_broker_transactions_committed_total"
 TIMED_OUT = "trimaran_broker_transactions_timed_out_total"
@@ -89,6 +90,7 @@ BROKER_METRICS = {
     UPLOAD_LAG: (330, 0),
     UPLOAD_INTERVAL: (300, 0),
     BACKUP_AGE: (60, 0),
+    RESTORABLE_AGE: (270, 0),
     FREE: (16, 0),
     'trimaran_broker_log_dir_capacity_bytes{dir="/data"}': (100, 0),
     "trimaran_broker_transactions_ending": (2, 0),
@@ -269,6 +271,15 @@ FAULTS = [
         "Records of orders have awaited their upload for 7m 0s.", {"topic": "orders"},
     ),
     Fault("BackupStale", "warning", 5, BROKER, BACKUP_AGE, 960, "Metadata and offsets were last backed up 16m 0s ago."),
+    Fault(
+        "BackupUnrestorable",
+        "warning",
+        5,
+        BROKER,
+        RESTORABLE_AGE,
+        1260,
+        "A consistent restore would lose the changes of the last 21m 0s.",
+    ),
     Fault(
         "ProduceErrors", "warning", 15, BROKER, ERRORS, 600,
         "Produce requests keep failing with MESSAGE_TOO_LARGE.", {"error": "MESSAGE_TOO_LARGE"}, step=600,

@@ -51,6 +51,7 @@ def test_rehearsal_of_the_guide_only_reads_the_bucket(tmp_path: Path, cluster: T
     # A proxy of its own separates the rehearsal's requests from those of the running cluster.
     with new_store(store.bucket) as other:
         environment["URL"] = f"{cluster.location}?endpoint=http://{other.proxy.address}&region={REGION}"
+        environment["PRODUCTION"] = cluster.endpoints.bootstrap_servers
         script = "".join(["trap 'jobs -p | xargs -r kill' EXIT\n", create_data, *steps])
         command = ["timeout", str(TIMEOUT_SECONDS), "bash", "-euxc", script]
         result = subprocess.run(

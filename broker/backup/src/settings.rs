@@ -100,7 +100,7 @@ pub(super) fn restored_settings(
 }
 
 /// Returns a warning for each retention limit that would delete restored records at once. It turns the limit off if
-/// the operator has asked for this topic by name, or would lose most of it, as with an old backup or a mistaken limit.
+/// the operator has selected this topic by name, or would lose most of it, as with an old backup or a mistaken limit.
 pub(super) fn suspend_retention(
     (name, is_requested): (&TopicName, bool),
     settings: &mut BTreeMap<String, String>,

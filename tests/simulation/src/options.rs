@@ -90,7 +90,8 @@ pub(crate) struct Scenario {
     )]
     pub(crate) disasters: Option<Vec<Disaster>>,
     /// Uses tiered storage in every seed, instead of two in five, or one in five with `--disasters`. A fault of the store implies it.
-    #[arg(long, conflicts_with_all = ["mirrors", "partitions"])]
+    /// With `--mirrors`, every seed restores the standby's backup, instead of one in ten.
+    #[arg(long, conflicts_with = "partitions")]
     pub(crate) tiered: bool,
     /// Uses racks, and loses one while the disks are small, in every seed instead of one in five.
     #[arg(long, conflicts_with_all = ["mirrors", "brokers", "tiered"])]

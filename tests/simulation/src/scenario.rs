@@ -51,6 +51,9 @@ pub(crate) async fn run(
     if cluster.settings.has_racks {
         Box::pin(placement::lose_rack(&cluster)).await?;
     }
+    if cluster.settings.is_tiered {
+        restore::back_up_all_topics(&cluster).await?;
+    }
     let probe = Probe::create(&cluster).await?;
     probe.start();
     let workloads = Workloads::new(
@@ -96,7 +99,12 @@ pub(crate) async fn run(
     }
     injector.check_admissions()?;
     if cluster.settings.is_tiered {
-        Box::pin(restore::check(&cluster, &enabled, results)).await?;
+        Box::pin(restore::check(
+            &cluster,
+            &plan(seed, &cluster, enabled),
+            results,
+        ))
+        .await?;
     }
     Ok(())
 }
@@ -121,8 +129,10 @@ fn draw_workloads(seed: u64, settings: &Settings) -> Vec<Workload> {
     for (workload, remainders) in Workload::NATIVE {
         workloads.extend(remainders.contains(&(seed % 7)).then_some(workload));
     }
-    // Restores are judged by an exactly-once pipeline.
-    workloads.extend(settings.is_tiered.then_some(Workload::Transactions));
+    // Restores are judged by an exactly-once pipeline, and by an application that deletes its input.
+    if settings.is_tiered {
+        workloads.extend([Workload::Transactions, Workload::Purging]);
+    }
     workloads
 }
 

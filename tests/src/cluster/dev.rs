@@ -46,6 +46,11 @@ impl Dev {
         Ok(dev)
     }
 
+    /// Returns the address of the first Kafka listener.
+    pub fn kafka(&self) -> &str {
+        &self.kafka
+    }
+
     /// Returns the cluster's `--base-port`.
     pub fn base_port(&self) -> u16 {
         self.block.ports().start

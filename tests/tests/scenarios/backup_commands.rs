@@ -111,3 +111,21 @@ async fn restore_asks_first_and_reports_what_each_run_restored() -> Result<()> {
     ensure!(unread == "4\n5\n", "{unread}");
     Ok(())
 }
+
+#[tokio::test]
+async fn compare_finds_a_record_that_differs_from_production() -> Result<()> {
+    let (production, backup) = cluster_with_backup().await?;
+    let readable = format!("remote.log.restore.url={}", backup.url);
+    let drill = Dev::start(1, 1, &["--tiered", "--set", &readable]).await?;
+    let compare = |dev: &Dev| format!("trimaran backup compare --source {} -t orders", dev.kafka());
+    drill.run(&format!("trimaran restore --from '{}' --yes", backup.url))?;
+    // Neither side's later records are part of the comparison.
+    production.run("echo later | trimaran produce orders")?;
+    drill.run("echo other | trimaran produce orders")?;
+    expect(&drill, &compare(&production), 0, &["5 records"])?;
+    expect(&production, &compare(&drill), 1, &["nothing was compared"])?;
+
+    production.run("trimaran topic delete orders --purge && trimaran topic create orders -p 1")?;
+    production.run("printf '1\\n2\\nthree\\n4\\n5\\n' | trimaran produce orders")?;
+    expect(&drill, &compare(&production), 1, &["orders-0"]).map(drop)
+}

@@ -231,6 +231,8 @@ fn offline_partition_does_not_stop_the_checkpoints_of_others() {
             "the last consistent one",
         )
         .await?;
+        expect_rejection(cluster, "backup verify", "NOT RESTORABLE").await?;
+        run(cluster, "backup verify --topic online").await?;
         run(cluster, "restore --yes --topic online --as b").await?;
         cluster
             .wait_for_output("health", &["no consistent checkpoints"])
@@ -347,11 +349,7 @@ fn continued_restore_keeps_its_warnings_and_undoes_no_change_in_between() {
             .try_for_each(std::fs::remove_file)?;
         let rest = cluster.clients()?.0;
         let request = json!({ "from": url_of(bucket), "force": true, "partial": true });
-        until("the creation of the topics", TIMEOUT, async || {
-            let step: Restoration = rest.post("/v1/restore", &request).await?.success()?;
-            Ok((step.remaining_topics == 0).then_some(()))
-        })
-        .await?;
+        interrupt_restore(cluster, &request).await?;
         run(cluster, "topic delete scratch --purge").await?;
         run(cluster, "config unset num.partitions").await?;
         let schema = json!({ "schema": "\"int\"" });
@@ -372,5 +370,99 @@ fn continued_restore_keeps_its_warnings_and_undoes_no_change_in_between() {
         let settings = run(cluster, "config list").await?;
         ensure!(!settings.contains("num.partitions"), "{settings}");
         Ok(())
+    });
+}
+
+/// Sends the steps of a restore until its topics exist, which leaves them closed.
+async fn interrupt_restore(cluster: &Cluster, request: &Value) -> Result<()> {
+    let rest = cluster.clients()?.0;
+    until("the creation of the topics", TIMEOUT, async || {
+        let step: Restoration = rest.post("/v1/restore", request).await?.success()?;
+        ensure!(!step.is_complete, "the restore is already complete");
+        Ok((step.remaining_topics == 0).then_some(()))
+    })
+    .await
+}
+
+#[test]
+fn restored_topic_is_closed_until_its_groups_have_their_offsets() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        run(
+            cluster,
+            "group reset-offsets billing --topic events --to 97",
+        )
+        .await?;
+        checkpoint(cluster).await?;
+        replace_cluster(cluster).await?;
+        interrupt_restore(cluster, &json!({ "from": url_of(bucket), "force": true })).await?;
+        cluster.kill_all()?;
+        cluster.restart_all().await?;
+        cluster
+            .wait_for_output("health", &["serve no clients yet: events", "--give-up"])
+            .await?;
+        for command in [
+            "topic delete-records events -p 0 --before 35 --yes",
+            "group reset-offsets billing --topic events --to 100",
+        ] {
+            ensure!(
+                run(cluster, command).await.is_err(),
+                "`{command}` succeeded"
+            );
+        }
+
+        restore_everything(cluster, bucket).await?;
+        let unread = run(cluster, "consume events --group billing").await?;
+        ensure!(unread == "0097\n0098\n0099\n", "{unread}");
+        expect_records(cluster, TOPIC, 0..100).await
+    });
+}
+
+#[test]
+fn unfinished_restore_holds_its_checkpoint_until_it_is_given_up() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        let at = checkpoint(cluster).await?;
+        let request =
+            json!({ "from": url_of(bucket), "at": at, "topics": [TOPIC], "new_name": "copy" });
+        interrupt_restore(cluster, &request).await?;
+        run(cluster, "config set remote.log.backup.retention.ms=0").await?;
+        for start in [100, 110, 120] {
+            write(cluster, TOPIC, start..start + 10).await?;
+            checkpoint(cluster).await?;
+        }
+        let status = format!("backup status --at {at}");
+        run(cluster, &status).await?;
+        cluster
+            .wait_for_output("health", &["it holds the checkpoints since"])
+            .await?;
+
+        let report = run(cluster, "restore --give-up --yes").await?;
+        ensure!(report.contains("Ended 1 unfinished restore"), "{report}");
+        expect_records(cluster, "copy", 0..100).await?;
+        until("the expiry of the checkpoint", TIMEOUT, async || {
+            expect_rejection(cluster, &status, "oldest checkpoint")
+                .await
+                .map(Some)
+        })
+        .await
+    });
+}
+
+#[test]
+fn folder_without_an_owner_is_reported_and_kept() {
+    with_bucket(1, async |cluster, bucket| {
+        fill_bucket(cluster, 1).await?;
+        let foreign = bucket.join("topics/AAAAAAAAAAAAAAAAAAAAAg/0/manifest");
+        std::fs::create_dir_all(foreign.parent().context("no folder")?)?;
+        std::fs::write(&foreign, "unknown")?;
+        // A broker that dies during a write leaves such a file.
+        let segment = objects(bucket, ".segment").swap_remove(0);
+        std::fs::copy(&segment, format!("{}#1", segment.display()))?;
+        run(cluster, "topic delete events --purge").await?;
+        let remaining = objects(&bucket.join("topics"), "");
+        ensure!(remaining == [foreign], "{remaining:?}");
+        let parts = ["without a recorded owner: 1", "AAAAAAAAAAAAAAAAAAAAAg"];
+        cluster.wait_for_output("health", &parts).await.map(drop)
     });
 }

@@ -21,7 +21,7 @@ use crate::failures::REPORT_AFTER;
 use crate::partition::{CutHold, Deposed, PartitionHandle};
 use crate::replicas::leads_in;
 
-/// A hold ends once the backup's writer has not asked about its cut for this long.
+/// A hold ends once the backup's writer has sent no request for its cut for this long.
 const HOLD_LIFETIME: Duration = Duration::from_secs(60);
 
 /// Roughly the most bytes after the last stable offset that a snapshot gets objects of its own for. Every

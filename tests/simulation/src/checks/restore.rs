@@ -6,18 +6,18 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::sync::oneshot;
 use trimaran_api::paths;
-use trimaran_api::rest::backup::{BackupTopic, CheckpointList, Restoration};
+use trimaran_api::rest::backup::{BackupCheckpoint, BackupTopic, CheckpointList, Restoration};
 use trimaran_tests::history::{FinalRead, History, Recorder};
 use trimaran_types::Timestamp;
 
 use super::{check_in_sync, wait_for};
 use crate::cluster::{Cluster, Settings};
 use crate::runtime::{Violation, random};
-use crate::scenario::{START_LIMIT, plan};
+use crate::scenario::{self, START_LIMIT};
 use crate::seed::Results;
 use crate::store;
 use crate::workloads::{
-    COMPACTED_TOPIC, EXPIRING_TOPIC, GroupOffsets, INPUT_TOPIC, Workload, Workloads,
+    COMPACTED_TOPIC, EXPIRING_TOPIC, GroupOffsets, INPUT_TOPIC, Plan, Workload, Workloads,
 };
 
 const RESTORABLE: &str = "P-TIER restorable";
@@ -25,15 +25,26 @@ const LIMIT: Duration = Duration::from_secs(180);
 /// The host prefix of each restored cluster.
 const PREFIXES: [&str; 3] = ["r1-", "r2-", "r3-"];
 
-/// Destroys the cluster, and checks some of its consistent checkpoints.
+/// Includes the topics that are neither tiered nor compacted in the backup.
+pub(crate) async fn back_up_all_topics(cluster: &Cluster) -> Result<(), Violation> {
+    let body = json!({ "configs": [{ "name": "remote.log.backup.all.topics", "value": "true" }] });
+    let change = async || cluster.change(paths::BROKER_CONFIGS, &body).await.map(drop);
+    wait_for("cluster-starts", START_LIMIT, change).await
+}
+
+const fn is_consistent(checkpoint: &BackupCheckpoint) -> bool {
+    checkpoint.inconsistency.is_none() && checkpoint.caveat.is_none()
+}
+
+/// Destroys the cluster, and checks some of its consistent checkpoints. `plan` is that of its clients.
 pub(crate) async fn check(
     cluster: &Cluster,
-    enabled: &[Workload],
+    plan: &Plan,
     results: &Results,
 ) -> Result<(), Violation> {
     wait_for(RESTORABLE, LIMIT, async || {
         match list(cluster).await?.checkpoints.last() {
-            Some(newest) if newest.inconsistency.is_none() => Ok(()),
+            Some(newest) if is_consistent(newest) => Ok(()),
             newest => Err(format!("the newest checkpoint is {newest:?}")),
         }
     })
@@ -50,12 +61,12 @@ pub(crate) async fn check(
         let mut candidates = wait_for(RESTORABLE, LIMIT, async || list(&restored).await)
             .await?
             .checkpoints;
-        candidates.retain(|checkpoint| {
-            checkpoint.inconsistency.is_none() && !used.contains(&checkpoint.at)
-        });
-        let at = random::pick(&candidates).at;
+        candidates.retain(|checkpoint| is_consistent(checkpoint) && !used.contains(&checkpoint.at));
+        // The first restore gets the newest checkpoint, which is sure to have the workloads' topics.
+        let newest = candidates.last().filter(|_| used.is_empty()).cloned();
+        let at = newest.unwrap_or_else(|| random::pick(&candidates)).at;
         used.push(at);
-        check_checkpoint(&restored, at, enabled, &history).await?;
+        check_checkpoint(&restored, at, plan, &history).await?;
         restored.nodes().for_each(|node| node.kill());
         if candidates.len() == 1 {
             break;
@@ -76,39 +87,61 @@ async fn list(cluster: &Cluster) -> Result<CheckpointList, String> {
 async fn check_checkpoint(
     cluster: &Cluster,
     at: Timestamp,
-    enabled: &[Workload],
+    original: &Plan,
     history: &History,
 ) -> Result<(), Violation> {
-    let topics = restore(cluster, at).await?;
+    let plan = Plan {
+        is_mirrored: original.is_mirrored,
+        ..scenario::plan(0, cluster, original.enabled.iter().copied().collect())
+    };
+    let has_copier = plan.enabled.contains(&Workload::Transactions);
     let recorder = Recorder::default();
-    let workloads = Workloads::new(plan(0, cluster, enabled.to_vec()), recorder.clone());
-    if !workloads
-        .topics()
-        .iter()
-        .all(|name| topics.iter().any(|topic| topic.name.as_str() == *name))
-    {
-        // The checkpoint precedes the workloads.
-        return Ok(());
-    }
+    let workloads = Workloads::new(plan, recorder.clone());
+    let names = workloads.topics();
+    let (restored, has_restored) = oneshot::channel();
     let (sender, offsets) = oneshot::channel();
     cluster.clients.start(async move {
         let read = async {
+            let first_positions = match has_copier {
+                true => Box::pin(workloads.await_positions()).await,
+                false => GroupOffsets::new(),
+            };
+            has_restored.await?;
             workloads.read_topics().await?;
-            workloads.fetch_offsets().await
+            anyhow::Ok((first_positions, workloads.fetch_offsets().await?))
         };
         let _ = sender.send(read.await.map_err(|error| format!("{error:#}")));
     });
+    let topics = restore(cluster, at).await?;
+    let is_restored = |name: &&str| topics.iter().any(|topic| topic.name.as_str() == *name);
+    if !names.iter().all(is_restored) {
+        // The checkpoint precedes the workloads.
+        cluster.clients.kill();
+        return Ok(());
+    }
+    let _ = restored.send(());
     let failure = |check, detail: String| {
         Violation::new(check, format!("in the checkpoint of {at}, {detail}"))
     };
-    let offsets = offsets
+    let (first_positions, offsets) = offsets
         .await
         .unwrap_or_else(|error| Err(error.to_string()))
         .map_err(|detail| failure(RESTORABLE, detail))?;
     cluster.clients.kill();
+    for (key, first) in first_positions {
+        if offsets[&key] != first {
+            let detail = format!(
+                "a running consumer {key:?} began at {first} instead of {}",
+                offsets[&key]
+            );
+            return Err(failure("P-TIER closed-topics", detail));
+        }
+    }
     let reads = recorder.history().final_reads;
     for read in reads.iter().filter(|read| read.topic != EXPIRING_TOPIC) {
-        check_records(read, &topics, history).map_err(|cause| {
+        let checked =
+            check_records(read, &topics, history).and_then(|()| check_deleted_keys(read, history));
+        checked.map_err(|cause| {
             failure(
                 "P-TIER restored-records",
                 format!("{}-{} {cause}", read.topic, read.partition),
@@ -205,6 +238,27 @@ fn check_records(
             && !(read.topic == COMPACTED_TOPIC && is_superseded())
         {
             return Err(format!("lacks the record at offset {offset}"));
+        }
+    }
+    Ok(())
+}
+
+/// Succeeds if no key of a restored partition has a value that an acknowledged tombstone before its end has deleted.
+fn check_deleted_keys(read: &FinalRead, history: &History) -> Result<(), String> {
+    let latest: BTreeMap<_, _> = read.records.iter().map(|it| (it.key, it)).collect();
+    let tombstones = history.attempts.iter().filter(|attempt| {
+        let is_here = attempt.topic == read.topic && attempt.partition == read.partition;
+        is_here && attempt.tombstone && attempt.transaction.is_none()
+    });
+    for tombstone in tombstones {
+        if let Some(offset) = tombstone.acked_offset().filter(|offset| *offset < read.end)
+            && let Some(record) = latest.get(&tombstone.key)
+            && !record.tombstone
+            && record.offset < offset
+        {
+            return Err(format!(
+                "has {record:?}, which was deleted at offset {offset}"
+            ));
         }
     }
     Ok(())

@@ -267,15 +267,20 @@ impl Settings {
         Self::RACKS[(broker as usize - 1) % Self::RACKS.len()]
     }
 
+    /// Gives the brokers a bucket, and draws the settings of their uploads.
+    pub(crate) fn draw_bucket(&mut self) {
+        self.store_latency_max = Duration::from_millis(random::pick(&[5, 50, 200]));
+        self.broker.extend(draw(TIERED_BROKER_CHOICES));
+        // The URL is only a label, because the brokers get the simulated store.
+        let url = Self::BUCKET_URL.to_owned();
+        self.broker.push(("remote.log.storage.url".to_owned(), url));
+    }
+
     /// Turns tiered storage on, and draws its settings.
     pub(crate) fn draw_tiering(&mut self) {
         let property = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         self.is_tiered = true;
-        self.store_latency_max = Duration::from_millis(random::pick(&[5, 50, 200]));
-        self.broker.extend(draw(TIERED_BROKER_CHOICES));
-        // The URL is only a label, because the brokers get the simulated store.
-        self.broker
-            .push(property("remote.log.storage.url", Self::BUCKET_URL));
+        self.draw_bucket();
         self.topic
             .retain(|(key, _)| TIERED_TOPIC_CHOICES.iter().all(|it| it.0 != key));
         self.topic.extend(draw(TIERED_TOPIC_CHOICES));

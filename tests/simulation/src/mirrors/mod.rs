@@ -17,7 +17,10 @@
 //! | `never-stopped`, `steps-end` | No partition stops, and each step ends in a bounded time. |
 //!
 //! The history checker then judges all generations as if they had used one cluster.
+//!
+//! If cluster B has a bucket, the run checks its [`backup`] instead, and the application stays on A.
 
+mod backup;
 mod generation;
 mod history;
 mod logs;
@@ -141,15 +144,21 @@ pub(crate) async fn run(
         settings.first_producer_id = LOW_PRODUCER_ID;
     }
     tracing::info!(target: "simulation", ?moves, ?faults, workloads = ?enabled, ?settings, "seed {seed}");
+    let has_backup = scenario.tiered || seed % 10 == 7;
     let [a, b] = ["a-", "b-"].map(|host_prefix| {
         settings.host_prefix = host_prefix;
+        if has_backup && host_prefix == "b-" {
+            settings.draw_bucket();
+        }
         Cluster::start(settings.clone())
     });
     spawn_local(hygiene::watch(
         a.nodes().chain(b.nodes()).cloned().collect(),
     ));
     let start = |cluster| Site::start(cluster, seed, &enabled, &faults, results);
-    let (a, b) = try_join(start(a), start(b)).await?;
+    let (mut a, mut b) = try_join(start(a), start(b)).await?;
+    a.is_standby |= has_backup;
+    b.is_standby |= has_backup;
     let run = Run {
         a,
         b,
@@ -157,6 +166,9 @@ pub(crate) async fn run(
         has_low_ids: settings.first_producer_id == LOW_PRODUCER_ID,
         results,
     };
+    if has_backup {
+        return Box::pin(run.restore_standby()).await;
+    }
     Box::pin(run.move_and_return_twice(recorders, moves)).await?;
     check_history(results)?;
     try_join(run.a.check_idle(), run.b.check_idle()).await?;

@@ -1,23 +1,40 @@
 //! [`RetainedObjects`]: the objects that the retained checkpoints need, which the store must have (P-TIER).
+//!
+//! It also checks that every consistent checkpoint has the input that its consumer had yet to process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use trimaran_remote_log::{DatedId, SnapshotSummary};
-use trimaran_types::{TopicId, TopicIdPartition};
+use trimaran_types::{Offset, TopicId, TopicIdPartition};
 
 use super::Objects;
+use crate::runtime::violation;
+use crate::workloads::PURGED_TOPIC;
 
 /// The parts of the object `backups/<cluster>` that decide what is retained.
 #[derive(Deserialize)]
 pub(super) struct Backup {
     history: Vec<HistoryEntry>,
     topics: Vec<Topic>,
+    offsets: Option<Offsets>,
 }
 
 #[derive(Deserialize)]
 struct HistoryEntry {
     id: DatedId,
+}
+
+#[derive(Deserialize)]
+struct Offsets {
+    groups: Vec<Group>,
+}
+
+#[derive(Deserialize)]
+struct Group {
+    id: String,
+    offsets: Vec<(TopicIdPartition, Offset, IgnoredAny)>,
 }
 
 #[derive(Deserialize)]
@@ -28,6 +45,33 @@ struct Topic {
 #[derive(Deserialize)]
 struct Checkpoint {
     snapshots: Vec<(TopicIdPartition, SnapshotSummary)>,
+    backup: Backup,
+    inconsistencies: Vec<IgnoredAny>,
+}
+
+impl Checkpoint {
+    /// Reports records that the purging application had neither processed nor left in the checkpoint.
+    fn check_purged_input(&self, id: DatedId) {
+        let offsets = self
+            .backup
+            .offsets
+            .iter()
+            .filter(|_| self.inconsistencies.is_empty());
+        let groups = offsets
+            .flat_map(|it| &it.groups)
+            .filter(|it| it.id == PURGED_TOPIC);
+        for (partition, committed, _) in groups.flat_map(|it| &it.offsets) {
+            let snapshot = self.snapshots.iter().find(|(it, _)| it == partition);
+            if let Some((_, SnapshotSummary { start, .. })) = snapshot
+                && start > committed
+            {
+                let detail = format!(
+                    "in checkpoint {id}, {partition} starts at {start}, but its consumer is at {committed}"
+                );
+                violation("P-TIER unprocessed-input", detail);
+            }
+        }
+    }
 }
 
 #[derive(Default)]
@@ -52,7 +96,9 @@ impl RetainedObjects {
         let earlier = std::mem::replace(&mut self.checkpoints, current.clone());
         for &id in current.difference(&earlier) {
             let key = format!("{}/{id}", key.replacen("backups", "checkpoints", 1));
-            let Checkpoint { mut snapshots } = objects.load(&key)?;
+            let checkpoint: Checkpoint = objects.load(&key)?;
+            checkpoint.check_purged_input(id);
+            let mut snapshots = checkpoint.snapshots;
             self.keys.insert(key, (id, None));
             snapshots.retain(|(partition, _)| self.topics.contains(&partition.topic_id));
             for (partition, snapshot) in snapshots {

@@ -5,6 +5,7 @@
 
 mod checkpoints;
 mod client;
+mod deleted_keys;
 mod objects;
 
 use std::cell::RefCell;

@@ -12,6 +12,7 @@ use trimaran_remote_log::{Manifest, ManifestKind, RemoteSegment};
 use trimaran_types::TopicIdPartition;
 
 use super::checkpoints::RetainedObjects;
+use super::deleted_keys::DeletedKeys;
 use crate::runtime::{self, random, violation};
 
 const LISTED_OBJECTS: &str = "P-TIER listed-objects";
@@ -35,6 +36,8 @@ pub(crate) struct Objects {
     /// The keys of the segments that those manifests list.
     listed: BTreeSet<String>,
     retained: RetainedObjects,
+    /// By the folders of the copied partitions.
+    deleted_keys: BTreeMap<String, DeletedKeys>,
     /// Increases with every write and deletion.
     pub(crate) revision: u64,
     pub(crate) observer: Option<Observer>,
@@ -240,7 +243,26 @@ impl Objects {
             }
             self.listed.insert(key);
         }
+        if manifest.kind == ManifestKind::Copy {
+            self.check_deleted_keys(folder, &manifest);
+        }
         self.manifests.insert(folder.to_owned(), manifest);
+    }
+
+    fn check_deleted_keys(&mut self, folder: &str, manifest: &Manifest) {
+        let entries = self.entries(folder, manifest);
+        let segments = entries.iter().filter(|(_, entry)| entry.page.is_none());
+        let batches = segments.filter_map(|(key, entry)| {
+            let bytes = &self.objects.get(key)?.bytes;
+            Some(bytes.slice(..bytes.len().min(entry.bytes as usize)))
+        });
+        let keys = self.deleted_keys.entry(folder.to_owned()).or_default();
+        if let Err(cause) = keys.follow(batches) {
+            violation(
+                "P-TIER deleted-keys",
+                format!("the copy of {folder} {cause}"),
+            );
+        }
     }
 
     /// Succeeds if the object is intact and, unless it is compacted, has every offset of `segment`.

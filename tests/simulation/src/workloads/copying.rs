@@ -1,9 +1,12 @@
 //! Copies the input topic exactly once: each transaction writes the copies and commits the offset.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result};
 use trimaran_tests::history::CopySource;
+use trimaran_types::Offset;
 
-use super::client::{CallResult, Client, tolerate};
+use super::client::{CallResult, Client, Partition, tolerate};
 use super::producers::BATCH_RECORDS_MAX;
 use super::topics::{INPUT_TOPIC, random_partition};
 use super::transactions::{Identity, Step, TransactionalProducer};
@@ -31,6 +34,19 @@ pub(super) async fn copy(mut client: Client, identity: Identity) -> Result<()> {
         tolerate(result).with_context(|| format!("{producer:?}"))?;
     }
     Ok(())
+}
+
+/// Returns the group's offset as soon as the input partition has a leader.
+pub(super) async fn await_position(mut client: Client, index: u32) -> Offset {
+    let input = Partition::new(INPUT_TOPIC, index);
+    loop {
+        // A running consumer has found its coordinator long before the topic appears.
+        let has_leader = client.leader(&input).await.is_ok();
+        match client.fetch_offset(CURRENT.name, &input, false).await {
+            Ok(offset) if has_leader => return offset,
+            _ => tokio::time::sleep(Duration::from_millis(20)).await,
+        }
+    }
 }
 
 async fn copy_once(

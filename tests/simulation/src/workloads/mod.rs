@@ -13,6 +13,7 @@ mod groups;
 mod native;
 mod numbered;
 mod producers;
+mod purging;
 mod queues;
 mod read_back;
 mod readers;
@@ -28,6 +29,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use futures_util::future::join_all;
 use tokio::task::JoinSet;
 use trimaran_tests::history::Recorder;
 
@@ -36,7 +38,7 @@ use client::Client;
 use native::{conditional, cursors, workers};
 pub(crate) use numbered::{NumberedClient, RecordId};
 pub(crate) use topics::{
-    COMPACTED_TOPIC, EXPIRING_TOPIC, HTTP_TOPIC, INPUT_TOPIC, KAFKA_TOPIC, PARTITIONS,
+    COMPACTED_TOPIC, EXPIRING_TOPIC, HTTP_TOPIC, INPUT_TOPIC, KAFKA_TOPIC, PARTITIONS, PURGED_TOPIC,
 };
 use trimaran_types::{Offset, PartitionIndex, TopicId};
 pub(crate) use undelete::awaits_undelete;
@@ -82,6 +84,8 @@ pub(crate) enum Workload {
     HttpWorkers,
     /// Workers of `/v1/groups` that acknowledge, extend, release, stall and crash.
     LeasedWorkers,
+    /// An application that deletes the records before its committed position.
+    Purging,
 }
 
 impl Workload {
@@ -309,6 +313,7 @@ impl Workloads {
             }
             Workload::HttpWorkers => repeat(2, &|| Box::pin(workers::work(client()))),
             Workload::LeasedWorkers => repeat(2, &|| Box::pin(groups::leased::work(client()))),
+            Workload::Purging => tasks.push(Box::pin(purging::run(client()))),
             Workload::Undelete => tasks.push(Box::pin(undelete::run(client()))),
             Workload::Accounting => tasks.push(Box::pin(accounting::run(client()))),
             Workload::Queues => {
@@ -346,6 +351,15 @@ impl Workloads {
             None,
         )))
         .await
+    }
+
+    /// Waits for [`INPUT_TOPIC`] as a running consumer does, and returns the first offsets that the copier's group has.
+    pub(crate) async fn await_positions(&self) -> GroupOffsets {
+        let positions = (0..PARTITIONS).map(async |index| {
+            let offset = copying::await_position(Client::new(&self.shared, None), index).await;
+            ((copying::CURRENT.name, PartitionIndex(index)), offset)
+        });
+        join_all(positions).await.into_iter().collect()
     }
 
     /// Records the final state of the partitions, without any write.

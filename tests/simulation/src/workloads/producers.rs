@@ -12,7 +12,7 @@ use trimaran_types::{KafkaError, Offset};
 use super::client::{
     CallError, CallResult, Client, Partition, Producer, REQUEST_TIMEOUT, check, tolerate,
 };
-use super::topics::{EXPIRING_TOPIC, INPUT_TOPIC, TRIMMED_TOPIC, random_partition};
+use super::topics::{EXPIRING_TOPIC, INPUT_TOPIC, SHRINKING_TOPICS, random_partition};
 use super::{HTTP_TOPIC, KAFKA_TOPIC};
 
 /// The longest pause between two writes of a producer.
@@ -44,7 +44,7 @@ impl Writer {
         };
         // A log derives its producer state from its batches. After their deletion it may store a
         // delayed request again, and then reject the producer's next sequence number.
-        let may_forget = [EXPIRING_TOPIC, TRIMMED_TOPIC].contains(&partition.topic.as_str());
+        let may_forget = SHRINKING_TOPICS.contains(&partition.topic.as_str());
         if may_forget {
             producer.idempotence = Idempotence::None;
         }

@@ -8,13 +8,11 @@ use trimaran_tests::history::{DrainedQueue, FinalRead, ObservedRecord};
 use trimaran_types::{KafkaError, Offset};
 
 use super::client::{Bound, CallError, CallResult, Client, Partition, Replica, tolerate};
-use super::topics::{
-    self, COMPACTED_TOPIC, DEAD_LETTER_TOPIC, EXPIRING_TOPIC, INPUT_TOPIC, TRIMMED_TOPIC,
-};
+use super::topics::{self, COMPACTED_TOPIC, DEAD_LETTER_TOPIC, INPUT_TOPIC, SHRINKING_TOPICS};
 use super::transactions::TransactionalProducer;
 use super::{
     GroupOffsets, PARTITIONS, Workload, administration, compaction, copying, groups, native,
-    queues, schemas, undelete,
+    purging, queues, schemas, undelete,
 };
 
 /// How long anything may stay unavailable after the faults have healed.
@@ -34,6 +32,7 @@ pub(super) async fn read_all(client: &mut Client) -> Result<()> {
         (Workload::LegacyTransactions, copying::LEGACY),
         (Workload::Compaction, compaction::IDENTITY),
         (Workload::Undelete, undelete::IDENTITY),
+        (Workload::Purging, purging::IDENTITY),
     ] {
         if plan.enabled.contains(&workload) {
             let mut producer = TransactionalProducer::new(identity);
@@ -152,7 +151,7 @@ async fn read_replicas(client: &mut Client, partition: &Partition) -> CallResult
         .min(end);
     let mut replicas = client.in_sync_replicas(partition).await?;
     let is_tiered = client.shared.plan.is_tiered && partition.topic != COMPACTED_TOPIC;
-    if is_tiered || [EXPIRING_TOPIC, TRIMMED_TOPIC].contains(&partition.topic.as_str()) {
+    if is_tiered || SHRINKING_TOPICS.contains(&partition.topic.as_str()) {
         // Only the leader is sure to have the range. Each replica applies retention by itself, a
         // failed deletion may have reached only some replicas, and followers do not read the bucket.
         replicas.truncate(1);

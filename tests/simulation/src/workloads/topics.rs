@@ -27,6 +27,10 @@ pub(crate) const INPUT_TOPIC: &str = "input";
 pub(crate) const EXPIRING_TOPIC: &str = "expiring-records";
 /// The topic whose records the administrator deletes.
 pub(super) const TRIMMED_TOPIC: &str = "trimmed-records";
+/// The topic whose consumer deletes what it has consumed. It is tiered only with an even seed.
+pub(crate) const PURGED_TOPIC: &str = "purged-records";
+/// The topics whose start offsets advance.
+pub(super) const SHRINKING_TOPICS: [&str; 3] = [EXPIRING_TOPIC, TRIMMED_TOPIC, PURGED_TOPIC];
 /// The compacted topic.
 pub(crate) const COMPACTED_TOPIC: &str = "compacted-records";
 /// The queue's dead-letter topic. No client writes to it, so [`enabled`] does not list it.
@@ -61,6 +65,7 @@ pub(super) fn enabled(plan: &Plan) -> Vec<&'static str> {
         (Workload::LegacyTransactions, copying::LEGACY.name),
         (Workload::Compaction, COMPACTED_TOPIC),
         (Workload::Administration, TRIMMED_TOPIC),
+        (Workload::Purging, PURGED_TOPIC),
         (Workload::ConditionalWriters, conditional::TOPIC),
         (Workload::HttpTransactions, transactions::TOPICS[0]),
         (Workload::HttpTransactions, transactions::TOPICS[1]),
@@ -176,7 +181,7 @@ pub(super) async fn create(
     for (name, value) in settings.iter().cloned().chain([any_timestamp]) {
         configs.insert(name.to_owned(), value);
     }
-    if topic == COMPACTED_TOPIC {
+    if topic == COMPACTED_TOPIC || (topic == PURGED_TOPIC && plan.seed % 2 == 1) {
         configs.retain(|name, _| !name.starts_with("remote.") && !name.starts_with("local."));
     }
     let config = |(name, value)| RequestConfig {

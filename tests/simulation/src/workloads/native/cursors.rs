@@ -17,7 +17,7 @@ use super::page::{Format, Page};
 use crate::workloads::client::{CallError, CallResult, Client, observe_json, tolerate};
 use crate::workloads::queues::http::parse;
 use crate::workloads::topics::{
-    self, COMPACTED_TOPIC, EXPIRING_TOPIC, TRIMMED_TOPIC, has_transactions,
+    self, COMPACTED_TOPIC, EXPIRING_TOPIC, SHRINKING_TOPICS, has_transactions,
 };
 
 /// The longest pause between two reads.
@@ -220,7 +220,7 @@ impl Reader {
     }
 
     fn may_lose_records(&self) -> bool {
-        [EXPIRING_TOPIC, TRIMMED_TOPIC].contains(&self.topic)
+        SHRINKING_TOPICS.contains(&self.topic)
     }
 }
 
