@@ -111,12 +111,13 @@ impl MirrorOps {
     }
 }
 
-/// The sync itself changes the skipped topics, and no task depends on them.
+/// The sync itself changes the skipped topics and the position in the source's log, and no task depends on them.
 fn has_same_tasks(current: &Mirror, earlier: &Mirror) -> bool {
     current == earlier
         || *current
             == Mirror {
                 skipped_topics: current.skipped_topics.clone(),
+                source_history: current.source_history,
                 ..earlier.clone()
             }
 }

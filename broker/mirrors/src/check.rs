@@ -14,6 +14,7 @@ use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster};
 use trimaran_types::Offset;
 
+use super::readiness::omissions;
 use super::schemas::SchemaMirror;
 use super::sync::{TopicPlan, plan_topics};
 use super::{MirrorOps, manage};
@@ -54,6 +55,11 @@ impl MirrorOps {
                         source_brokers: cluster.brokers.len(),
                         ..MirrorCheck::default()
                     };
+                    let mirror = unnamed_mirror(&cluster, scope.clone());
+                    let facts = self.local_facts();
+                    check.omissions =
+                        plan.omissions(&facts.image, &scope, self.tiers_copies(&scope));
+                    check.omissions.extend(omissions(&facts, &mirror));
                     cluster
                         .topics
                         .retain(|name, _| plan.copied.contains_key(name));
@@ -72,7 +78,7 @@ impl MirrorOps {
                         check.warnings.extend(problems);
                     }
                     if scope.standby {
-                        Box::pin(self.check_standby(&mut source, scope, &mut check)).await;
+                        Box::pin(self.check_standby(&mut source, &mirror, &mut check)).await;
                     }
                     self.check_space(&mut check).await;
                     check
@@ -85,23 +91,8 @@ impl MirrorOps {
         })
     }
 
-    async fn check_standby(
-        &self,
-        source: &mut Source,
-        scope: MirrorScope,
-        check: &mut MirrorCheck,
-    ) {
-        let mirror = Mirror {
-            name: String::new(),
-            source: String::new(),
-            source_cluster_id: check.source_cluster_id.clone(),
-            credentials: None,
-            scope,
-            is_paused: false,
-            adds_topics: true,
-            skipped_topics: Vec::new(),
-        };
-        match self.check_new_standby(&mirror, source).await {
+    async fn check_standby(&self, source: &mut Source, mirror: &Mirror, check: &mut MirrorCheck) {
+        match self.check_new_standby(mirror, source).await {
             Ok(plan) => {
                 let missing = plan
                     .unequal_users
@@ -174,6 +165,21 @@ impl MirrorOps {
     }
 }
 
+/// Returns the mirror that a check describes.
+fn unnamed_mirror(source: &SourceCluster, scope: MirrorScope) -> Mirror {
+    Mirror {
+        name: String::new(),
+        source: String::new(),
+        source_cluster_id: source.id.clone(),
+        credentials: None,
+        scope,
+        is_paused: false,
+        adds_topics: true,
+        skipped_topics: Vec::new(),
+        source_history: None,
+    }
+}
+
 async fn check_topics(
     source: &mut Source,
     cluster: &SourceCluster,
@@ -204,8 +210,7 @@ async fn check_topics(
         }
         if settings.is_source_tiered {
             check.warnings.push(format!(
-                "topic {name} is tiered, and the source does not report the size of its remote records; \
-                 the copy keeps them all on disk until you set remote.storage.enable here"
+                "topic {name} is tiered, and the source does not report the size of its remote records"
             ));
         }
         check.topics.push(CheckedTopic {

@@ -6,11 +6,11 @@ use tokio::time::Instant;
 use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, MirrorEvent};
 use trimaran_broker_ops::RequestContext;
 use trimaran_data_plane::partition::PartitionHandle;
-use trimaran_metadata::record::CopyEnd;
+use trimaran_metadata::record::{CopyEnd, SavedTail};
 use trimaran_metadata::settings::{ORIGIN_TOPICS, is_compacted};
 use trimaran_metadata::{MetadataImage, MetadataVersion, origins_for_copy};
 use trimaran_mirror::rules::ending::{
-    diverged_records, diverged_topic, last_saved_offset, track_transactions,
+    copy_end, diverged_records, diverged_topic, last_saved_offset, track_transactions,
 };
 use trimaran_mirror::rules::reversal::{CommonPart, PartitionReversal, ReversalStep};
 use trimaran_records::{RecordBatch, split};
@@ -67,6 +67,17 @@ async fn kept_part(
     ))
 }
 
+async fn saved_tail(handle: &PartitionHandle, end: CopyEnd) -> StepResult<Option<SavedTail>> {
+    let (bytes, _) = handle
+        .read_whole(end.offset.plus(-1)..end.offset, READ_BYTES)
+        .await?;
+    let last = split(bytes).last().transpose()?;
+    Ok(last.map(|batch| SavedTail {
+        end,
+        last_crc: batch.header().crc,
+    }))
+}
+
 impl MirrorOps {
     /// Saves diverged records for a while. Returns the report once all are committed.
     pub(super) async fn save(
@@ -78,13 +89,28 @@ impl MirrorOps {
         let log = self.router.local().log_start(duty.id).await?..log_end;
         let (copy, common) = kept_part(image, duty, &handle, &log).await?;
         let mut reversal = PartitionReversal::new(log, &copy, common);
+        let own_end = copy_end(log_end, &handle.producers().await?);
+        let state = duty.topic.partition(duty.id.partition);
+        // The other cluster has saved the records up to its own end, but lacks the outcomes of the transactions that were open there.
+        let covered = match state.saved_tail.clone().filter(|_| !state.is_rewinding) {
+            Some(tail) => CopyEnd {
+                start: copy.start,
+                ..tail.end
+            },
+            None => copy,
+        };
         let deadline = Instant::now() + STEP_TIMEOUT;
         loop {
             let range = match reversal.step() {
                 ReversalStep::Truncate { offset, records } => {
+                    let tail = match state.is_rewinding && records > 0 {
+                        true => saved_tail(&handle, own_end).await?,
+                        false => None,
+                    };
                     return Ok(Some(MirrorEvent::Saved {
                         cut_at: offset,
                         records,
+                        tail,
                     }));
                 }
                 ReversalStep::ReadProgress => None,
@@ -100,7 +126,7 @@ impl MirrorOps {
             };
             // The range may end within a batch, which a read up to there would omit.
             let (batches, next) = self
-                .read_diverged(&handle, &copy, range.start, log_end)
+                .read_diverged(&handle, &covered, range.start, &own_end)
                 .await?;
             let mut records = 0;
             for batch in batches {
@@ -128,8 +154,9 @@ impl MirrorOps {
         handle: &PartitionHandle,
         copy: &CopyEnd,
         from: Offset,
-        end: Offset,
+        own_end: &CopyEnd,
     ) -> StepResult<(Vec<RecordBatch>, Offset)> {
+        let (end, unfinished) = (own_end.offset, own_end.open_transactions.clone());
         let (bytes, aborted) = handle.read_whole(from..end, READ_BYTES).await?;
         let batches: Vec<RecordBatch> = split(bytes).collect::<Result<_, _>>()?;
         let next = batches
@@ -137,7 +164,7 @@ impl MirrorOps {
             .map_or(end, |batch| batch.header().next_offset());
         let copy = copy.clone();
         let saved = self.codecs.run(READ_BYTES, move || {
-            diverged_records(&batches, from, &copy, &aborted)
+            diverged_records(&batches, from, &copy, &aborted, &unfinished)
         });
         let saved = saved
             .await?

@@ -12,15 +12,18 @@ use trimaran_api::rest::mirrors::{
 use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_metadata::MetadataImage;
-use trimaran_metadata::record::{GroupPosition, Mirror, MirrorPhase};
+use trimaran_metadata::record::{GroupPoint, GroupPosition, Mirror, MirrorPhase};
 use trimaran_mirror::source::SourceGroup;
-use trimaran_types::TopicId;
+use trimaran_types::{Timestamp, TopicId};
 
 use super::background::syncing_broker;
 use super::group_offsets::{CopiedGroups, CopyMode, GroupMemory, SourceGroups};
 use super::group_operations::Stage;
 use super::promote::{describe_conflicts, ended_earlier};
 use super::{MirrorOps, conflict};
+
+/// A consistent failover needs a confirmation if its cut is this much older than the last copied record.
+const OLD_CUT_MS: i64 = 60_000;
 
 impl MirrorOps {
     /// Makes topics writable, and aborts their open transactions.
@@ -63,6 +66,9 @@ impl MirrorOps {
         let change = if request.consistent {
             Box::pin(self.check_rewind(&mirror, &ids, request)).await?;
             consistent_at = facts.consistent_at(&mirror, &ids);
+            if let Some(cut_at) = consistent_at.filter(|_| !request.accept_old_cut) {
+                require_recent_cut(&facts.image, &before, &ids, cut_at)?;
+            }
             MirrorChange::Rewind {
                 topics: ids,
                 is_final,
@@ -80,9 +86,11 @@ impl MirrorOps {
 
         let mut topics = self.sealed_topics(&mirror, &selected).await;
         warnings.extend(restore_lags(&mut topics, &before));
-        match consistent_at.map(wall_clock::to_rfc3339) {
+        match consistent_at {
             Some(time) => warnings.push(format!(
-                "whatever the source received after {time} is missing, or is saved as diverged"
+                "whatever the source received after {} is missing, or is saved as diverged; that cut was {} s old",
+                wall_clock::to_rfc3339(time),
+                facts.now.0.saturating_sub(time.0).max(0) / 1_000
             )),
             None => warnings.extend(losses(&topics)),
         }
@@ -207,29 +215,105 @@ impl MirrorOps {
         let waiting = image
             .mirrored_topics(&mirror.name)
             .filter(|(topic, _)| topic.link.awaits_groups());
-        let ids: Vec<TopicId> = waiting.map(|(_, topic)| topic.topic_id).collect();
-        if ids.is_empty() || syncing_broker(image, &mirror.name) != Some(self.metadata.broker_id())
-        {
-            return false;
+        // Before the truncation, a running consumer could read the removed records again.
+        let sealed = waiting.filter(|(mirrored, topic)| {
+            topic
+                .partitions()
+                .all(|(index, _)| mirrored.partition(index).is_sealed)
+        });
+        let mut ids: Vec<TopicId> = sealed.map(|(_, topic)| topic.topic_id).collect();
+        ids.retain(|_| syncing_broker(image, &mirror.name) == Some(self.metadata.broker_id()));
+        let has_topics = !ids.is_empty();
+        let blocked = match has_topics {
+            true => Box::pin(self.rewind_groups(image, mirror, &ids)).await,
+            false => BTreeMap::new(),
+        };
+        ids.retain(|id| !blocked.contains_key(id));
+        if let Some(local) = self.local.lock().get_mut(&mirror.name) {
+            local.blocked_topics = blocked;
         }
-        let copied = self
-            .copy_groups(
-                mirror,
-                &groups_at_points(image, &ids),
-                CopyMode::Rewind,
-                &GroupMemory::default(),
-            )
-            .await;
-        // After a failure, the status shows that the topics wait for their groups, and the next round repeats this.
-        if copied.errors.is_empty()
-            && copied.moved.is_empty()
-            && self.rewind_local_groups(Stage::Rewind).await.is_ok()
-        {
+        // After a failure, the next round repeats this.
+        if !ids.is_empty() {
             let _ = self
                 .change_internally(mirror, MirrorChange::GroupsRewound(ids))
                 .await;
         }
-        true
+        has_topics
+    }
+
+    /// Returns the groups to the failover points of the topics `ids`, and describes what has prevented that for each topic.
+    async fn rewind_groups(
+        &self,
+        image: &MetadataImage,
+        mirror: &Mirror,
+        ids: &[TopicId],
+    ) -> BTreeMap<TopicId, String> {
+        let groups = groups_at_points(image, ids);
+        let mut copied = self
+            .copy_groups(mirror, &groups, CopyMode::Rewind, &GroupMemory::default())
+            .await;
+        let failure = match copied.errors.pop() {
+            None => self
+                .rewind_local_groups(Stage::Rewind)
+                .await
+                .err()
+                .map(|error| error.message),
+            error => error,
+        };
+        let blocked = ids.iter().filter_map(|id| {
+            let mut groups = image.mirrors.topic(*id)?.point.iter().flat_map(|point| &point.groups);
+            let active = groups.find(|group| copied.moved.contains(&group.id));
+            let cause = active.map(|GroupPoint { id, .. }| {
+                format!("group {id} has members here; stop them, or remove dead ones with `trimaran group remove-member {id}`")
+            });
+            Some((*id, format!("its groups have not returned to the cut: {}", cause.or_else(|| failure.clone())?)))
+        });
+        blocked.collect()
+    }
+}
+
+/// Fails if the copies `ids` have records from long after their cut, which was taken at `cut_at`.
+fn require_recent_cut(
+    image: &MetadataImage,
+    status: &MirrorStatus,
+    ids: &[TopicId],
+    cut_at: Timestamp,
+) -> OpResult<()> {
+    let (mut later_offsets, mut copied_at) = (0, cut_at);
+    for topic in status
+        .topics
+        .iter()
+        .filter(|topic| ids.contains(&topic.topic_id))
+    {
+        let point = image
+            .mirrors
+            .topic(topic.topic_id)
+            .and_then(|topic| topic.point.as_ref());
+        for partition in &topic.partitions {
+            let ends = partition.mirrored_end.zip(point);
+            if let Some(count @ 1..) =
+                ends.map(|(end, point)| end.distance_from(point.partition(partition.partition).end))
+            {
+                later_offsets += count;
+                let lag_ms = partition
+                    .lag_ms
+                    .filter(|_| partition.lag_records > Some(0))
+                    .unwrap_or(0);
+                let seen_at = partition
+                    .source_seen_at
+                    .map(|at| Timestamp(at.0.saturating_sub_unsigned(lag_ms)));
+                copied_at = copied_at.max(seen_at.unwrap_or(cut_at));
+            }
+        }
+    }
+    match copied_at.0.saturating_sub(cut_at.0) {
+        behind_ms @ OLD_CUT_MS.. => Err(conflict(format!(
+            "the last complete cut is that of {}, and the copy continued for {} s after it, so up to {later_offsets} records would be set aside; \
+             pass --accept-old-cut, or omit --consistent to keep them",
+            wall_clock::to_rfc3339(cut_at),
+            behind_ms / 1_000
+        ))),
+        _ => Ok(()),
     }
 }
 

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use trimaran_api::rest::mirrors::OffsetConflict;
 use trimaran_broker_coordinators::groups::queues::{ImportQueue, SnapshotQueue};
 use trimaran_broker_coordinators::groups::{
-    CommitOffsets, CoordinatorHandle, DeleteGroup, DeleteOffsets, GroupSnapshot, SnapshotGroup,
-    ensure_none_rejected,
+    CommitOffsets, CoordinationError, CoordinatorHandle, DeleteGroup, DeleteOffsets, GroupSnapshot,
+    RewindGroup, SnapshotGroup, ensure_none_rejected,
 };
 use trimaran_broker_ops::forwarding::GroupOperation;
 use trimaran_broker_ops::groups::GroupOps;
@@ -105,6 +105,28 @@ impl GroupCopy {
                     MirrorPhase::Reversing | MirrorPhase::Mirroring
                 ),
             })
+    }
+
+    /// Returns the ends of the logs that have returned to their failover points, and await their groups.
+    fn rewound_ends(&self, image: &MetadataImage) -> BTreeMap<TopicIdPartition, Offset> {
+        let mut ends = BTreeMap::new();
+        let standbys = image.mirrors.iter().filter(|_| self.stage == Stage::Rewind);
+        for (mirrored, topic) in standbys.flat_map(|mirror| image.mirrored_topics(&mirror.name)) {
+            for (partition, _) in topic.partitions().filter(|_| mirrored.link.awaits_groups()) {
+                let id = TopicIdPartition {
+                    topic_id: topic.topic_id,
+                    partition,
+                };
+                ends.extend(
+                    mirrored
+                        .partition(partition)
+                        .end
+                        .as_ref()
+                        .map(|end| (id, end.offset)),
+                );
+            }
+        }
+        ends
     }
 
     /// `copied` is the position's first unfinished offset, limited to the records here.
@@ -428,6 +450,10 @@ impl GroupOperation for CopyOffsets {
         } else {
             self.apply(coordinator, changes).await?;
         }
+        let (group, ends) = (self.group.clone(), copy.rewound_ends(&image));
+        if !ends.is_empty() {
+            coordinator.send(RewindGroup { group, ends }).await?;
+        }
         Ok(match self.copy {
             Some(_) => CopyResponse::Full(outcome),
             None => CopyResponse::Brief(!outcome.has_members),
@@ -594,15 +620,24 @@ impl GroupOperation for CopyQueue {
         let group = self.group.clone();
         let is_deleted = positions.len() == local.len()
             && positions.iter().all(|(_, position)| position.is_none());
+        let import = ImportQueue {
+            group: group.clone(),
+            positions,
+            is_final: self.copy.stage == Stage::Rewind,
+        };
+        let has_workers =
+            |error: &CoordinationError| error.kafka_error() == KafkaError::NonEmptyGroup;
         let result = match is_deleted {
-            true => coordinator.send(DeleteGroup { group }).await,
-            false => coordinator.send(ImportQueue { group, positions }).await,
+            true => match coordinator.send(DeleteGroup { group }).await {
+                Err(error) if has_workers(&error) && import.is_final => {
+                    coordinator.send(import).await
+                }
+                result => result,
+            },
+            false => coordinator.send(import).await,
         };
         match result {
-            // An HTTP worker waits for records.
-            Err(error) if error.kafka_error() == KafkaError::NonEmptyGroup => {
-                Ok(self.plan(&image, &local, true).1)
-            }
+            Err(error) if has_workers(&error) => Ok(self.plan(&image, &local, true).1),
             result => Ok(result.map(|()| outcome)?),
         }
     }

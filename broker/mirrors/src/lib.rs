@@ -4,6 +4,7 @@
 //!   records for them. `status` and `readiness` report the state.
 //! - `background` runs the fetchers of `trimaran_mirror`, and on one broker for each mirror also `sync`,
 //!   which copies topics, settings, `group_offsets`, `schemas` and `access` rules, or all that a `standby` needs.
+//! - `history` binds a standby to its source's metadata log.
 //! - `leaders` completes promotions and reversals in the partitions that this broker leads.
 //! - `drill` compares restored topics with their originals, as `verify` does for a mirror.
 //! - `source_queries` serves the mirrors of other clusters.
@@ -20,6 +21,7 @@ mod failover;
 mod fence;
 mod group_offsets;
 mod group_operations;
+mod history;
 mod key_scan;
 mod leaders;
 mod log_starts;
@@ -29,6 +31,7 @@ mod problems;
 mod promote;
 mod readiness;
 mod reverse;
+mod reverse_probes;
 mod schemas;
 mod source_queries;
 mod standby;
@@ -88,7 +91,7 @@ pub struct MirrorOps {
     codecs: CodecWork,
     queues: Arc<QueueOps>,
     backup: Arc<BackupOps>,
-    catalog_revision: Arc<Mutex<source_queries::CatalogRevision>>,
+    served_catalogs: Arc<Mutex<source_queries::ServedCatalogs>>,
     /// The comparisons of keys that a later request of a verification continues.
     key_scans: Arc<Mutex<Vec<key_scan::KeyScan>>>,
     /// This broker's part in each mirror, by name.
@@ -101,6 +104,8 @@ pub(crate) struct LocalMirror {
     progress: Arc<Progress>,
     /// The result of the latest round, if this broker syncs the mirror.
     sync: Option<SyncReport>,
+    /// What keeps the groups of a topic from returning to its failover point.
+    blocked_topics: BTreeMap<trimaran_types::TopicId, String>,
 }
 
 /// A topic of a mirror that is not deleted.
@@ -121,7 +126,7 @@ pub fn attach_with_backup(ops: &Ops, components: &Components) -> Vec<Arc<dyn Att
         codecs: components.codecs.clone(),
         queues: Arc::clone(&ops.queues),
         backup: Arc::clone(&backup),
-        catalog_revision: Arc::default(),
+        served_catalogs: Arc::default(),
         key_scans: Arc::default(),
         local: Arc::default(),
     });

@@ -88,6 +88,7 @@ impl MirrorOps {
                 is_paused: false,
                 adds_topics: true,
                 skipped_topics: Vec::new(),
+                source_history: None,
             };
             Ok((mirror, cluster))
         })
@@ -167,7 +168,13 @@ impl MirrorOps {
     ) -> OpResult<MirrorStatus> {
         let details = json!({ "mirror": name, "request": request });
         self.administer(context, "resume_mirror", details, async {
-            self.mirror(name)?;
+            let mirror = self.mirror(name)?;
+            if request.accept_history && mirror.source_history.is_some() {
+                self.change(context, name, MirrorChange::SetSourceHistory(None)).await?;
+            }
+            if request.rejoin {
+                Box::pin(self.rejoin(context, &*self.mirror(name)?, &request.topics)).await?;
+            }
             let image = self.metadata.image();
             let topics = select(&image, name, &request.topics)?;
             let stops: Vec<bool> = topics.iter()

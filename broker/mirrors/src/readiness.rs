@@ -172,7 +172,7 @@ pub(super) fn assess_sync(
     {
         readiness
             .causes
-            .push("no cut of the last five minutes is complete".to_owned());
+            .push("no cut of the last five minutes is complete for all topics".to_owned());
     }
     if readiness.verdict == FailoverVerdict::Ready && !readiness.causes.is_empty() {
         readiness.verdict = FailoverVerdict::Lossy;

@@ -4,37 +4,48 @@ use serde_json::json;
 use trimaran_api::controller::{MirrorChange, SecurityChanged, SecurityChanges};
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{
-    CreateMirrorRequest, MirrorStatus, MirroredTopicStatus, ReverseMirrorRequest,
+    CreateMirrorRequest, MirrorStatus, MirroredTopicStatus, OpenTransaction, ReverseMirrorRequest,
 };
 use trimaran_broker_ops::fan_out::join_changes;
 use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_metadata::MetadataImage;
-use trimaran_metadata::record::{CopyEnd, Mirror};
+use trimaran_metadata::record::{CopyEnd, Mirror, SavedTail};
 use trimaran_metadata::settings::is_compacted;
-use trimaran_mirror::rules::compare::compare;
 use trimaran_mirror::rules::fence::{FENCE_OPERATIONS, fence_acl};
 use trimaran_mirror::rules::reversal::ReversalFacts;
 use trimaran_mirror::rules::settings::SettingsPlan;
-use trimaran_mirror::source::{Source, SourceCluster, SourceError};
-use trimaran_records::split;
+use trimaran_mirror::source::{Source, SourceCluster};
 use trimaran_security::acl::{AclFilter, Operation, PatternFilter};
-use trimaran_types::replica::{Isolation, ReadQuery};
-use trimaran_types::{KafkaError, Offset, PartitionIndex, ProducerId, TopicId, TopicIdPartition};
+use trimaran_types::{
+    LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId, TopicIdPartition, TopicName,
+};
 
 use super::group_operations::Stage;
+use super::history::pinned_history;
 use super::manage::update_to;
+use super::reverse_probes::Probe;
 use super::source_queries::SourceQuery;
-use super::{MirrorOps, conflict, invalid, source_of};
+use super::standby::SourceCatalog;
+use super::{MirrorOps, conflict, invalid, select, source_of};
 
-/// What is read from each side to compare the last common records.
-const PROBE_BYTES: i32 = 64 * 1024;
+/// A topic that is to follow the other cluster. The lists have an item for each partition that both have had.
+#[derive(Debug)]
+struct TopicReversal {
+    name: TopicName,
+    topic_id: TopicId,
+    source_id: TopicId,
+    ends: Vec<CopyEnd>,
+    saved_tails: Vec<Option<SavedTail>>,
+    source_epochs: Option<Vec<LeaderEpoch>>,
+}
 
 impl MirrorOps {
     /// Makes this cluster's topics read-only copies of the topics that were promoted from them. Their
     /// leaders then save and truncate the records that those lack. It may be repeated.
     ///
     /// # Errors
-    /// Fails without a change unless this cluster has originals of the topics, and both clusters serve their partitions.
+    /// Fails without a change unless this cluster has originals of the topics, both clusters serve their partitions,
+    /// and no client is writing to them.
     pub async fn reverse_mirror(
         &self,
         context: &RequestContext,
@@ -46,6 +57,7 @@ impl MirrorOps {
             source_config,
             mut options,
             mut topics,
+            force,
         } = request;
         // The other cluster still copies these from here. They can be reversed later.
         let originals = topics.extract_if(.., |topic| !topic.state.is_writable());
@@ -53,7 +65,7 @@ impl MirrorOps {
             .exclude_topics
             .extend(originals.map(|topic| topic.name.as_str().replace('.', r"\.")));
         let names: Vec<_> = topics.iter().map(|topic| &topic.name).collect();
-        let details = json!({ "mirror": name, "source": source, "topics": names });
+        let details = json!({ "mirror": name, "source": source, "topics": names, "force": force });
         self.administer(context, "reverse_mirror", details, async {
             if topics.is_empty() {
                 return Err(invalid(
@@ -67,7 +79,7 @@ impl MirrorOps {
                 options,
             };
             let (mirror, cluster) = self.new_mirror(request).await?;
-            Box::pin(self.reverse(context, mirror, &cluster, &topics)).await?;
+            Box::pin(self.reverse(context, mirror, &cluster, &topics, force)).await?;
             self.status(context, name).await
         })
         .await
@@ -79,11 +91,15 @@ impl MirrorOps {
         mut mirror: Mirror,
         cluster: &SourceCluster,
         topics: &[MirroredTopicStatus],
+        accepts_writers: bool,
     ) -> OpResult<()> {
         let image = self.metadata.image();
         let name = &mirror.name.clone();
         let mut source = source_of(&mirror).await?;
-        let changes = Box::pin(self.plan_reversals(&image, &mut source, cluster, topics)).await?;
+        let reversals = admit_all(&image, cluster, topics)?;
+        let changes =
+            Box::pin(self.plan_reversals(&image, &mirror, &mut source, reversals, accepts_writers))
+                .await?;
         let existing = image.mirrors.get(name);
         if mirror.scope.standby || existing.is_some_and(|existing| existing.is_active_standby()) {
             // While the other cluster still copies some topics from here, this one keeps the catalog.
@@ -107,132 +123,152 @@ impl MirrorOps {
         if mirror.scope.copy_acls && !mirror.scope.standby {
             Box::pin(self.adopt_acls(&mirror, &mut source)).await?;
         }
-        let results = join_changes(
-            changes
-                .into_iter()
-                .map(|change| Box::pin(self.change(context, name, change))),
-        )
-        .await;
-        results.into_iter().collect::<OpResult<()>>()?;
+        Box::pin(self.start_reversals(context, name, changes)).await?;
         self.remove_fences(context, &image, topics).await?;
-        // The fetchers need the source's cleanup policies. The sync reports and repeats whatever fails here.
-        let _ = Box::pin(self.sync_topics(&mirror, &mut source, cluster)).await;
-        self.change(
-            context,
-            name,
-            MirrorChange::Resume {
-                topics: Vec::new(),
-                accept_loss: false,
-            },
-        )
-        .await?;
-        self.rewind_local_groups(Stage::Reversal).await
+        Box::pin(self.follow_again(context, &mirror, &mut source, cluster)).await
     }
 
-    /// Leaves out the topics whose originals have been deleted. The mirror re-creates those, or reports that their names are taken.
+    /// Makes the writable topics that `patterns` select follow their source again, which has kept serving its clients.
+    pub(super) async fn rejoin(
+        &self,
+        context: &RequestContext,
+        mirror: &Mirror,
+        patterns: &[String],
+    ) -> OpResult<()> {
+        let (image, name) = (self.metadata.image(), &mirror.name);
+        let mut source = source_of(mirror).await?;
+        let cluster = source.describe(None).await?;
+        let pinned = pinned_history(&image, mirror);
+        if mirror.scope.standby {
+            let summary = SourceQuery::Summary.send(&mut source).await?;
+            if self.is_followed_by(&summary) {
+                return Err(conflict(
+                    "the source has been reversed, and follows this cluster; promote it, and reverse this one",
+                ));
+            }
+            let current = Box::pin(SourceCatalog::read_history(&mut source)).await?;
+            self.require_history(mirror, pinned, current).await?;
+        }
+        let mut reversals = Vec::new();
+        for (mirrored, topic) in select(&image, name, patterns)? {
+            if !mirrored.link.phase.is_writable() {
+                continue;
+            }
+            let source_id = cluster
+                .topics
+                .get(topic.name.as_str())
+                .and_then(|topic| topic.id);
+            let Some(source_id) = source_id.filter(|id| Some(*id) == mirrored.link.source_topic_id)
+            else {
+                return Err(conflict(format!(
+                    "the source no longer has the original of topic {}; delete it here, or select other topics",
+                    topic.name
+                )));
+            };
+            // A partition that was added here has nothing of the source.
+            let ends = topic
+                .partitions()
+                .map_while(|(index, _)| mirrored.partition(index).end.clone());
+            let ends: Vec<CopyEnd> = ends.map(|end| CopyEnd { start: None, ..end }).collect();
+            reversals.push(TopicReversal {
+                name: topic.name.clone(),
+                topic_id: topic.topic_id,
+                source_id,
+                saved_tails: vec![None; ends.len()],
+                ends,
+                source_epochs: None,
+            });
+        }
+        if reversals.is_empty() {
+            return Err(conflict(format!(
+                "no selected topic of mirror '{name}' is writable"
+            )));
+        }
+        let changes =
+            Box::pin(self.plan_reversals(&image, mirror, &mut source, reversals, false)).await?;
+        self.change(context, name, MirrorChange::Pause).await?;
+        Box::pin(self.start_reversals(context, name, changes)).await?;
+        Box::pin(self.follow_again(context, &*self.mirror(name)?, &mut source, &cluster)).await
+    }
+
+    /// Compares the logs of both clusters, and returns the change that reverses each topic.
     async fn plan_reversals(
         &self,
         image: &MetadataImage,
+        mirror: &Mirror,
         source: &mut Source,
-        cluster: &SourceCluster,
-        topics: &[MirroredTopicStatus],
+        mut reversals: Vec<TopicReversal>,
+        accepts_writers: bool,
     ) -> OpResult<Vec<MirrorChange>> {
-        let has_original = |topic: &MirroredTopicStatus| {
-            topic
-                .source_topic_id
-                .is_some_and(|id| image.topics.get(id).is_some())
-        };
-        let is_former_source = topics.iter().any(has_original);
-        let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        let names: Vec<&str> = reversals.iter().map(|topic| topic.name.as_str()).collect();
         let settings = source.settings(&names).await?;
-        let mut changes = Vec::new();
-        for topic in topics {
-            if is_former_source && !has_original(topic) {
-                continue;
-            }
-            let (topic_id, mut ends) = admit(image, cluster, topic)?;
-            let is_writable = image.mirrors.read_only_phase(topic_id).is_none();
-            for (partition, end) in (0..).map(PartitionIndex).zip(&mut ends) {
+        let mut probes = Vec::new();
+        for topic in &mut reversals {
+            let (topic_id, source_topic) = (topic.topic_id, (&topic.name, topic.source_id));
+            for ((common_end, saved_tail), index) in
+                topic.ends.iter_mut().zip(&mut topic.saved_tails).zip(0..)
+            {
                 let id = TopicIdPartition {
                     topic_id,
-                    partition,
+                    partition: PartitionIndex(index),
                 };
-                if is_writable
+                if image.mirrors.read_only_phase(topic_id).is_none()
                     && image.partition(id).is_some()
-                    && Box::pin(self.is_rewritten(source, topic, id, end.offset)).await?
                 {
-                    // The end of the common records is unknown, so the whole log is saved.
-                    *end = CopyEnd {
-                        offset: Offset::ZERO,
-                        open_transactions: Vec::new(),
-                        start: None,
-                    };
+                    probes.push(Probe {
+                        id,
+                        source_topic,
+                        common_end,
+                        saved_tail,
+                    });
                 }
             }
-            let keeps_all = matches!(settings.get(topic.name.as_str()), Some(Ok(settings)) if !SettingsPlan::new(settings, false).has_policy("compact"));
-            changes.push(MirrorChange::Reverse {
-                topic_id,
-                source_topic_id: topic.topic_id,
-                ends,
-                needs_new_copy: keeps_all && is_compacted(image, &topic.name),
-            });
         }
-        Ok(changes)
+        self.probe_partitions(mirror, &mut probes, accepts_writers)
+            .await?;
+        let changes = reversals.into_iter().map(|topic| {
+            let settings = settings.get(topic.name.as_str());
+            let keeps_all = matches!(settings, Some(Ok(settings)) if !SettingsPlan::new(settings, false).has_policy("compact"));
+            MirrorChange::Reverse {
+                topic_id: topic.topic_id,
+                source_topic_id: topic.source_id,
+                needs_new_copy: keeps_all && is_compacted(image, &topic.name),
+                ends: topic.ends,
+                saved_tails: topic.saved_tails,
+                source_epochs: topic.source_epochs,
+            }
+        });
+        Ok(changes.collect())
     }
 
-    /// Returns whether this cluster's log differs from its former copy before that copy's `end`, as after a restore or an unclean election.
-    async fn is_rewritten(
+    async fn start_reversals(
         &self,
+        context: &RequestContext,
+        name: &str,
+        changes: Vec<MirrorChange>,
+    ) -> OpResult<()> {
+        let changes = changes
+            .into_iter()
+            .map(|change| Box::pin(self.change(context, name, change)));
+        join_changes(changes).await.into_iter().collect()
+    }
+
+    /// Starts copying the topics that are being reversed.
+    async fn follow_again(
+        &self,
+        context: &RequestContext,
+        mirror: &Mirror,
         source: &mut Source,
-        copy: &MirroredTopicStatus,
-        id: TopicIdPartition,
-        end: Offset,
-    ) -> OpResult<bool> {
-        let offsets = self.router.offsets(id, None).await?;
-        let end = end.min(offsets.high_watermark);
-        // Compaction may have removed the last records on either side, so the search widens until both have one.
-        let mut distance = 1_i64;
-        let mut from = end;
-        while from > offsets.log_start {
-            from = end.plus(-distance).max(offsets.log_start);
-            distance = distance.saturating_mul(8);
-            let theirs = match source
-                .read(
-                    (copy.name.as_str(), Some(copy.topic_id)),
-                    id.partition.0,
-                    from,
-                    PROBE_BYTES,
-                )
-                .await
-            {
-                Err(SourceError::Client(error))
-                    if error.kafka_error() == Some(KafkaError::OffsetOutOfRange) =>
-                {
-                    break;
-                }
-                read => read?.batches,
-            };
-            let query = ReadQuery {
-                offset: from,
-                bytes_max: PROBE_BYTES as usize,
-                bytes_min: 0,
-                wait_ms: 0,
-                isolation: Isolation::ReadUncommitted,
-            };
-            let ours: Vec<_> = split(self.router.read(id, query).await?.bytes)
-                .flatten()
-                .collect();
-            let comparison = self
-                .codecs
-                .run(PROBE_BYTES as usize, move || {
-                    compare(&ours, &theirs, from..end, true)
-                })
-                .await?;
-            if comparison.difference.is_some() || comparison.equal > 0 {
-                return Ok(comparison.difference.is_some());
-            }
-        }
-        Ok(false)
+        cluster: &SourceCluster,
+    ) -> OpResult<()> {
+        // The fetchers need the source's cleanup policies. The sync reports and repeats whatever fails here.
+        let _ = Box::pin(self.sync_topics(mirror, source, cluster)).await;
+        let resume = MirrorChange::Resume {
+            topics: Vec::new(),
+            accept_loss: false,
+        };
+        self.change(context, &mirror.name, resume).await?;
+        self.rewind_local_groups(Stage::Reversal).await
     }
 
     /// Deletes the ACLs with which the promotion fenced this cluster. The topics are read-only now, and
@@ -286,28 +322,51 @@ impl MirrorOps {
     }
 }
 
-/// Returns the id of the topic to reverse and the ends of its copy, given its status in the other cluster.
+/// Leaves out the topics whose originals have been deleted. The mirror re-creates those, or reports that their names are taken.
+fn admit_all(
+    image: &MetadataImage,
+    source: &SourceCluster,
+    topics: &[MirroredTopicStatus],
+) -> OpResult<Vec<TopicReversal>> {
+    let has_original = |topic: &MirroredTopicStatus| {
+        topic
+            .source_topic_id
+            .is_some_and(|id| image.topics.get(id).is_some())
+    };
+    let is_former_source = topics.iter().any(has_original);
+    let topics = topics
+        .iter()
+        .filter(|topic| !is_former_source || has_original(topic));
+    topics.map(|topic| admit(image, source, topic)).collect()
+}
+
+fn copy_end(offset: Offset, open: &[OpenTransaction], start: Option<Offset>) -> CopyEnd {
+    let open = open
+        .iter()
+        .map(|it| (ProducerId(it.producer_id), it.first_offset));
+    CopyEnd {
+        offset,
+        open_transactions: open.collect(),
+        start,
+    }
+}
+
+/// Checks a topic's status in the other cluster.
 fn admit(
     image: &MetadataImage,
     source: &SourceCluster,
     promoted: &MirroredTopicStatus,
-) -> OpResult<(TopicId, Vec<CopyEnd>)> {
+) -> OpResult<TopicReversal> {
     let name = &promoted.name;
     let ends = (0..).zip(&promoted.partitions).map(|(index, partition)| {
-        let open = partition.aborted_transactions.iter().map(|transaction| {
-            (
-                ProducerId(transaction.producer_id),
-                transaction.first_offset,
-            )
-        });
         let offset = partition
             .mirrored_end
             .filter(|end| end.0 >= 0 && partition.partition.0 == index)?;
-        Some(CopyEnd {
+        Some(copy_end(
             offset,
-            open_transactions: open.collect(),
-            start: partition.mirrored_start,
-        })
+            &partition.aborted_transactions,
+            partition.mirrored_start,
+        ))
     });
     let ends = ends
         .collect::<Option<Vec<_>>>()
@@ -337,5 +396,23 @@ fn admit(
     let topic_id = facts
         .admit()
         .map_err(|error| conflict(format!("topic {name} cannot be reversed: {error}")))?;
-    Ok((topic_id, ends))
+    let saved_tails = promoted.partitions.iter().map(|partition| {
+        partition.saved_tail.as_ref().map(|tail| SavedTail {
+            end: copy_end(tail.end_offset, &tail.open_transactions, None),
+            last_crc: tail.last_crc,
+        })
+    });
+    let leaders = source
+        .topics
+        .get(name.as_str())
+        .into_iter()
+        .flat_map(|topic| &topic.leaders);
+    Ok(TopicReversal {
+        name: name.clone(),
+        topic_id,
+        source_id: promoted.topic_id,
+        ends,
+        saved_tails: saved_tails.collect(),
+        source_epochs: Some(leaders.map(|(_, epoch)| LeaderEpoch(*epoch)).collect()),
+    })
 }

@@ -1,5 +1,6 @@
 //! [`SourceQuery`]: what a mirror reads from a Trimaran source beyond Kafka's APIs. This file has both sides (ADR 0065).
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -8,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use trimaran_api::body::{from_msgpack, to_msgpack};
 use trimaran_broker_ops::{OpError, OpResult, RequestContext};
+use trimaran_metadata::record::SourceHistory;
+use trimaran_metadata::settings::backs_up_all_topics;
 use trimaran_metadata::{MetadataImage, MetadataRecord, catalog_records, has_same_catalog};
 use trimaran_mirror::rules::failover_points::SourceCut;
 use trimaran_mirror::source::{Source, SourceError};
@@ -15,10 +18,13 @@ use trimaran_security::acl::{Acl, Operation, Resource};
 use trimaran_types::KafkaError;
 use trimaran_types::schemas::ContextName;
 
+use super::history::history_of;
 use super::{MirrorOps, conflict, invalid};
 
 /// The size at which a page of the catalog ends.
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
+/// How many revisions of the catalog a broker keeps for their further pages.
+const SERVED_CATALOGS_MAX: usize = 4;
 
 /// A request to another cluster, which may run another release.
 #[derive(Debug, Serialize, Deserialize)]
@@ -36,6 +42,9 @@ pub(super) enum SourceQuery {
     Catalog {
         known: Option<CatalogVersion>,
         from: usize,
+        /// The version of the first page. The source serves the rest of it, even if the catalog has changed since.
+        #[serde(default)]
+        continued: Option<CatalogVersion>,
     },
 }
 
@@ -46,6 +55,14 @@ pub(super) struct SourceSummary {
     pub schema_ids: Vec<(ContextName, i32, i32)>,
     /// The cluster of which the source is itself a standby.
     pub standby_of: Option<String>,
+    /// The position of the responding broker, which may be behind.
+    #[serde(default)]
+    pub history: Option<SourceHistory>,
+    /// The topics that the caller may not describe. Only a caller that may read the catalog gets them.
+    #[serde(default)]
+    pub hidden_topics: Vec<String>,
+    #[serde(default)]
+    pub backs_up_all_topics: bool,
 }
 
 /// Identifies the content of a catalog.
@@ -61,10 +78,13 @@ pub(super) struct CatalogPage {
     pub version: CatalogVersion,
     pub records: Vec<MetadataRecord>,
     pub has_more: bool,
+    /// The current position in the metadata log.
+    #[serde(default)]
+    pub history: Option<SourceHistory>,
 }
 
-/// The revision of the catalog that this broker last served, and an image that has it.
-pub(crate) type CatalogRevision = Option<((u64, u64), Arc<MetadataImage>)>;
+/// The revisions of the catalog that this broker last served, each with an image that has it. The latest is first.
+pub(crate) type ServedCatalogs = VecDeque<((u64, u64), Arc<MetadataImage>)>;
 
 impl SourceQuery {
     /// Sends a query that a standby depends on.
@@ -120,7 +140,7 @@ impl MirrorOps {
             self.authorizer
                 .require_on_cluster(context, Operation::Describe)?;
             match decode(query)? {
-                SourceQuery::Summary => encode(&summarise(&self.metadata.image())),
+                SourceQuery::Summary => encode(&self.summarise(context)),
                 SourceQuery::CopiedAcls(mirror) => encode(
                     &self
                         .metadata
@@ -148,9 +168,18 @@ impl MirrorOps {
                         OpError::new(KafkaError::UnknownServerError, error.to_string())
                     })??)
                 }
-                SourceQuery::Catalog { known, from } => {
-                    let image = self.image_for_standby(context).await?;
-                    encode(&self.catalog_page(context, &image, known, from))
+                SourceQuery::Catalog {
+                    known,
+                    from,
+                    continued,
+                } => {
+                    let current = self.image_for_standby(context).await?;
+                    let history = history_of(&current);
+                    let catalog = self.catalog_of(current, continued);
+                    encode(&CatalogPage {
+                        history,
+                        ..self.catalog_page(context, catalog, known, from)
+                    })
                 }
             }
         })
@@ -194,13 +223,13 @@ impl MirrorOps {
     fn catalog_page(
         &self,
         context: &RequestContext,
-        image: &Arc<MetadataImage>,
+        (revision, image): ((u64, u64), Arc<MetadataImage>),
         known: Option<CatalogVersion>,
         from: usize,
     ) -> CatalogPage {
         let principal = &context.principal;
         let version = CatalogVersion {
-            revision: self.revision_of(image),
+            revision,
             has_credentials: context.connection.is_tls()
                 && !principal.is_anonymous()
                 && self.authorizer.security.policy.is_super_user(principal),
@@ -209,12 +238,13 @@ impl MirrorOps {
             version,
             records: Vec::new(),
             has_more: false,
+            history: None,
         };
         if known == Some(version) {
             return page;
         }
         let mut bytes = 0;
-        for mut record in catalog_records(image).into_iter().skip(from) {
+        for mut record in catalog_records(&image).into_iter().skip(from) {
             if bytes >= PAGE_BYTES {
                 page.has_more = true;
                 break;
@@ -242,38 +272,57 @@ impl MirrorOps {
         page
     }
 
-    fn revision_of(&self, image: &Arc<MetadataImage>) -> (u64, u64) {
-        let mut served = self.catalog_revision.lock();
-        let unchanged = served
-            .take()
-            .filter(|(_, earlier)| has_same_catalog(earlier, image));
-        let revision = unchanged.map_or(
-            (image.position.term, image.position.index),
-            |(revision, _)| revision,
+    /// Returns the revision to serve, and an image that has it.
+    fn catalog_of(
+        &self,
+        current: Arc<MetadataImage>,
+        continued: Option<CatalogVersion>,
+    ) -> ((u64, u64), Arc<MetadataImage>) {
+        let mut served = self.served_catalogs.lock();
+        let is_continued =
+            |revision: &(u64, u64)| continued.is_some_and(|it| it.revision == *revision);
+        if let Some(catalog) = served.iter().find(|(revision, _)| is_continued(revision)) {
+            return catalog.clone();
+        }
+        let unchanged = served.pop_front_if(|(_, earlier)| has_same_catalog(earlier, &current));
+        let position = (current.position.term, current.position.index);
+        let catalog = (
+            unchanged.map_or(position, |(revision, _)| revision),
+            current,
         );
-        *served = Some((revision, Arc::clone(image)));
-        revision
+        served.push_front(catalog.clone());
+        served.truncate(SERVED_CATALOGS_MAX);
+        catalog
     }
-}
 
-fn summarise(image: &MetadataImage) -> SourceSummary {
-    let schemas = &image.schemas;
-    let used: std::collections::BTreeMap<_, _> = schemas
-        .schemas()
-        .map(|schema| (&schema.context, schema.id.0))
-        .collect();
-    let ids = schemas.contexts_with_ids().into_iter().map(|context| {
-        (
-            context.clone(),
-            used.get(&context).copied().unwrap_or(0),
-            schemas.highest_id(&context).0,
-        )
-    });
-    SourceSummary {
-        schema_ids: ids.collect(),
-        standby_of: image
-            .mirrors
-            .standby()
-            .map(|mirror| mirror.source_cluster_id.clone()),
+    fn summarise(&self, context: &RequestContext) -> SourceSummary {
+        let (image, access) = (self.metadata.image(), self.authorizer.access(context));
+        let schemas = &image.schemas;
+        let used: std::collections::BTreeMap<_, _> = schemas
+            .schemas()
+            .map(|schema| (&schema.context, schema.id.0))
+            .collect();
+        let ids = schemas.contexts_with_ids().into_iter().map(|context| {
+            (
+                context.clone(),
+                used.get(&context).copied().unwrap_or(0),
+                schemas.highest_id(&context).0,
+            )
+        });
+        let reads_catalog = access.is_visible(Operation::Alter, Resource::CLUSTER);
+        let names = image.topics.iter().map(|topic| topic.name.as_str());
+        let hidden = names.filter(|name| {
+            reads_catalog && !access.is_visible(Operation::Describe, Resource::topic(name))
+        });
+        SourceSummary {
+            schema_ids: ids.collect(),
+            standby_of: image
+                .mirrors
+                .standby()
+                .map(|mirror| mirror.source_cluster_id.clone()),
+            history: history_of(&image),
+            hidden_topics: hidden.map(str::to_owned).collect(),
+            backs_up_all_topics: backs_up_all_topics(&image),
+        }
     }
 }

@@ -1,22 +1,23 @@
 //! What a standby copies beyond any other mirror: the source's catalog, and its cuts as failover points (ADR 0065).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use trimaran_api::controller::MirrorChange;
 use trimaran_broker_ops::OpResult;
-use trimaran_metadata::record::{FeatureLevel, Mirror, MirrorPhase};
+use trimaran_metadata::record::{FeatureLevel, Mirror, MirrorPhase, SourceHistory};
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion, has_same_catalog};
 use trimaran_mirror::rules::catalog::{CatalogChange, CatalogPlan, Deviation, Exceptions};
-use trimaran_mirror::rules::failover_points::{CopyFacts, CutState, SourceCut, TopicCut};
+use trimaran_mirror::rules::failover_points::{CopyFacts, CutState, Obstacle, SourceCut, TopicCut};
 use trimaran_mirror::rules::fence::fence_acls;
 use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::source::Source;
 use trimaran_security::acl::Acl;
-use trimaran_types::{KafkaError, Timestamp, TopicIdPartition};
+use trimaran_types::{KafkaError, Timestamp, TopicId, TopicIdPartition};
 
+use super::history::pinned_history;
 use super::source_queries::{
     CatalogPage, CatalogVersion, SourceQuery, SourceSummary, record_bytes,
 };
@@ -39,21 +40,42 @@ const CUT_AGE_MAX: Duration = Duration::from_secs(3_600);
 #[derive(Debug, Default)]
 pub(super) struct SourceCatalog {
     version: Option<CatalogVersion>,
+    /// The position at which the source had this catalog.
+    history: Option<SourceHistory>,
     image: MetadataImage,
     /// This cluster's metadata when it needed no change, with the result of that comparison.
     settled: Option<(Arc<MetadataImage>, Arc<CatalogPlan>)>,
 }
 
 impl SourceCatalog {
+    /// Returns the source's current position in its metadata log.
+    pub(super) async fn read_history(source: &mut Source) -> OpResult<Option<SourceHistory>> {
+        let query = SourceQuery::Catalog {
+            known: None,
+            from: u32::MAX as usize,
+            continued: None,
+        };
+        Ok(query.send::<CatalogPage>(source).await?.history)
+    }
+
     async fn refresh(&mut self, source: &mut Source) -> OpResult<()> {
         let mut page: CatalogPage = SourceQuery::Catalog {
             known: self.version,
             from: 0,
+            continued: None,
         }
         .send(source)
         .await?;
-        let version = page.version;
+        let (version, history) = (page.version, page.history);
+        let began_at = |history: Option<SourceHistory>| history.map(|it| it.began_at);
         if self.version == Some(version) {
+            // Another log may have the same revision.
+            self.version
+                .take_if(|_| began_at(history) != began_at(self.history));
+            if self.version.is_none() {
+                return Box::pin(self.refresh(source)).await;
+            }
+            self.history = history;
             return Ok(());
         }
         let level = FeatureLevel {
@@ -67,10 +89,14 @@ impl SourceCatalog {
             page = SourceQuery::Catalog {
                 known: None,
                 from: records.len(),
+                continued: Some(version),
             }
             .send(source)
             .await?;
-            if page.version != version || page.records.is_empty() {
+            if page.version != version
+                || began_at(page.history) != began_at(history)
+                || page.records.is_empty()
+            {
                 return Err(conflict(
                     "the source's schemas or access rules have changed while they were read",
                 )
@@ -84,6 +110,7 @@ impl SourceCatalog {
             .map_err(|error| invalid(format!("the source's metadata is invalid: {error}")))?;
         *self = Self {
             version: Some(version),
+            history,
             image,
             settled: None,
         };
@@ -119,9 +146,36 @@ pub(super) struct Cuts {
     next_hold_at: Option<Instant>,
     /// When the source responded first after the latest complete cut.
     waiting_since: Option<Instant>,
+    /// Since when each topic has had an obstacle.
+    impeded_since: BTreeMap<TopicId, Instant>,
 }
 
 impl Cuts {
+    /// Returns the topics for which the others no longer wait.
+    fn exclude_stuck(
+        &mut self,
+        cut: &PendingCut,
+        facts: &StatusFacts,
+        mirror: &Mirror,
+    ) -> BTreeSet<TopicId> {
+        let earlier = std::mem::take(&mut self.impeded_since);
+        let (mut excluded, mut count) = (BTreeSet::new(), 0);
+        for (topic, topic_cut) in cut.topics(&facts.image, mirror) {
+            count += 1;
+            let id = topic.1.topic_id;
+            if let Some(obstacle) = obstacle_of(facts, topic, topic_cut) {
+                let since = earlier.get(&id).copied().unwrap_or_else(Instant::now);
+                self.impeded_since.insert(id, since);
+                excluded.extend(obstacle.excludes(since.elapsed()).then_some(id));
+            }
+        }
+        // No topic would gain anything, and all would lose their last complete cut.
+        if excluded.len() == count {
+            excluded.clear();
+        }
+        excluded
+    }
+
     pub(super) async fn take(
         &mut self,
         source: &mut Source,
@@ -145,6 +199,29 @@ impl Cuts {
     }
 }
 
+fn obstacle_of(
+    facts: &StatusFacts,
+    (mirrored, topic): LiveTopic<'_>,
+    cut: &TopicCut,
+) -> Option<Obstacle> {
+    let of_copies = topic.partitions().map(|(partition, _)| {
+        let report = facts.current_report(TopicIdPartition {
+            topic_id: topic.topic_id,
+            partition,
+        });
+        match &mirrored.partition(partition).stop {
+            Some(stop) if stop.is_skippable => Some(Obstacle::Lasting),
+            None if report.is_some_and(|report| report.error.is_none()) => None,
+            _ => Some(Obstacle::Failure),
+        }
+    });
+    let of_source = [
+        cut.is_mirrored.then_some(Obstacle::Lasting),
+        cut.partitions.contains(&None).then_some(Obstacle::Failure),
+    ];
+    of_copies.chain(of_source).max().flatten()
+}
+
 impl PendingCut {
     /// Iterates over the copied topics that the cut has.
     fn topics<'a>(
@@ -159,13 +236,20 @@ impl PendingCut {
             .filter_map(|topic| Some((topic, self.cut.topics.get(&topic.0.link.source_topic_id?)?)))
     }
 
-    fn state(&self, facts: &StatusFacts, mirror: &Mirror) -> CutState {
+    fn state(
+        &self,
+        facts: &StatusFacts,
+        mirror: &Mirror,
+        excluded: &BTreeSet<TopicId>,
+    ) -> CutState {
         let age = self.requested_at.elapsed();
         if self.cut.inconsistency.is_some() || self.cut.groups_error.is_some() || age > CUT_AGE_MAX
         {
             return CutState::Missed;
         }
-        let states = self.topics(&facts.image, mirror).map(|((_, topic), cut)| {
+        let topics = self.topics(&facts.image, mirror);
+        let included = topics.filter(|((_, topic), _)| !excluded.contains(&topic.topic_id));
+        let states = included.map(|((_, topic), cut)| {
             cut.state(age, |partition| {
                 let report = facts.current_report(TopicIdPartition {
                     topic_id: topic.topic_id,
@@ -234,6 +318,8 @@ impl MirrorOps {
         // With a later image, a slow response would undo what another broker has copied meanwhile.
         let local = self.metadata.image();
         Box::pin(catalog.refresh(source)).await?;
+        self.require_history(mirror, pinned_history(&local, mirror), catalog.history)
+            .await?;
         if let Some((_, plan)) = catalog
             .settled
             .as_ref()
@@ -278,6 +364,8 @@ impl MirrorOps {
         report: &mut SyncReport,
     ) -> OpResult<()> {
         let mut plan = self.plan_catalog(mirror, source, catalog).await?;
+        self.pin_history(mirror, catalog.history, !plan.changes.is_empty())
+            .await?;
         match self.commit_catalog(mirror, &plan.changes).await {
             // A promotion and the sync may copy at the same time.
             Err(error) if error.code == KafkaError::InvalidUpdateVersion => {
@@ -324,8 +412,9 @@ impl MirrorOps {
         report: &mut SyncReport,
     ) -> OpResult<()> {
         let mut facts = self.facts().await;
+        let excluded = cuts.exclude_stuck(&latest, &facts, mirror);
         for _ in 0..CUT_CHECKS {
-            if latest.state(&facts, mirror) != CutState::Pending {
+            if latest.state(&facts, mirror, &excluded) != CutState::Pending {
                 break;
             }
             sleep(CUT_CHECK_INTERVAL).await;
@@ -334,11 +423,15 @@ impl MirrorOps {
         let earlier = cuts
             .pending
             .take()
-            .filter(|cut| cut.state(&facts, mirror) != CutState::Missed);
-        let is_reached = |cut: &&PendingCut| cut.state(&facts, mirror) == CutState::Reached;
+            .filter(|cut| cut.state(&facts, mirror, &excluded) != CutState::Missed);
+        let is_reached =
+            |cut: &&PendingCut| cut.state(&facts, mirror, &excluded) == CutState::Reached;
         let reached = [&latest].into_iter().chain(&earlier).find(is_reached);
         if let Some(reached) = reached {
-            if self.set_points(&facts.image, mirror, reached, true).await? {
+            if self
+                .set_points(&facts.image, mirror, reached, &|id| !excluded.contains(&id))
+                .await?
+            {
                 report.cut_at = Some(reached.taken_at);
                 cuts.waiting_since = None;
             }
@@ -351,7 +444,7 @@ impl MirrorOps {
             .any(|((topic, _), _)| topic.point.as_ref().is_some_and(|point| point.is_complete));
         let waiting_since = cuts.waiting_since.get_or_insert_with(Instant::now);
         if !has_complete_point || waiting_since.elapsed() > CUT_AGE_MAX {
-            self.set_points(&facts.image, mirror, pending, false)
+            self.set_points(&facts.image, mirror, pending, &|_| false)
                 .await?;
         }
         Ok(())
@@ -363,13 +456,13 @@ impl MirrorOps {
         image: &MetadataImage,
         mirror: &Mirror,
         cut: &PendingCut,
-        is_complete: bool,
+        is_complete: &(dyn Fn(TopicId) -> bool + Sync),
     ) -> OpResult<bool> {
         let selection = Selection::new(&mirror.scope)?;
         let mut points = Vec::new();
         let mut has_changed = false;
         for ((mirrored, topic), topic_cut) in cut.topics(image, mirror) {
-            let mut point = topic_cut.to_point(mirrored, cut.taken_at, is_complete);
+            let mut point = topic_cut.to_point(mirrored, cut.taken_at, is_complete(topic.topic_id));
             point
                 .groups
                 .retain(|group| selection.groups.selects(&group.id));

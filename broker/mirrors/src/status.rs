@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{
     MirrorList, MirrorState, MirrorStatus, MirroredPartitionStatus, MirroredTopicStatus,
-    OffsetConflict, OpenTransaction, SkippedTopic,
+    OffsetConflict, OpenTransaction, SavedTailStatus, SkippedTopic,
 };
 use trimaran_broker_ops::security::{AuthorizerMode, is_topic_visible};
 use trimaran_broker_ops::{OpResult, RequestContext};
-use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop, MirrorTopic};
+use trimaran_metadata::record::{CopyEnd, Mirror, MirrorPhase, MirrorStop, MirrorTopic};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
 use trimaran_mirror::fetcher::PartitionProgress;
 use trimaran_mirror::rules::ending::diverged_topic;
@@ -34,6 +34,8 @@ const FRESH_MS: u64 = 10_000;
 pub struct MirrorReport {
     partitions: Vec<(TopicIdPartition, PartitionReport)>,
     syncs: BTreeMap<String, SyncReport>,
+    #[serde(default)]
+    blocked_topics: Vec<(TopicId, String)>,
     /// The free space of the broker's log directories.
     pub(super) free_bytes: Option<u64>,
 }
@@ -76,6 +78,8 @@ pub(super) struct SyncReport {
     pub conflicts: Vec<OffsetConflict>,
     /// What a standby has found that it does not copy.
     pub omissions: Vec<String>,
+    /// What the copies lack of their origins' settings.
+    pub topic_omissions: Vec<String>,
     /// The time of a standby's latest complete cut. The metadata has it only if something had changed.
     pub cut_at: Option<Timestamp>,
     /// When this broker first completed a round.
@@ -112,6 +116,8 @@ pub(super) struct StatusFacts {
     pub image: std::sync::Arc<MetadataImage>,
     pub partitions: PartitionReports,
     pub syncs: BTreeMap<String, SyncReport>,
+    /// What keeps the groups of a topic from returning to its failover point.
+    blocked_topics: BTreeMap<TopicId, String>,
     pub enforces_acls: bool,
     /// The broker whose report this is, unless all were queried.
     only_broker: Option<BrokerId>,
@@ -208,6 +214,7 @@ impl MirrorOps {
             report
                 .syncs
                 .extend(local.sync.clone().map(|sync| (name.clone(), sync)));
+            report.blocked_topics.extend(local.blocked_topics.clone());
             for (&id, progress) in local.progress.partitions().iter() {
                 let PartitionProgress {
                     source_end,
@@ -300,7 +307,9 @@ impl MirrorOps {
         let image = self.metadata.image();
         let mut partitions = BTreeMap::new();
         let mut syncs = BTreeMap::new();
+        let mut blocked_topics = BTreeMap::new();
         for (broker, report) in reports {
+            blocked_topics.extend(report.blocked_topics);
             let leads = |id| {
                 image
                     .partition(id)
@@ -319,6 +328,7 @@ impl MirrorOps {
             image,
             partitions,
             syncs,
+            blocked_topics,
             enforces_acls: self.authorizer.security.mode() == AuthorizerMode::Enforce,
             only_broker: None,
         }
@@ -372,6 +382,8 @@ impl StatusFacts {
             .extend(self.deleted_copies(mirror, status.synced_at));
         status.omissions = [
             sync.map(|sync| sync.omissions.clone()).unwrap_or_default(),
+            sync.map(|sync| sync.topic_omissions.clone())
+                .unwrap_or_default(),
             omissions(self, mirror),
         ]
         .concat();
@@ -522,6 +534,11 @@ impl StatusFacts {
         });
         let (state, problem) =
             state_of(&topic.link, stored.stop.as_ref(), mirror.is_paused, report);
+        let blocker = self
+            .blocked_topics
+            .get(&topic.link.topic_id)
+            .filter(|_| topic.link.awaits_groups());
+        let problem = blocker.cloned().or(problem);
         let mut source_end = report.and_then(|report| report.source_end);
         let mut current_end = report
             .and_then(|report| report.current_source_end)
@@ -541,7 +558,10 @@ impl StatusFacts {
         let lag_records = current_end
             .zip(mirrored_end)
             .map(|(source, end)| source.distance_from(end).max(0).unsigned_abs());
-        let open = stored.end.iter().flat_map(|end| &end.open_transactions);
+        let saved_tail = stored
+            .saved_tail
+            .as_ref()
+            .filter(|_| topic.link.rewind.is_some());
         MirroredPartitionStatus {
             partition,
             leader,
@@ -558,13 +578,27 @@ impl StatusFacts {
                 _ => report.and_then(|report| report.behind_ms),
             },
             problem,
-            aborted_transactions: (open.map(|&(id, first_offset)| OpenTransaction {
-                producer_id: id.0,
-                first_offset,
-            }))
-            .collect(),
+            aborted_transactions: stored
+                .end
+                .as_ref()
+                .map(open_transactions)
+                .unwrap_or_default(),
+            saved_tail: saved_tail.map(|tail| SavedTailStatus {
+                end_offset: tail.end.offset,
+                last_crc: tail.last_crc,
+                open_transactions: open_transactions(&tail.end),
+            }),
         }
     }
+}
+
+fn open_transactions(end: &CopyEnd) -> Vec<OpenTransaction> {
+    let open = end.open_transactions.iter();
+    open.map(|&(id, first_offset)| OpenTransaction {
+        producer_id: id.0,
+        first_offset,
+    })
+    .collect()
 }
 
 /// Returns a partition's state, and what keeps it from making progress.
@@ -584,8 +618,11 @@ fn state_of(
     match (link.phase, stop) {
         (MirrorPhase::Promoted, _) => (MirrorState::Promoted, None),
         (MirrorPhase::FailedOver, _) => (MirrorState::FailedOver, None),
-        _ if link.awaits_groups() => (MirrorState::Promoting, Some("its groups have not returned to the cut; stop their members, and start the brokers of their coordinators".to_owned())),
-(MirrorPhase::Promoting | MirrorPhase::FailingOver, _) => (MirrorState::Promoting, problem),
+        _ if link.awaits_groups() => (
+            MirrorState::Promoting,
+            problem.or_else(|| Some("its records and groups are returning to the cut".to_owned())),
+        ),
+        (MirrorPhase::Promoting | MirrorPhase::FailingOver, _) => (MirrorState::Promoting, problem),
         (MirrorPhase::Reversing, _) => (MirrorState::Reversing, problem),
         (MirrorPhase::Mirroring, Some(stop)) => {
             (MirrorState::Stopped, Some(explain_stop(link, stop)))

@@ -15,8 +15,10 @@ use trimaran_api::rest::mirrors::SkippedTopic;
 use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_ops::fan_out::join_changes;
 use trimaran_broker_ops::{OpResult, RequestContext};
-use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorScope};
-use trimaran_metadata::settings::TopicSetting;
+use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorScope, SourceHistory};
+use trimaran_metadata::settings::{
+    RemoteMode, SchemaValidation, TopicSetting, backs_up_all_topics,
+};
 use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic};
 use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::rules::settings::{SettingsPlan, SourceSetting};
@@ -25,6 +27,7 @@ use trimaran_types::schemas::ContextName;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
 use super::group_offsets::{CopyMode, GroupMemory, SourceGroups};
+use super::history::pinned_history;
 use super::schemas::{SchemaMirror, reserve_ids};
 use super::source_queries::{SourceQuery, SourceSummary};
 use super::standby::{Cuts, SourceCatalog};
@@ -39,6 +42,9 @@ const SUMMARY_RETRY_INTERVAL: Duration = Duration::from_secs(600);
 const GROUPS_MAX: usize = 10_000;
 /// The most errors that a report lists.
 const ERRORS_MAX: usize = 20;
+
+/// The most topics that an omission names.
+const NAMES_MAX: usize = 10;
 
 /// The most skipped topics that the metadata records.
 const SKIPPED_TOPICS_MAX: usize = 1_000;
@@ -62,6 +68,63 @@ pub(super) struct TopicPlan {
     pub skipped: Vec<SkippedTopic>,
     /// The topics that are not selected.
     pub excluded: Vec<SkippedTopic>,
+    /// Whether the backup of a standby's source has all topics.
+    is_backed_up: bool,
+}
+
+impl TopicPlan {
+    /// Describes how the copies are less usable or less protected than their origins. A new copy is tiered if `tiers_copies`.
+    pub(super) fn omissions(
+        &self,
+        image: &MetadataImage,
+        scope: &MirrorScope,
+        tiers_copies: bool,
+    ) -> Vec<String> {
+        let describe = |text: &str, applies: &dyn Fn(&str, &SettingsPlan) -> bool| {
+            let topics = self
+                .copied
+                .iter()
+                .filter(|(name, settings)| applies(name, settings));
+            let names: Vec<&str> = topics.map(|(name, _)| name.as_str()).collect();
+            let rest = if names.len() > NAMES_MAX {
+                ", and others"
+            } else {
+                ""
+            };
+            (!names.is_empty()).then(|| {
+                format!(
+                    "{text}: {}{rest}",
+                    names[..names.len().min(NAMES_MAX)].join(", ")
+                )
+            })
+        };
+        let is_tiered_here = |name: &str| {
+            let topic = TopicName::new(name)
+                .ok()
+                .filter(|name| image.topics.by_name(name).is_some());
+            topic.map_or(tiers_copies, |name| {
+                RemoteMode::of(image, &name) == RemoteMode::Tiered
+            })
+        };
+        let validates = |(name, value): (&String, &String)| {
+            SchemaValidation::is_setting(name) && value == "true"
+        };
+        let lacks_schemas = !scope.standby && scope.schema_registry.is_none();
+        let omissions = [
+            describe(
+                "tiered storage, so these topics keep their whole history on the brokers' disks until they have remote.storage.enable here",
+                &|name, settings| settings.is_source_tiered && !is_tiered_here(name),
+            ),
+            describe(
+                "the schemas against which these topics validate, so they will reject their producers' records unless you pass --schema-registry",
+                &|_, settings| lacks_schemas && settings.copied.iter().any(validates),
+            ),
+            (self.is_backed_up && !backs_up_all_topics(image)).then(|| {
+                "the backup of all topics, which needs a bucket and remote.log.backup.all.topics here too".to_owned()
+            }),
+        ];
+        omissions.into_iter().flatten().collect()
+    }
 }
 
 /// Sorts the topics of the source. `mirror` is `None` for one that does not exist yet.
@@ -113,6 +176,22 @@ pub(super) async fn plan_topics(
                 None => wanted.push(name),
             },
         }
+    }
+    if scope.standby
+        && mirror.is_none_or(|mirror| mirror.adds_topics)
+        && let Some(summary) = SourceQuery::Summary
+            .try_send::<SourceSummary>(source)
+            .await?
+    {
+        let hidden = summary.hidden_topics.iter();
+        let hidden = hidden.filter(|name| {
+            selection.exclusion(name, false).is_none() && !ended.contains(name.as_str())
+        });
+        let reason =
+            "the mirror's login cannot see it; allow that login Read and DescribeConfigs on it";
+        plan.skipped
+            .extend(hidden.map(|name| skip(name, reason.to_owned())));
+        plan.is_backed_up = summary.backs_up_all_topics;
     }
     for (name, settings) in Box::pin(source.settings(&wanted)).await? {
         match settings {
@@ -249,6 +328,11 @@ impl MirrorOps {
         }
         let plan = Box::pin(self.sync_topics(mirror, source, &cluster)).await?;
         report.skipped_topics.clone_from(&plan.skipped);
+        report.topic_omissions = plan.omissions(
+            &self.metadata.image(),
+            &mirror.scope,
+            self.tiers_copies(&mirror.scope),
+        );
         self.record_skipped(mirror, &plan).await?;
         let cluster = self.in_phase(mirror, cluster, |phase| phase == MirrorPhase::Mirroring);
         let restored =
@@ -291,6 +375,10 @@ impl MirrorOps {
         let followed =
             Box::pin(self.follow_catalog(mirror, source, &mut state.catalog, report)).await;
         let latest = latest?;
+        if pinned_history(&self.metadata.image(), mirror).is_some_and(|history| history.is_replaced)
+        {
+            return followed;
+        }
         let groups = SourceGroups::of_cut(&latest.cut, cluster, mirror)?;
         let copied = self
             .copy_groups(mirror, &groups, CopyMode::Follow, &state.groups)
@@ -311,6 +399,8 @@ impl MirrorOps {
         if mirror.scope.schema_registry.is_some() || state.next_summary_at > Some(Instant::now()) {
             return Ok(());
         }
+        let pinned =
+            pinned_history(&self.metadata.image(), mirror).filter(|_| mirror.is_active_standby());
         let summary: Option<SourceSummary> = match mirror.scope.standby {
             true => Some(SourceQuery::Summary.send(source).await?),
             false => SourceQuery::Summary.try_send(source).await?,
@@ -325,6 +415,16 @@ impl MirrorOps {
                 "the source is a standby of this cluster; run `trimaran mirror update --standby=false` in one of them",
             ));
         }
+        // That broker may be behind, so only the catalog shows whether the log has become shorter.
+        let current = summary
+            .history
+            .zip(pinned)
+            .map(|(current, pinned)| SourceHistory {
+                term: current.term.max(pinned.term),
+                index: pinned.index,
+                ..current
+            });
+        self.require_history(mirror, pinned, current).await?;
         for (context, used, assigned) in summary.schema_ids {
             reserve_ids(&self.schemas, context, used, assigned).await?;
         }
@@ -435,6 +535,11 @@ impl MirrorOps {
         Ok(plan)
     }
 
+    /// Returns whether the new copy of a tiered topic is tiered too.
+    pub(super) fn tiers_copies(&self, scope: &MirrorScope) -> bool {
+        scope.standby && self.backup.require_bucket().is_ok()
+    }
+
     async fn sync_topic(
         &self,
         image: &MetadataImage,
@@ -452,12 +557,16 @@ impl MirrorOps {
         let Some(local) = link_of(image, mirror, name)
             .and_then(|mirrored| image.topics.get(mirrored.link.topic_id))
         else {
+            let tiering = settings
+                .tiering
+                .iter()
+                .filter(|_| self.tiers_copies(&mirror.scope));
             let topic = CreateTopicRequest {
                 name: name.to_owned(),
                 partitions: Some(count.into()),
                 replication_factor: self.topics.default_replication_factor(),
                 assignments: None,
-                configs: (settings.copied.iter())
+                configs: (settings.copied.iter().chain(tiering))
                     .map(|(key, value)| entry((key, Some(value.clone()))))
                     .collect(),
                 validate_only: false,

@@ -79,6 +79,19 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
             let change = if it.is_closed { "closed" } else { "opened" };
             format!("{} {change} by a restore", state.topic_name(it.topic_id))
         }
+        MetadataRecord::TopicOrigin(it) => {
+            let verb = if it.is_followed {
+                "follows"
+            } else {
+                "has stopped following"
+            };
+            format!(
+                "{} {verb} topic {} of cluster {}",
+                state.topic_name(it.topic_id),
+                it.origin_id,
+                it.cluster_id
+            )
+        }
         MetadataRecord::PurgeBackup(it) => format!("backup of {} purged", it.topic_id),
         MetadataRecord::FileDefaults(it) => file_defaults(it),
         MetadataRecord::Mirror(it) => mirror(it),

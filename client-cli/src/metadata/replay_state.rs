@@ -119,6 +119,7 @@ impl ReplayState {
             | MetadataRecord::RemotePartition(_)
             | MetadataRecord::PurgeBackup(_)
             | MetadataRecord::TopicClosure(_)
+            | MetadataRecord::TopicOrigin(_)
             | MetadataRecord::FileDefaults(_)
             | MetadataRecord::Mirror(_)
             | MetadataRecord::RemoveMirror(_)

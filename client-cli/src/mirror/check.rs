@@ -39,6 +39,7 @@ pub(super) fn format_check(check: &MirrorCheck, options: &MirrorOptions) -> Stri
         "Users to create with 'trimaran user create', because the source does not reveal passwords",
         &check.missing_users,
     );
+    report.section("Warning: these would not be copied", &check.omissions);
     report.section("Warnings", &check.warnings);
     report.finish()
 }

@@ -166,6 +166,9 @@ pub(crate) struct FailoverArguments {
     /// records are saved to the topic TOPIC.diverged-TIME.
     #[arg(long, conflicts_with = "keep_local_offsets")]
     consistent: bool,
+    /// Accept a cut that is more than a minute older than the last copied record.
+    #[arg(long, requires = "consistent")]
+    accept_old_cut: bool,
     /// Let groups that have consumed further here keep their offsets. By default they get the source's.
     #[arg(long)]
     keep_local_offsets: bool,
@@ -191,6 +194,7 @@ impl FailoverArguments {
         let request = FailOverMirrorRequest {
             topics: filter.patterns(),
             consistent: self.consistent,
+            accept_old_cut: self.accept_old_cut,
             keep_local_offsets: self.keep_local_offsets,
         };
         let path = mirror.path(paths::MIRROR_FAILOVER);
@@ -334,6 +338,9 @@ fn format_failover(promotion: &Promotion, name: &str) -> String {
         RESTART_CLIENTS.to_owned(),
         format!(
             "if the source is a Trimaran cluster and returns, run against it: trimaran mirror reverse {name}"
+        ),
+        format!(
+            "after a drill or a false alarm, follow the source again instead: trimaran mirror resume {name} --rejoin"
         ),
     ];
     report.section("The topics are writable. Next", &steps);

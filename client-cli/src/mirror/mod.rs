@@ -3,6 +3,7 @@
 mod check;
 mod cutover;
 pub(crate) mod options;
+mod resume;
 mod reverse;
 mod status;
 pub(crate) mod verify;
@@ -15,7 +16,7 @@ use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{
     CheckMirrorRequest, CreateMirrorRequest, MirrorOptions, MirrorState, MirrorStatus,
-    MirroredTopicStatus, ResumeMirrorRequest, UpdateMirrorRequest,
+    MirroredTopicStatus, UpdateMirrorRequest,
 };
 use trimaran_types::TopicName;
 
@@ -26,6 +27,7 @@ use crate::output::{Printer, Report, notice};
 use crate::rebalance::with_retries;
 use cutover::{FailoverArguments, PromoteArguments};
 use options::{CopyOptions, SourceOptions, TopicFilter};
+use resume::ResumeArguments;
 use reverse::ReverseArguments;
 
 /// The examples in `trimaran mirror --help`.
@@ -77,15 +79,7 @@ pub(crate) enum MirrorCommand {
     /// Stop copying until the mirror is resumed.
     Pause(Mirror),
     /// Continue a paused mirror, and retry its stopped partitions.
-    Resume {
-        #[command(flatten)]
-        mirror: Mirror,
-        #[command(flatten)]
-        filter: TopicFilter,
-        /// Let stopped partitions continue after the records that can no longer be copied.
-        #[arg(long)]
-        accept_loss: bool,
-    },
+    Resume(ResumeArguments),
     /// Compare the records, topics, settings, offsets, schemas and ACLs of both clusters. Exits with 1 if any differ.
     Verify {
         #[command(flatten)]
@@ -182,21 +176,7 @@ impl MirrorCommand {
                     )
                 })
             }
-            Self::Resume {
-                mirror,
-                filter,
-                accept_loss,
-            } => {
-                let (path, topics) = (mirror.path(paths::MIRROR_RESUME), filter.patterns());
-                let request = ResumeMirrorRequest {
-                    topics,
-                    accept_loss,
-                };
-                let status = connection
-                    .send_mutation(Method::POST, &path, Some(&request))
-                    .await?;
-                printer.result(&status, |it| format_outcome(it, "resumed"))
-            }
+            Self::Resume(resume) => resume.run(connection, printer).await,
             Self::Verify { mirror, filter } => {
                 verify::run(&mirror, &filter, connection, printer).await
             }

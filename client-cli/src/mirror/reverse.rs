@@ -41,6 +41,9 @@ pub(crate) struct ReverseArguments {
     /// Reach the standby's HTTP listener with this profile.
     #[arg(long, value_name = "PROFILE")]
     source_profile: Option<String>,
+    /// Reverse the topics even though clients are writing to them.
+    #[arg(long)]
+    force: bool,
 }
 
 #[derive(Serialize)]
@@ -70,7 +73,7 @@ impl ReverseArguments {
             counted(topics.len() as u64, "topic")
         );
         let effect = "the topics of this cluster become read-only, and the records that the standby \
-            lacks are moved to other topics";
+            lacks are moved to other topics; a standby's users, ACLs and schemas replace this cluster's";
         require_confirmation(*yes, &action, effect)?;
         // The old mirror's registry is this cluster's own.
         let mut options = old.options;
@@ -82,6 +85,7 @@ impl ReverseArguments {
             source_config,
             options,
             topics,
+            force: self.force,
         };
         let path = mirror.path(paths::MIRROR_REVERSE);
         let _: MirrorStatus = connection
@@ -110,7 +114,7 @@ impl ReverseArguments {
                 status,
                 is_standby_mirror_deleted,
             },
-            format_reversal,
+            |reversal| format_reversal(reversal, &request.topics),
         );
         outcome.and(printed)
     }
@@ -195,7 +199,8 @@ fn is_reversed(topic: &MirroredTopicStatus, status: &MirrorStatus) -> bool {
         })
 }
 
-fn format_reversal(reversal: &Reversal) -> String {
+/// `reversed` are the topics as the standby has described them.
+fn format_reversal(reversal: &Reversal, reversed: &[MirroredTopicStatus]) -> String {
     let MirrorStatus {
         name,
         source,
@@ -215,6 +220,21 @@ fn format_reversal(reversal: &Reversal) -> String {
         topics.iter().map(row).collect(),
     );
     report.topic_notes(topics);
+    let saved = reversed
+        .iter()
+        .filter(|it| it.partitions.iter().any(|it| it.saved_tail.is_some()));
+    let saved = saved.filter_map(|it| {
+        Some(format!(
+            "{}: {} in {}",
+            it.name,
+            counted(it.diverged_records, "record"),
+            it.diverged_topic.as_ref()?
+        ))
+    });
+    report.section(
+        "Diverged records that the standby has saved at its failover",
+        &saved.collect::<Vec<_>>(),
+    );
     let old = match reversal.is_standby_mirror_deleted {
         true => "the standby's old mirror was deleted",
         false => "the standby's old mirror remains until all its topics are reversed",

@@ -159,6 +159,7 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
             (0, 0, record.log_dirs.iter().map(directory_bytes_max).sum())
         }
         MetadataRecord::Mirror(record) => (0, 0, mirror_bytes_max(record)),
+        MetadataRecord::TopicOrigin(record) => (0, 0, origin_bytes_max(record)),
         MetadataRecord::RemoveMirror(record) => (0, 0, record.name.len()),
         MetadataRecord::MirrorTopic(record) => (0, 0, link_bytes_max(record)),
         MetadataRecord::FailoverPoint(record) => (0, 0, point_bytes_max(record)),
@@ -204,7 +205,16 @@ fn mirror_bytes_max(mirror: &Mirror) -> usize {
         )
         .chain(&mirror.skipped_topics)
         .chain(&scope.schema_registry);
-    texts.map(|text| LENGTH_BYTES_MAX + text.len()).sum()
+    let history = mirror.source_history.map_or(0, |_| FIXED_BYTES_MAX);
+    history
+        + texts
+            .map(|text| LENGTH_BYTES_MAX + text.len())
+            .sum::<usize>()
+}
+
+fn origin_bytes_max(origin: &trimaran_metadata::record::TopicOrigin) -> usize {
+    const PARTITION_BYTES_MAX: usize = 40;
+    origin.cluster_id.len() + origin.partitions.len() * PARTITION_BYTES_MAX
 }
 
 fn link_bytes_max(link: &MirrorTopic) -> usize {
@@ -226,9 +236,12 @@ fn point_bytes_max(point: &FailoverPoint) -> usize {
 }
 
 fn state_bytes_max(state: &MirrorPartitionState) -> usize {
-    let ends = state.end.iter().chain(&state.reversed_from);
+    let tail = state.saved_tail.as_ref().map(|tail| &tail.end);
+    let ends = state.end.iter().chain(&state.reversed_from).chain(tail);
     let transactions: usize = ends.map(|end| end.open_transactions.len()).sum();
-    transactions * TRANSACTION_BYTES_MAX + state.stop.as_ref().map_or(0, |it| it.cause.len())
+    tail.map_or(0, |_| FIXED_BYTES_MAX / 2)
+        + transactions * TRANSACTION_BYTES_MAX
+        + state.stop.as_ref().map_or(0, |it| it.cause.len())
 }
 
 const fn directory_bytes_max(directory: &LogDirectory) -> usize {

@@ -271,6 +271,7 @@ pub fn record_class(record: &MetadataRecord) -> RecordClass {
         | R::FailoverPoint(_)
         | R::FileDefaults(_)
         | R::TopicClosure(_)
+        | R::TopicOrigin(_)
         | R::PurgeBackup(_) => RecordClass::Local,
         // A snapshot has only the results of these changes.
         R::UnregisterBroker(_)
@@ -324,6 +325,7 @@ fn append_topic_records(topic: &TopicImage, records: &mut Vec<MetadataRecord>) {
         };
         records.push(closure.into());
     }
+    records.extend(topic.origin.as_deref().cloned().map(MetadataRecord::from));
     for (partition, state) in topic.partitions() {
         records.push(
             partition_record(PartitionRef {

@@ -3,14 +3,14 @@
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use trimaran_api::rest::mirrors::{FailoverVerdict, MirrorState, MirrorStatus};
-use trimaran_tests::cluster::Cluster;
+use trimaran_tests::cluster::{Cluster, NodeName};
 use trimaran_tests::until;
 
 use super::mirrors::{
     TIMEOUT, expect_offset, expect_records, identical, post, promote, run, verify, wait_for_status,
     with_two_clusters, write,
 };
-use super::native_api::client::{Api, expect};
+use super::native_api::client::{Api, column, expect};
 
 async fn create(source: &Cluster, destination: &Cluster, option: &str) -> Result<String> {
     run(
@@ -64,12 +64,12 @@ async fn register(cluster: &Cluster, name: &str) -> Result<Value> {
         .body)
 }
 
-/// Checks that the standby accepts the source's token but not the cursor of `page`, and revokes the token.
+/// Checks that the standby accepts the source's token and the cursor of `page`, and revokes the token.
 async fn use_and_revoke_token(standby: &Cluster, token: &str, page: &Value) -> Result<()> {
     let api = Api::new(standby, 1)?;
     expect(api.get("orders").bearer_auth(token), 200).await?;
-    let error = expect(api.resume("orders", page), 410).await?;
-    ensure!(error["details"]["cause"] == "recreated", "{error}");
+    let next = expect(api.resume("orders", page), 200).await?;
+    ensure!(next["records"] == json!([]), "{next}");
     let listed: Value = serde_json::from_str(&run(standby, "token list --json").await?)?;
     let id = listed["tokens"][0]["id"].as_str().context("no token")?;
     run(standby, &format!("token revoke {id}")).await?;
@@ -322,6 +322,256 @@ fn a_gap_stops_the_copy_if_its_records_expired_in_a_queue() {
                 .failover
                 .is_some_and(|readiness| readiness.missing_records.is_none())
         );
+        Ok(())
+    });
+}
+
+/// Waits until the standby has a complete cut that was taken after this call.
+async fn wait_for_cut(standby: &Cluster) -> Result<()> {
+    let since = i64::try_from(std::time::UNIX_EPOCH.elapsed()?.as_millis())?;
+    let cut_at = |status: &MirrorStatus| Some(status.failover.as_ref()?.consistent_at?.0);
+    wait_for_status(standby, |status| cut_at(status) > Some(since))
+        .await
+        .map(drop)
+}
+
+async fn restart_empty(cluster: &mut Cluster) -> Result<()> {
+    cluster.kill_all()?;
+    for name in cluster.names() {
+        cluster.node_mut(name)?.wipe()?;
+    }
+    cluster
+        .node(NodeName::Controller(1))?
+        .set("cluster.id", "production")?;
+    cluster.restart_all().await
+}
+
+#[test]
+fn a_standby_keeps_its_catalog_when_the_source_returns_empty() {
+    with_two_clusters((1, 1), async |main, standby| {
+        restart_empty(main).await?;
+        run(
+            main,
+            "acl add --principal shop --operation read --topic orders",
+        )
+        .await?;
+        create(main, standby, "--standby").await?;
+        standby.wait_for_output("acl list", &["shop"]).await?;
+        restart_empty(main).await?;
+        let has_stopped = |status: &MirrorStatus| {
+            status
+                .errors
+                .iter()
+                .any(|it| it.contains("--accept-history"))
+        };
+        let status = wait_for_status(standby, has_stopped).await?;
+        ensure!(
+            verdict(&status) == Some(FailoverVerdict::Lossy),
+            "{status:?}"
+        );
+        run(standby, "mirror resume m").await?;
+        standby.kill_all()?;
+        standby.restart_all().await?;
+        wait_for_status(standby, has_stopped).await?;
+        ensure!(run(standby, "acl list").await?.contains("shop"));
+
+        run(standby, "mirror resume m --accept-history --yes").await?;
+        wait_for_status(standby, |status| {
+            verdict(status) == Some(FailoverVerdict::Ready)
+        })
+        .await?;
+        ensure!(!run(standby, "acl list").await?.contains("shop"));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_stopped_partition_does_not_hold_back_the_cuts_of_other_topics() {
+    with_two_clusters((1, 1), async |main, standby| {
+        for topic in ["orders", "scratch"] {
+            run(main, &format!("topic create {topic} -p 1")).await?;
+            write(main, topic, 0..2).await?;
+        }
+        create(main, standby, "--standby").await?;
+        wait_for_cut(standby).await?;
+        run(standby, "mirror pause m").await?;
+        write(main, "scratch", 2..4).await?;
+        run(main, "topic delete-records scratch -p 0 --before 4").await?;
+        write(main, "orders", 2..9).await?;
+        run(standby, "mirror resume m").await?;
+        wait_for_status(standby, |status| {
+            status
+                .failover
+                .as_ref()
+                .is_some_and(|it| it.consistent_at.is_none())
+        })
+        .await?;
+        let rejected = run(standby, "mirror failover m --consistent --yes").await;
+        ensure!(
+            format!("{rejected:?}").contains("'scratch'"),
+            "{rejected:?}"
+        );
+        run(standby, "mirror failover m --topics scratch --yes").await?;
+        run(standby, "mirror failover m --consistent --yes").await?;
+        expect_records(standby, "orders", identical(0..9)).await
+    });
+}
+
+/// Waits until the topics of diverged records have exactly these values.
+async fn expect_diverged(cluster: &Cluster, expected: &[&str]) -> Result<()> {
+    let rest = cluster.clients()?.0;
+    until("the diverged records", TIMEOUT, async || {
+        let topics: Vec<String> = rest.get("/topics").await?.success()?;
+        let mut values = Vec::new();
+        for topic in topics.iter().filter(|name| name.contains(".diverged-")) {
+            let path = format!("/topics/{topic}/partitions/0/records?offset=earliest");
+            let records: Vec<Value> = rest.get(&path).await?.success()?;
+            values.extend(
+                records
+                    .iter()
+                    .filter_map(|it| Some(it["value"].as_str()?.to_owned())),
+            );
+        }
+        values.sort();
+        ensure!(values == expected, "{values:?}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Waits until an HTTP consumer receives records, and returns their offsets.
+async fn poll(cluster: &Cluster) -> Result<Value> {
+    let rest = cluster.clients()?.0;
+    until("a poll with records", TIMEOUT, async || {
+        let records: Value = rest
+            .get("/consumers/reports/instances/a/records")
+            .await?
+            .success()?;
+        Ok((records != json!([])).then(|| column(&records, "offset")))
+    })
+    .await
+}
+
+/// Gives a new standby the offsets 0 and 1 before its last cut, and the offsets 2 and 3 after it.
+async fn copy_beyond_the_cut(main: &mut Cluster, standby: &Cluster) -> Result<()> {
+    let admin = main.clients()?.1;
+    for (topic, broker) in [("orders", 1), ("offline", 2)] {
+        admin.create_topic(topic, 1, 1, &[]).await?;
+        admin.reassign(topic, 0, &[broker]).await?;
+        admin
+            .wait_for_replicas(topic, 0, &[broker], TIMEOUT)
+            .await?;
+    }
+    write(main, "orders", 0..2).await?;
+    ensure!(work(main, None).await? == [0, 1]);
+    create(main, standby, "--standby").await?;
+    wait_for_cut(standby).await?;
+    // No later cut is complete.
+    main.kill(NodeName::Broker(2))?;
+    write(main, "orders", 2..4).await?;
+    expect_records(standby, "orders", identical(0..4)).await
+}
+
+#[test]
+fn running_clients_continue_at_the_cut_and_diverged_records_are_saved_once() {
+    with_two_clusters((2, 1), async |main, standby| {
+        copy_beyond_the_cut(main, standby).await?;
+        let page = Api::new(main, 1)?.read("orders").await?;
+        let consumer = json!({ "name": "a", "auto.offset.reset": "earliest" });
+        post(standby, "/consumers/reports", consumer)
+            .await?
+            .success::<Value>()?;
+        let subscription = json!({ "topics": ["orders"] });
+        ensure!(
+            post(
+                standby,
+                "/consumers/reports/instances/a/subscription",
+                subscription
+            )
+            .await?
+            .is_success()
+        );
+        ensure!(poll(standby).await? == json!([0, 1, 2, 3]));
+        run(standby, "mirror pause m").await?;
+        write(main, "orders", 4..5).await?;
+        main.kill_all()?;
+
+        ensure!(work(standby, None).await? == [2, 3]);
+        let fail_over = async {
+            run(
+                standby,
+                "mirror failover m --consistent --accept-old-cut --yes",
+            )
+            .await?;
+            write(standby, "orders", 102..105).await
+        };
+        let waiting_worker = until("a job", TIMEOUT, async || {
+            Ok(Some(work(standby, None).await?).filter(|jobs| !jobs.is_empty()))
+        });
+        let (jobs, ()) = tokio::try_join!(waiting_worker, fail_over)?;
+        ensure!(jobs == [2, 3, 4], "{jobs:?}");
+        ensure!(poll(standby).await? == json!([2, 3, 4]));
+
+        main.restart_all().await?;
+        reverse(main, standby).await?;
+        wait_for_cut(main).await?;
+        expect_diverged(main, &["0002", "0003", "0004"]).await?;
+        // The standby's mirror is gone by now.
+        let api = Api::new(standby, 1)?;
+        let gap = expect(api.resume("orders", &page), 410).await?;
+        ensure!(gap["details"]["cause"] == "truncated", "{gap}");
+        let rest = api.read_after("orders", &gap["details"]).await?;
+        ensure!(
+            column(&rest["records"], "offset") == json!([2, 3, 4]),
+            "{rest}"
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn after_a_drill_the_live_cluster_rejects_a_reversal_and_the_standby_rejoins() {
+    with_two_clusters((1, 1), async |main, standby| {
+        for topic in ["orders", "busy"] {
+            run(main, &format!("topic create {topic} -p 1")).await?;
+        }
+        write(main, "orders", 0..2).await?;
+        create(main, standby, "--standby").await?;
+        wait_for_cut(standby).await?;
+        run(standby, "mirror failover m --consistent --yes").await?;
+        write(standby, "orders", 900..901).await?;
+        run(
+            standby,
+            "acl add --principal drill --operation read --topic orders",
+        )
+        .await?;
+        write(main, "orders", 2..4).await?;
+        let produce = async {
+            loop {
+                if let Err(error) = write(main, "busy", 0..1).await {
+                    break error;
+                }
+            }
+        };
+        let rejected = tokio::select! {
+            error = produce => return Err(error),
+            result = reverse(main, standby) => result,
+        };
+        ensure!(
+            format!("{rejected:?}").contains("clients are writing to busy-0"),
+            "{rejected:?}"
+        );
+
+        run(standby, "mirror resume m --rejoin --yes").await?;
+        wait_for_cut(standby).await?;
+        expect_records(standby, "orders", identical(0..4)).await?;
+        expect_diverged(standby, &["0900"]).await?;
+        let verification = verify(standby).await?;
+        ensure!(
+            verification.differences.is_empty() && verification.mismatches.is_empty(),
+            "{verification:?}"
+        );
+        ensure!(!run(standby, "acl list").await?.contains("drill"));
         Ok(())
     });
 }

@@ -44,7 +44,9 @@ pub use inspection::{
 };
 pub use members::{ConsumerHeartbeat, HeartbeatSubscription};
 pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics, LagDetail};
-pub use offsets::{CommitOffsets, DeleteOffsets, FetchOffsets, RestoreOffsets, StoredOffsets};
+pub use offsets::{
+    CommitOffsets, DeleteOffsets, FetchOffsets, RestoreOffsets, RewindGroup, StoredOffsets,
+};
 pub use runtime::{CoordinationError, OFFSETS_TOPIC};
 pub use shard::Shard;
 pub use streams::{DescribeStreamsGroup, ListStalledStreamsGroups};

@@ -6,7 +6,7 @@ use trimaran_coordinator::{
     CommitOptions, CommittedOffset, GroupId, MemberEpoch, MemberId, OffsetCommit, OffsetToCommit,
     RejectedOffset,
 };
-use trimaran_types::TopicPartition;
+use trimaran_types::{Offset, TopicIdPartition, TopicPartition};
 
 use super::shard::Shard;
 use crate::runtime::{CoordinationError, Request};
@@ -70,6 +70,39 @@ impl Request<Shard> for RestoreOffsets {
         }
         shard.decide(|groups, context| groups.restore_offsets(context, &self.group, &self.offsets));
         shard.start_waiting_consumers(&self.group, &starts);
+        Ok(())
+    }
+}
+
+/// Moves a group's offsets and HTTP consumers back to the ends of logs that a failover has truncated. They would
+/// otherwise skip the new records that get the same offsets.
+#[derive(Debug)]
+pub struct RewindGroup {
+    /// The group, which may have members.
+    pub group: GroupId,
+    /// The new ends.
+    pub ends: BTreeMap<TopicIdPartition, Offset>,
+}
+
+impl Request<Shard> for RewindGroup {
+    type Response = ();
+
+    fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
+        let offsets = shard.groups.offsets(&shard.image, &self.group);
+        let rewound = offsets.filter_map(|(partition, offset)| {
+            let end = *self
+                .ends
+                .get(&shard.image.resolve_partition_id(partition)?)?;
+            let rewound = CommittedOffset {
+                next_offset: end,
+                leader_epoch: None,
+                ..offset.clone()
+            };
+            (offset.next_offset > end).then(|| (partition.clone(), rewound))
+        });
+        let rewound = rewound.collect();
+        shard.decide(|groups, _| groups.rewind_offsets(&self.group, rewound));
+        shard.rewind_consumers(&self.group, &self.ends);
         Ok(())
     }
 }

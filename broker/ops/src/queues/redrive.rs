@@ -299,12 +299,14 @@ impl Redrive<'_> {
         let mut partitions = self.queue.partitions.iter();
         partitions.find(|it| it.topic == origin.topic && it.partition == origin.partition)?;
         let image = self.ops.metadata.image();
-        let topic_id = image.topics.by_name(&origin.topic)?.topic_id;
+        let topic = image.topics.by_name(&origin.topic)?;
+        let topic_id = topic.topic_id;
         // A mirrored letter names the topic's id in the source, where the record has the same offset.
-        let source_id = image
+        let link = image
             .mirrors
             .topic(topic_id)
             .and_then(|topic| topic.link.source_topic_id);
+        let source_id = link.or(topic.origin.as_ref().map(|it| it.origin_id));
         let is_same = source_id
             .into_iter()
             .chain([topic_id])

@@ -82,6 +82,7 @@ async fn broker_with_mirror(operations: &mut [Operation]) -> TestBroker {
         .unwrap();
     let mirror = Mirror {
         skipped_topics: Vec::new(),
+        source_history: None,
         name: "m".to_owned(),
         source: SOURCE.to_owned(),
         source_cluster_id: String::new(),

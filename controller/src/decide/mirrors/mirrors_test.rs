@@ -56,6 +56,7 @@ fn creation() -> MirrorChange {
         is_paused: false,
         adds_topics: true,
         skipped_topics: Vec::new(),
+        source_history: None,
     }))
 }
 
@@ -212,6 +213,8 @@ fn a_reversal_truncates_each_partition_once_in_a_new_leader_epoch() {
         source_topic_id: id(901),
         ends: vec![end_at(5)],
         needs_new_copy: false,
+        saved_tails: Vec::new(),
+        source_epochs: Some(Vec::new()),
     };
     commit(&mut cluster, reversal.clone());
     assert_eq!(
@@ -221,6 +224,7 @@ fn a_reversal_truncates_each_partition_once_in_a_new_leader_epoch() {
     let saved = MirrorEvent::Saved {
         cut_at: Offset(5),
         records: 2,
+        tail: None,
     };
     report(&mut cluster, 0, 0, saved.clone());
     report(&mut cluster, 0, 1, saved.clone());
@@ -369,6 +373,7 @@ fn a_consistent_failover_needs_a_complete_point_truncated_logs_and_rewound_group
             MirrorEvent::Saved {
                 cut_at: Offset(6),
                 records: 3,
+                tail: None,
             },
         );
         report(
@@ -414,5 +419,34 @@ fn purged_records_are_counted_once_and_a_downgrade_forgets_them() {
             record.metadata_version() <= MetadataVersion::V10,
             "{record:?}"
         );
+    }
+}
+
+#[test]
+fn only_an_operator_binds_a_standby_to_another_history() {
+    use trimaran_metadata::record::SourceHistory;
+    let at = |began_at, term, index, is_replaced| SourceHistory {
+        began_at: Timestamp(began_at),
+        term,
+        index,
+        is_replaced,
+    };
+    let mut cluster = with_mirror();
+    for (proposed, is_recorded) in [
+        (Some(at(1, 2, 10, true)), false),
+        (Some(at(1, 2, 10, false)), true),
+        (Some(at(1, 3, 20, false)), true),
+        (Some(at(1, 3, 19, false)), false),
+        (Some(at(1, 2, 30, false)), false),
+        (Some(at(2, 3, 30, false)), false),
+        (Some(at(1, 1_000_003, 30, false)), false),
+        (Some(at(1, 3, 20, true)), true),
+        (Some(at(1, 3, 30, false)), false),
+        (None, true),
+        (Some(at(2, 1, 5, false)), true),
+    ] {
+        commit(&mut cluster, MirrorChange::SetSourceHistory(proposed));
+        let recorded = cluster.image.mirrors.get("old").unwrap().source_history;
+        assert_eq!(recorded == proposed, is_recorded, "{proposed:?}");
     }
 }

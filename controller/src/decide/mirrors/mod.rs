@@ -1,6 +1,7 @@
 //! [`change_mirror`]: creates, changes and deletes mirrors. `topics` moves their topics through
 //! their phases, `reports` records what the leaders have done, and `standby` has the changes of a standby.
 
+mod origins;
 mod reports;
 mod standby;
 mod topics;
@@ -52,7 +53,7 @@ pub(crate) fn change_mirror(
     inputs: MirrorInputs,
 ) -> Result<Decision<()>, DecisionError> {
     require_level(view, MetadataVersion::V10, "mirrors")?;
-    let records = match (view.mirrors.get(&request.mirror), &request.change) {
+    let mut records = match (view.mirrors.get(&request.mirror), &request.change) {
         (Some(mirror), change) => change_existing(view, mirror, change, inputs)?,
         (None, MirrorChange::Create(mirror)) => create(view, mirror)?,
         (None, _) => {
@@ -65,12 +66,14 @@ pub(crate) fn change_mirror(
     if let Some(level) = records.iter().map(MetadataRecord::metadata_version).max() {
         require_level(view, level, "standbys")?;
     }
+    let after = view_with(view, &records)?;
+    records.extend(origins::changed_origins(&after, &records, &request.change));
     let mut budget = RecordBudget::full_entry();
     if !records.iter().all(|record| budget.try_reserve(record)) {
         let message = "the change does not fit into one metadata log entry; select fewer topics";
         return Err(DecisionError::over_limit(Limit::MetadataChange, message));
     }
-    standby::check(&view_with(view, &records)?)?;
+    standby::check(&after)?;
     Ok(Decision {
         records,
         response: (),
@@ -121,6 +124,7 @@ fn change_existing(
         MirrorChange::SetSkippedTopics(names) => Ok(edit(mirror, |mirror| {
             mirror.skipped_topics.clone_from(names)
         })),
+        MirrorChange::SetSourceHistory(history) => Ok(standby::set_history(mirror, *history)),
         MirrorChange::SetFences(fences) => Ok(topics::set_fences(view, fences)),
         MirrorChange::SetFailoverPoints(points) => standby::set_points(view, mirror, points),
         MirrorChange::Reverse {
@@ -128,9 +132,18 @@ fn change_existing(
             source_topic_id,
             ends,
             needs_new_copy,
+            saved_tails,
+            ..
         } => {
             let ids = (*topic_id, *source_topic_id);
-            topics::reverse(view, mirror, ids, ends, *needs_new_copy, inputs.now)
+            topics::reverse(
+                view,
+                mirror,
+                ids,
+                (ends, saved_tails),
+                *needs_new_copy,
+                inputs.now,
+            )
         }
         MirrorChange::End {
             topics,
@@ -148,6 +161,11 @@ fn change_existing(
 /// Returns whether the cluster can store version 1 of the mirrors' records.
 fn has_version_1(view: &MetadataImage) -> bool {
     view.metadata_version() >= MetadataVersion::V11
+}
+
+/// Returns whether the cluster can store version 2 of the mirrors' records.
+fn has_version_2(view: &MetadataImage) -> bool {
+    view.metadata_version() >= MetadataVersion::V12
 }
 
 /// Returns what prevents a downgrade below `metadata.version` 11.

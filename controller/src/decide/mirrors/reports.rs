@@ -10,8 +10,8 @@ use trimaran_metadata::record::{
 use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord};
 use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicIdPartition};
 
-use super::Records;
 use super::topics::{partition_record, phase_record};
+use super::{Records, has_version_2};
 use crate::decide::view_with;
 
 /// Records the reports of current leaders, and advances each topic whose partitions are all done.
@@ -87,7 +87,14 @@ fn record_report(view: &MetadataImage, report: &MirrorLeaderReport) -> Option<Ve
             state.end.get_or_insert_with(|| end.clone());
             state.is_sealed |= matches!(report.event, MirrorEvent::Sealed(_));
         }
-        MirrorEvent::Saved { cut_at, records } if awaits_cut => {
+        MirrorEvent::Saved {
+            cut_at,
+            records,
+            tail,
+        } if awaits_cut => {
+            state.saved_tail = tail
+                .clone()
+                .filter(|_| state.is_rewinding && has_version_2(view));
             state.cut = cut(*cut_at, *records);
             state.is_rewinding = false;
         }

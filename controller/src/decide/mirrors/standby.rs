@@ -1,12 +1,14 @@
 //! The changes of a standby: its catalog, its failover points, and the return to them (ADR 0065).
 
-use trimaran_metadata::record::{FailoverPoint, Mirror, MirrorPhase, MirrorTopic, TopicRewind};
+use trimaran_metadata::record::{
+    FailoverPoint, Mirror, MirrorPhase, MirrorTopic, SourceHistory, TopicRewind,
+};
 use trimaran_metadata::{MetadataImage, MetadataRecord, RecordClass, record_class};
 use trimaran_types::{KafkaError, LeaderEpoch, Timestamp, TopicId};
 
 use super::reports::advance;
 use super::topics::{end, partition_record, selected};
-use super::{Records, conflict};
+use super::{Records, conflict, edit};
 use crate::decide::{DecisionError, view_with};
 
 /// Checks the mirrors after a change.
@@ -57,6 +59,15 @@ pub(super) fn follow_catalog(
     }
     view.replay_pending(records).map_err(outdated)?;
     Ok(records.to_vec())
+}
+
+/// Advances the position in the source's log. Only an operator, who passes `None`, lets a standby follow another log.
+pub(super) fn set_history(mirror: &Mirror, history: Option<SourceHistory>) -> Vec<MetadataRecord> {
+    edit(mirror, |mirror| match (mirror.source_history, history) {
+        (Some(pinned), Some(new)) if !pinned.is_continued_by(&new) => {}
+        (None, Some(new)) if new.is_replaced => {}
+        _ => mirror.source_history = history,
+    })
 }
 
 /// Moves all points or none, so that they always belong to one cut.

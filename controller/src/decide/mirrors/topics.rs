@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use trimaran_api::controller::{AddPartitionsRequest, CreateTopicRequest};
 use trimaran_metadata::record::{
     CopyEnd, Mirror, MirrorPartition, MirrorPartitionState, MirrorPhase, MirrorTopic,
-    RetiredSchemaId,
+    RetiredSchemaId, SavedTail,
 };
 use trimaran_metadata::{MetadataImage, MetadataRecord, MirroredTopic, NO_FINGERPRINT, TopicImage};
 use trimaran_security::acl::Operation;
@@ -16,7 +16,7 @@ use trimaran_types::limits::IMPORTED_SCHEMA_ID_MAX;
 use trimaran_types::schemas::{ContextName, SchemaId};
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 
-use super::{MirrorInputs, Records, conflict, edit, has_version_1};
+use super::{MirrorInputs, Records, conflict, edit, has_version_1, has_version_2};
 use crate::decide::topics::{create_topic, extend_topic};
 
 /// Creates a topic that is read-only from its first moment.
@@ -155,7 +155,7 @@ pub(super) fn reverse(
     view: &MetadataImage,
     mirror: &Mirror,
     (topic_id, source_topic_id): (TopicId, TopicId),
-    ends: &[CopyEnd],
+    (ends, saved_tails): (&[CopyEnd], &[Option<SavedTail>]),
     needs_new_copy: bool,
     now: Timestamp,
 ) -> Records {
@@ -196,6 +196,11 @@ pub(super) fn reverse(
         let state = MirrorPartitionState {
             reversed_from: Some(end),
             needs_new_copy,
+            saved_tail: saved_tails
+                .get(index.0 as usize)
+                .cloned()
+                .flatten()
+                .filter(|_| has_version_2(view)),
             ..MirrorPartitionState::default()
         };
         let state = if has_version_1(view) {

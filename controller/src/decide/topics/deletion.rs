@@ -171,6 +171,7 @@ fn fail_over_copy(topic: &TopicImage, now: Timestamp) -> [MetadataRecord; 2] {
         is_paused: true,
         adds_topics: false,
         skipped_topics: Vec::new(),
+        source_history: None,
     };
     let link = MirrorTopic {
         mirror: mirror.name.clone(),

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{
-    CopyEnd, FailoverPoint, Mirror, MirrorPhase, MirrorScope, MirrorStop, SourceCredentials,
+    CopyEnd, FailoverPoint, Mirror, MirrorPhase, MirrorScope, MirrorStop, SavedTail,
+    SourceCredentials, SourceHistory,
 };
 use trimaran_security::acl::{Acl, Operation};
 use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicIdPartition};
@@ -65,6 +66,8 @@ pub enum MirrorChange {
     FollowCatalog(Vec<MetadataRecord>),
     /// Records the selected topics that cannot be copied.
     SetSkippedTopics(Vec<String>),
+    /// Records how far a standby has followed its source's metadata log. `None` lets it follow any log.
+    SetSourceHistory(Option<SourceHistory>),
     /// Records the operations for which each topic has the ACLs of a fence in the source.
     SetFences(Vec<(TopicId, Vec<Operation>)>),
     /// Moves the failover points of all topics to one cut. Each comes with the leader epochs in which the copies
@@ -90,6 +93,12 @@ pub enum MirrorChange {
         /// Whether the whole logs are discarded and copied again.
         #[serde(default)]
         needs_new_copy: bool,
+        /// What the other cluster has already saved of each partition.
+        #[serde(default)]
+        saved_tails: Vec<Option<SavedTail>>,
+        /// The leader epoch of each partition there, unless that cluster has never followed this one's topic.
+        #[serde(default)]
+        source_epochs: Option<Vec<LeaderEpoch>>,
     },
     /// Ends the copying of topics, which become writable once their leaders have sealed them.
     End {
@@ -140,6 +149,9 @@ pub enum MirrorEvent {
         cut_at: Offset,
         /// The number of those records.
         records: u64,
+        /// The log before that, in a consistent failover.
+        #[serde(default)]
+        tail: Option<SavedTail>,
     },
 }
 

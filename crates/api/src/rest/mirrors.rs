@@ -124,6 +124,9 @@ pub struct MirrorCheck {
     pub required_bytes: Option<u64>,
     /// The free space of this cluster's brokers; null if one of them does not report it.
     pub free_bytes: Option<u64>,
+    /// What else the source may have that would not be copied, as in the status of the mirror.
+    #[serde(default)]
+    pub omissions: Vec<String>,
     /// Whatever else would not move, or needs attention.
     pub warnings: Vec<String>,
 }
@@ -196,6 +199,12 @@ pub struct ResumeMirrorRequest {
     pub topics: Vec<String>,
     /// Whether those partitions continue after records that cannot be copied any more.
     pub accept_loss: bool,
+    /// Whether a standby follows its source although that has another metadata log, and deletes whatever the source lacks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accept_history: bool,
+    /// Whether the topics that were promoted or failed over follow the source again. Their newer records are saved in other topics.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rejoin: bool,
 }
 
 /// Response to `GET /v1/mirrors`. The topics have no partitions.
@@ -415,6 +424,21 @@ pub struct MirroredPartitionStatus {
     pub problem: Option<String>,
     /// The transactions that were open at the failover, and were aborted.
     pub aborted_transactions: Vec<OpenTransaction>,
+    /// What a consistent failover has saved, so that a reversal does not save it again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved_tail: Option<SavedTailStatus>,
+}
+
+/// The log of a copy before a consistent failover truncated it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SavedTailStatus {
+    /// Its end.
+    pub end_offset: Offset,
+    /// The checksum of its last batch.
+    pub last_crc: u32,
+    /// The transactions that were open there.
+    pub open_transactions: Vec<OpenTransaction>,
 }
 
 /// A transaction that was open at the end of a copy.
@@ -531,6 +555,9 @@ pub struct FailOverMirrorRequest {
     /// Whether a standby's topics and groups return to the source's last complete cut. Later records are saved in other topics.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub consistent: bool,
+    /// Whether to accept a cut that is more than a minute older than the last copied record.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accept_old_cut: bool,
     /// Whether groups that have consumed further here keep their offsets, instead of getting the source's.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_local_offsets: bool,
@@ -569,4 +596,7 @@ pub struct ReverseMirrorRequest {
     pub options: MirrorOptions,
     /// The `topics` of that cluster's `GET /v1/mirrors/{mirror}`. Those that are not writable are ignored.
     pub topics: Vec<MirroredTopicStatus>,
+    /// Whether to reverse the topics although clients are writing to them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }

@@ -61,6 +61,19 @@ impl Coordinator {
         changes.into_decision(())
     }
 
+    /// Replaces offsets in records that a mirror has removed, whether or not the group has members.
+    pub fn rewind_offsets(
+        &mut self,
+        group: &GroupId,
+        offsets: Vec<(TopicPartition, CommittedOffset)>,
+    ) -> Decision<()> {
+        let mut changes = Changes::new(&mut self.groups);
+        for (partition, offset) in offsets {
+            changes.write(group, Payload::Offset(partition, Some(offset)));
+        }
+        changes.into_decision(())
+    }
+
     pub(super) fn check_committer(
         &mut self,
         context: Context<'_>,

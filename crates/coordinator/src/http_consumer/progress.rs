@@ -513,6 +513,24 @@ impl ConsumerProgress {
         }
     }
 
+    /// Leaves the records after the `ends` of truncated logs, and returns whether any position has moved.
+    pub fn leave_truncated(&mut self, ends: &BTreeMap<TopicIdPartition, Offset>) -> bool {
+        let passed = self.positions.iter().filter_map(|(id, position)| {
+            let end = *ends.get(id).filter(|end| position.received > Some(**end))?;
+            Some((
+                *id,
+                position
+                    .processed
+                    .map_or(end, |processed| processed.min(end)),
+            ))
+        });
+        let passed: Vec<_> = passed.collect();
+        passed
+            .iter()
+            .for_each(|(id, offset)| self.seek(*id, *offset));
+        !passed.is_empty()
+    }
+
     /// Sets a position that `auto.offset.reset` has resolved, and returns whether it was still unknown.
     pub fn resolve_start(&mut self, id: TopicIdPartition, offset: Offset) -> bool {
         let Some(position) = self

@@ -13,7 +13,7 @@ use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
 use super::{MetadataImage, TopicImage};
 use crate::record::{
     FailoverPoint, Mirror, MirrorAcl, MirrorPartition, MirrorPartitionState, MirrorPhase,
-    MirrorTopic, PartitionPoint, RemoveMirror, SourceCredentials,
+    MirrorTopic, PartitionPoint, RemoveMirror, SourceCredentials, TopicOrigin,
 };
 use crate::{InvalidRecord, MetadataRecord};
 
@@ -48,6 +48,7 @@ static UNCHANGED: MirrorPartitionState = MirrorPartitionState {
     is_rewinding: false,
     skips_until: None,
     purged_records: None,
+    saved_tail: None,
 };
 
 impl MirroredTopic {
@@ -162,6 +163,30 @@ impl MirrorsImage {
         topic.ok_or(InvalidRecord::UnknownTopic { topic_id })
     }
 
+    /// Removes what a snapshot below `metadata.version` 12 cannot hold.
+    pub(crate) fn remove_version_12(&mut self) {
+        for (name, mirror) in self.by_name.clone() {
+            let mut mirror = Arc::unwrap_or_clone(mirror);
+            mirror.source_history = None;
+            self.by_name.insert(name, Arc::new(mirror));
+        }
+        for (id, topic) in self.topics.clone() {
+            let mut topic = Arc::unwrap_or_clone(topic);
+            let states = topic.partitions.into_iter();
+            let states = states.map(|(index, state)| {
+                (
+                    index,
+                    MirrorPartitionState {
+                        saved_tail: None,
+                        ..state
+                    },
+                )
+            });
+            topic.partitions = states.filter(|(_, state)| *state != UNCHANGED).collect();
+            self.topics.insert(id, Arc::new(topic));
+        }
+    }
+
     /// Removes what a snapshot below `metadata.version` 11 cannot hold. A cluster with a standby is not downgraded.
     pub(crate) fn downgrade(&mut self) {
         for (name, mirror) in self.by_name.clone() {
@@ -274,6 +299,43 @@ impl MirrorsImage {
 }
 
 impl MetadataImage {
+    /// Returns the topic in another cluster whose offsets `topic` shares, if that is known.
+    pub fn origin_of(&self, topic: &TopicImage) -> Option<Arc<TopicOrigin>> {
+        topic.origin.clone().or_else(|| {
+            // Without a record, nothing is known about the time before a reversal.
+            let mirrored = self.mirrors.topic(topic.topic_id)?;
+            let is_first_copy = mirrored
+                .partition(PartitionIndex(0))
+                .reversed_from
+                .is_none();
+            self.current_origin(topic)
+                .filter(|_| is_first_copy)
+                .map(Arc::new)
+        })
+    }
+
+    /// Returns what the mirror of `topic` knows about its origin, which omits all earlier divergences.
+    pub fn current_origin(&self, topic: &TopicImage) -> Option<TopicOrigin> {
+        let mirrored = self.mirrors.topic(topic.topic_id)?;
+        let partitions = topic
+            .partitions()
+            .map(|(index, _)| crate::record::Divergence {
+                earlier: None,
+                end: mirrored.partition(index).end.as_ref().map(|end| end.offset),
+            });
+        Some(TopicOrigin {
+            topic_id: topic.topic_id,
+            cluster_id: self
+                .mirrors
+                .get(&mirrored.link.mirror)?
+                .source_cluster_id
+                .clone(),
+            origin_id: mirrored.link.source_topic_id?,
+            is_followed: !mirrored.link.phase.is_writable(),
+            partitions: partitions.collect(),
+        })
+    }
+
     /// Iterates over the topics of a mirror that are not deleted.
     pub fn mirrored_topics<'a>(
         &'a self,

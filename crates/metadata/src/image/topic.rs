@@ -22,6 +22,9 @@ pub struct TopicImage {
     /// Whether an unfinished restore keeps clients, retention and compaction away from it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
+    /// The topic in another cluster that it has stopped following, or follows since a reversal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Arc<crate::record::TopicOrigin>>,
     partitions: OrdMap<PartitionIndex, Arc<PartitionState>>,
     #[serde(skip)]
     deferred_markers: OrdMap<MarkerKey, DeferredMarker>,
@@ -48,6 +51,7 @@ impl TopicImage {
             name,
             has_kafka_min_isr: false,
             is_closed: false,
+            origin: None,
             partitions: OrdMap::new(),
             deferred_markers: OrdMap::new(),
             remote_partitions: OrdMap::new(),

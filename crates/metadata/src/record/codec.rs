@@ -18,7 +18,7 @@ use super::{
     NoOp, Partition, PartitionChange, ProducerIds, PurgeBackup, RegisterBroker, RemotePartition,
     RemoveAccessControlEntry, RemoveMirror, RemoveTopic, RemoveUserScramCredential,
     ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode,
-    SchemaOptions, ScopedToken, SoftDeleteTopic, SubjectVersion, Topic, TopicClosure,
+    SchemaOptions, ScopedToken, SoftDeleteTopic, SubjectVersion, Topic, TopicClosure, TopicOrigin,
     UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
@@ -156,13 +156,13 @@ metadata_records! {
     /// Schema ids were reserved for an import.
     ReservedSchemaIds = 0;
     /// A mirror was created or changed.
-    Mirror = 1;
+    Mirror = 2;
     /// A mirror was deleted.
     RemoveMirror = 0;
     /// A topic joined a mirror, or entered another phase.
     MirrorTopic = 1;
     /// The state of a mirrored partition was replaced.
-    MirrorPartition = 1;
+    MirrorPartition = 2;
     /// A mirror copied an ACL, or no longer follows it.
     MirrorAcl = 0;
     /// A partition got a manifest in the bucket, or no longer has one.
@@ -179,6 +179,8 @@ metadata_records! {
     FileDefaults = 0;
     /// A restore closed or opened a topic.
     TopicClosure = 0;
+    /// A topic stopped following its origin in another cluster, or follows it again.
+    TopicOrigin = 0;
 }
 
 impl MetadataRecord {
@@ -244,6 +246,8 @@ impl MetadataRecord {
             Self::SoftDeleteTopic(record) => {
                 (record.has_purged_namesake || record.was_mirrored).into()
             }
+            Self::Mirror(record) if record.source_history.is_some() => 2,
+            Self::MirrorPartition(record) if record.state.saved_tail.is_some() => 2,
             Self::Mirror(record) => {
                 (record.scope.standby || !record.skipped_topics.is_empty()).into()
             }
@@ -284,6 +288,10 @@ impl MetadataRecord {
             }
             _ => {}
         }
+        self.level_of_version()
+    }
+
+    fn level_of_version(&self) -> MetadataVersion {
         match (self.record_type(), self.version()) {
             (RecordType::RegisterBroker, 1) => MetadataVersion::V2,
             (RecordType::RegisterBroker, 2)
@@ -299,7 +307,8 @@ impl MetadataRecord {
             (RecordType::Config, 2) => MetadataVersion::V11,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
             (RecordType::Partition | RecordType::FeatureLevel, 2)
-            | (RecordType::FileDefaults | RecordType::TopicClosure, _)
+            | (RecordType::Mirror | RecordType::MirrorPartition, 2)
+            | (RecordType::FileDefaults | RecordType::TopicClosure | RecordType::TopicOrigin, _)
             | (RecordType::PartitionChange | RecordType::Topic, 1) => MetadataVersion::V12,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)
             | (RecordType::Mirror | RecordType::MirrorTopic | RecordType::MirrorPartition, 1)

@@ -477,6 +477,7 @@ fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
         is_paused: false,
         adds_topics: true,
         skipped_topics: Vec::new(),
+        source_history: None,
     };
     let topic = MirrorTopic {
         mirror: name(),
@@ -530,7 +531,14 @@ fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
             MetadataRecord::Mirror(mut mirror) => {
                 mirror.scope.standby = true;
                 mirror.skipped_topics = vec!["taken".to_owned()];
-                samples.push(("standby", mirror.into()));
+                samples.push(("standby", mirror.clone().into()));
+                mirror.source_history = Some(crate::record::SourceHistory {
+                    began_at: Timestamp(3),
+                    term: 4,
+                    index: 5,
+                    is_replaced: false,
+                });
+                samples.push(("standby-history", mirror.into()));
             }
             MetadataRecord::MirrorTopic(mut topic) => {
                 topic.trimmed_partitions = Some(vec![PartitionIndex(1)]);
@@ -554,11 +562,23 @@ fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
                     purged_records: Some(3),
                     ..partition.state
                 };
-                samples.push(("standby-partition", partition.into()));
+                samples.push(("standby-partition", partition.clone().into()));
+                let end = partition.state.end.clone();
+                partition.state.saved_tail =
+                    end.map(|end| crate::record::SavedTail { end, last_crc: 7 });
+                samples.push(("standby-saved-tail", partition.into()));
             }
             _ => {}
         }
     }
+    samples.extend([
+        ("failover-point", failover_point()),
+        ("topic-origin", topic_origin()),
+    ]);
+    samples
+}
+
+fn failover_point() -> MetadataRecord {
     let position = GroupPosition {
         next_offset: Offset(5),
         metadata: "m".to_owned(),
@@ -584,8 +604,20 @@ fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
             positions: vec![(PartitionIndex(0), position)],
         }],
     };
-    samples.push(("failover-point", point.into()));
-    samples
+    point.into()
+}
+
+fn topic_origin() -> MetadataRecord {
+    MetadataRecord::from(crate::record::TopicOrigin {
+        topic_id: topic_id(),
+        cluster_id: IDS[1].to_owned(),
+        origin_id: IDS[2].parse().unwrap(),
+        is_followed: false,
+        partitions: vec![crate::record::Divergence {
+            earlier: Some((trimaran_types::LeaderEpoch(2), Offset(3))),
+            end: Some(Offset(9)),
+        }],
+    })
 }
 
 fn remote_samples() -> Vec<(&'static str, MetadataRecord)> {

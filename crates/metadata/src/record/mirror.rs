@@ -1,6 +1,7 @@
 //! The records of mirrors, which copy topics from another cluster with their offsets (ADR 0057).
 //!
-//! A field that serialises only if it is set needs version 1 of its record, and `metadata.version` 11.
+//! A field that serialises only if it is set needs version 1 of its record, and `metadata.version` 11. The fields
+//! `source_history` and `saved_tail` need version 2, and `metadata.version` 12.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -33,6 +34,34 @@ pub struct Mirror {
     /// The selected topics that could not be copied when the source last responded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_topics: Vec<String>,
+    /// The source's metadata log, once a standby has read its catalog.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_history: Option<SourceHistory>,
+}
+
+/// A position in the metadata log of a standby's source. Only what continues it is evidence of a deletion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SourceHistory {
+    /// The time of an early entry, which tells apart two logs with the same cluster id.
+    pub began_at: Timestamp,
+    /// The Raft term.
+    pub term: u64,
+    /// The index.
+    pub index: u64,
+    /// Whether the source has since responded with another log. That log may grow beyond this position.
+    pub is_replaced: bool,
+}
+
+impl SourceHistory {
+    /// Returns whether `later`, which the source has reported after this position, is of the same log.
+    pub const fn is_continued_by(&self, later: &Self) -> bool {
+        !self.is_replaced
+            && later.began_at.0 == self.began_at.0
+            && later.index >= self.index
+            && later.term >= self.term
+            && !crate::is_recovered_term(later.term, self.term)
+    }
 }
 
 /// The settings of a Kafka client. Their `Debug` output omits them.
@@ -220,6 +249,19 @@ pub struct MirrorPartitionState {
     /// The number of offsets that the mirror has skipped in that way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purged_records: Option<u64>,
+    /// What a consistent failover has saved: here or, after a reversal, in the other cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved_tail: Option<SavedTail>,
+}
+
+/// The log of a copy before a consistent failover truncated it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SavedTail {
+    /// Its end.
+    pub end: CopyEnd,
+    /// The checksum of its last batch, by which the source recognises that it has the same records.
+    pub last_crc: u32,
 }
 
 impl MirrorPartitionState {

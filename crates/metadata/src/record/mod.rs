@@ -31,6 +31,7 @@ mod schemas;
 mod scoped_token;
 mod soft_deletion;
 mod topic;
+mod topic_origin;
 mod unregister_broker;
 mod user_scram_credential;
 
@@ -50,7 +51,8 @@ pub use leader_recovery::LeaderRecovery;
 pub use log_directories::LogDirectories;
 pub use mirror::{
     CopyEnd, Mirror, MirrorAcl, MirrorCut, MirrorPartition, MirrorPartitionState, MirrorPhase,
-    MirrorScope, MirrorStop, MirrorTopic, RemoveMirror, SourceCredentials, TopicRewind,
+    MirrorScope, MirrorStop, MirrorTopic, RemoveMirror, SavedTail, SourceCredentials,
+    SourceHistory, TopicRewind,
 };
 pub use no_op::NoOp;
 pub use partition::Partition;
@@ -68,6 +70,7 @@ pub use schemas::{
 pub use scoped_token::ScopedToken;
 pub use soft_deletion::{DeferredMarker, PurgeBackup, RestoreTopic, SoftDeleteTopic};
 pub use topic::Topic;
+pub use topic_origin::{Divergence, TopicOrigin};
 pub use unregister_broker::UnregisterBroker;
 pub use user_scram_credential::{RemoveUserScramCredential, UserScramCredential};
 

@@ -252,6 +252,10 @@ impl MetadataImage {
             MetadataRecord::TopicClosure(record) => {
                 topics::live_or_deleted(self, record.topic_id)?.is_closed = record.is_closed;
             }
+            MetadataRecord::TopicOrigin(record) => {
+                topics::live_or_deleted(self, record.topic_id)?.origin =
+                    Some(record.clone().into());
+            }
             MetadataRecord::PurgeBackup(record) => topics::purge_backup(self, record.topic_id),
             MetadataRecord::RemotePartition(record) => topics::set_remote_state(self, record)?,
             MetadataRecord::Mirror(record) => self.mirrors.set_mirror(record)?,

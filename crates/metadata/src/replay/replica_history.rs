@@ -302,9 +302,15 @@ pub(super) fn on_level_change(image: &mut MetadataImage, previous_level: Metadat
 
 /// Removes from every partition what a snapshot below `metadata.version` 12 cannot hold.
 fn remove_version_12(image: &mut MetadataImage) {
+    image.mirrors.remove_version_12();
     let before = image.clone();
     let deleted = before.deleted_topics.iter().map(|deleted| &deleted.topic);
     for topic in before.topics.iter().chain(deleted) {
+        if topic.origin.is_some()
+            && let Ok(topic) = live_or_deleted(image, topic.topic_id)
+        {
+            topic.origin = None;
+        }
         for (index, state) in topic.partitions() {
             let has_new_reason = state.last_change.reason.needs_version_12();
             if (has_new_reason || state.history.needs_version_12())

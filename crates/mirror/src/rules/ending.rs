@@ -19,6 +19,8 @@ use super::compare::decode;
 const RESET_EPOCH: ProducerEpoch = ProducerEpoch(-1);
 /// The header that holds a saved record's offset in its topic, as decimal text.
 const ORIGINAL_OFFSET: &str = "trimaran.original.offset";
+/// The header of a saved record whose transaction had no outcome yet. Its value is `open`.
+const ORIGINAL_TRANSACTION: &str = "trimaran.original.transaction";
 /// The size at which a batch of saved records ends.
 const SAVED_BATCH_BYTES: usize = 1024 * 1024;
 
@@ -90,7 +92,7 @@ pub fn first_diverged(copy: &CopyEnd) -> Offset {
 
 /// Returns the records from `from` on that the other cluster's readers do not see: those outside
 /// its copy, and those of the transactions that it aborted. Records that are aborted here too
-/// are left out.
+/// are left out, and those of the transactions that are `unfinished` at the end of this log are marked.
 ///
 /// # Errors
 /// Returns the offset of a batch that cannot be decoded, or has a record that is too large.
@@ -99,6 +101,7 @@ pub fn diverged_records(
     from: Offset,
     copy: &CopyEnd,
     aborted: &[AbortedRange],
+    unfinished: &[(ProducerId, Offset)],
 ) -> Result<Vec<RecordBatch>, Offset> {
     let new_builder = || BatchBuilder::with_bytes_max(TimestampType::CreateTime, BATCH_BYTES_MAX);
     let (mut saved, mut builder) = (Vec::new(), new_builder());
@@ -108,8 +111,10 @@ pub fn diverged_records(
             .producer
             .filter(|_| header.attributes.is_transactional());
         let is_of = |producer| transaction.is_some_and(|it| it.id == producer);
-        let mut open = copy.open_transactions.iter();
-        let is_lost = base >= copy.offset || open.any(|(id, first)| is_of(*id) && *first <= base);
+        let is_in = |open: &[(ProducerId, Offset)]| {
+            open.iter().any(|(id, first)| is_of(*id) && *first <= base)
+        };
+        let is_lost = base >= copy.offset || is_in(&copy.open_transactions);
         let is_missing = |offset| is_lost || Some(offset) < copy.start;
         let is_aborted =
             (aborted.iter()).any(|it| is_of(it.producer) && (it.first..=it.last).contains(&base));
@@ -124,14 +129,18 @@ pub fn diverged_records(
             if builder.bytes() >= SAVED_BATCH_BYTES {
                 saved.extend(std::mem::replace(&mut builder, new_builder()).build());
             }
-            push_with_offset(&mut builder, record).ok_or(base)?;
+            push_with_offset(&mut builder, record, is_in(unfinished)).ok_or(base)?;
         }
     }
     saved.extend(builder.build());
     Ok(saved)
 }
 
-fn push_with_offset(builder: &mut BatchBuilder, record: &Record) -> Option<()> {
+fn push_with_offset(
+    builder: &mut BatchBuilder,
+    record: &Record,
+    is_unfinished: bool,
+) -> Option<()> {
     let offset = record.offset.0.to_string();
     let keys: Vec<_> = (record
         .headers
@@ -140,6 +149,7 @@ fn push_with_offset(builder: &mut BatchBuilder, record: &Record) -> Option<()> {
     .collect();
     let values = record.headers.iter().map(|it| it.value.as_deref());
     let mut headers: Vec<_> = keys.iter().map(AsRef::as_ref).zip(values).collect();
+    headers.extend(is_unfinished.then_some((ORIGINAL_TRANSACTION, Some(&b"open"[..]))));
     headers.push((ORIGINAL_OFFSET, Some(offset.as_bytes())));
     let (key, value) = (record.key.as_deref(), record.value.as_deref());
     builder.push(record.timestamp, key, value, &headers).ok()
@@ -218,7 +228,7 @@ mod tests {
             last: Offset(7),
         }];
         let save = |from| {
-            diverged_records(&log, from, &copy, &aborted)
+            diverged_records(&log, from, &copy, &aborted, &[])
                 .unwrap()
                 .remove(0)
         };
@@ -231,12 +241,27 @@ mod tests {
         };
         assert_eq!(values(save(first_diverged(&copy))), ["torn", "tail", "end"]);
         assert_eq!(values(save(Offset(6))), ["end"]);
+        let marked =
+            diverged_records(&log, Offset(2), &copy, &aborted, &copy.open_transactions).unwrap();
+        let is_marked = |record: &Record| {
+            record
+                .headers
+                .iter()
+                .any(|it| it.key == ORIGINAL_TRANSACTION)
+        };
+        assert!(
+            decode(&marked[0])
+                .unwrap()
+                .iter()
+                .map(is_marked)
+                .eq([true, false, false])
+        );
         let trimmed = CopyEnd {
             offset: Offset(7),
             open_transactions: Vec::new(),
             start: Some(Offset(6)),
         };
-        let prefix = diverged_records(&log, Offset(3), &trimmed, &aborted)
+        let prefix = diverged_records(&log, Offset(3), &trimmed, &aborted, &[])
             .unwrap()
             .remove(0);
         assert_eq!(values(prefix), ["copied", "tail"]);

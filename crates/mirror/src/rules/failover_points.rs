@@ -59,6 +59,25 @@ pub enum CutState {
     Missed,
 }
 
+/// What keeps a topic from reaching any cut.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Obstacle {
+    /// A partition is offline, or its source has lost records. A disaster may be beginning.
+    Failure,
+    /// The source has deleted uncopied records, or its topic is a copy too.
+    Lasting,
+}
+
+impl Obstacle {
+    /// Returns whether the other topics advance without this one, which then loses its last complete cut.
+    pub const fn excludes(self, lasted: Duration) -> bool {
+        match self {
+            Self::Failure => lasted.as_secs() >= 300,
+            Self::Lasting => true,
+        }
+    }
+}
+
 impl TopicCut {
     /// Compares the cut, which is `age` old, with the copies of the partitions.
     pub fn state(

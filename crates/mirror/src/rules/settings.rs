@@ -13,6 +13,13 @@ const TIERING: [&str; 3] = [
     "redpanda.remote.write",
 ];
 
+/// The settings of tiered storage that a standby gives its new copies.
+const COPIED_TIERING: [&str; 3] = [
+    "remote.storage.enable",
+    "local.retention.ms",
+    "local.retention.bytes",
+];
+
 /// Where the source's value of a setting comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingOrigin {
@@ -44,6 +51,8 @@ pub struct SettingsPlan {
     pub skipped: BTreeMap<String, String>,
     /// Whether the source keeps records in a bucket, beyond those on its brokers' disks.
     pub is_source_tiered: bool,
+    /// The settings that tier a copy like that topic.
+    pub tiering: BTreeMap<String, String>,
     keeps_deleted_records: bool,
     /// The source's value of each setting that must have the same effect here, and whether its topic sets it.
     effective: BTreeMap<&'static str, (String, bool)>,
@@ -93,6 +102,13 @@ impl SettingsPlan {
                 Err(reason) => plan.skipped.insert(name.clone(), reason),
             };
         }
+        let tiering = source
+            .iter()
+            .filter(|it| plan.is_source_tiered && COPIED_TIERING.contains(&it.name.as_str()));
+        plan.tiering = tiering
+            .filter(|it| it.origin != SettingOrigin::Default)
+            .map(|it| (it.name.clone(), it.value.clone()))
+            .collect();
         if keeps_deleted_records {
             plan.copied.extend(
                 RETENTION_LIMITS

@@ -142,12 +142,21 @@ impl Cutover {
     /// or aborts.
     pub(super) fn check_saved(
         &self,
-        site: &Site,
+        (former, standby): (&Site, &Site),
         topics: &[MirroredTopicStatus],
         history: &History,
     ) -> Outcome {
         let mut saved = BTreeMap::new();
-        for topic in topics {
+        // A consistent failover has saved the first of them.
+        let has_tail = |topic: &&MirroredTopicStatus| {
+            topic.partitions.iter().any(|it| it.saved_tail.is_some())
+        };
+        let in_standby = self
+            .topics
+            .iter()
+            .filter(has_tail)
+            .map(|topic| (standby, topic));
+        for (site, topic) in in_standby.chain(topics.iter().map(|topic| (former, topic))) {
             let Some(diverged) = &topic.diverged_topic else {
                 continue;
             };

@@ -374,7 +374,11 @@ impl Run<'_> {
         clients.stop().await?;
         former.expect_rejected_writes().await?;
         cutover.check_kept(former, &common)?;
-        cutover.check_saved(former, &former.topics().await?, &clients.history())
+        cutover.check_saved(
+            (former, source),
+            &former.topics().await?,
+            &clients.history(),
+        )
     }
 
     /// Stops the last `clients`, and records the final state of both clusters in their history.

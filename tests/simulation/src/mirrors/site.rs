@@ -142,6 +142,7 @@ impl Site {
     pub(super) async fn fail_over(&self, consistent: bool) -> Outcome<Vec<MirroredTopicStatus>> {
         let request = FailOverMirrorRequest {
             consistent,
+            accept_old_cut: consistent,
             ..FailOverMirrorRequest::default()
         };
         self.make_writable(paths::MIRROR_FAILOVER, &request).await
@@ -170,6 +171,7 @@ impl Site {
             source_config: SourceConfig::default(),
             options: self.options(),
             topics: topics.to_vec(),
+            force: true,
         };
         let is_done = |state: MirrorState| state == MirrorState::Mirroring;
         self.repeat(paths::MIRROR_REVERSE, &request, is_done)

@@ -39,7 +39,7 @@ pub(super) struct Lease {
     topic_id: Option<TopicId>,
     /// The positions before and after the latest read, which spare the next one a query to each leader.
     #[serde(skip)]
-    checked: BTreeMap<(TopicIdPartition, Offset), Epochs>,
+    pub(super) checked: BTreeMap<(TopicIdPartition, Offset), Epochs>,
 }
 
 impl Lease {

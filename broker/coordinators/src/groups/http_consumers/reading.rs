@@ -341,6 +341,29 @@ impl Shard {
         started.iter().for_each(|name| self.checkpoint(name));
     }
 
+    /// Moves the group's consumers back to the `ends` of truncated logs, if they have received later records.
+    pub(in crate::groups) fn rewind_consumers(
+        &mut self,
+        group: &GroupId,
+        ends: &BTreeMap<TopicIdPartition, Offset>,
+    ) {
+        let mut moved = Vec::new();
+        for (instance, consumer) in self.consumers.by_group.get_mut(group).into_iter().flatten() {
+            if consumer.progress.leave_truncated(ends) {
+                consumer
+                    .lease
+                    .iter_mut()
+                    .for_each(|lease| lease.checked.clear());
+                consumer.notify_changed();
+                moved.push(ConsumerName {
+                    group: group.clone(),
+                    instance: instance.clone(),
+                });
+            }
+        }
+        moved.iter().for_each(|name| self.checkpoint(name));
+    }
+
     /// Sets the positions that `auto.offset.reset` has resolved. A member that starts at the
     /// end also commits them: otherwise the next owner would skip the records that arrive in between.
     pub(crate) fn set_start_offsets(

@@ -132,13 +132,15 @@ impl Request<Shard> for ExportQueues {
     }
 }
 
-/// Gives a group the progress that it has in a mirror's source. It fails if the group has workers.
+/// Gives a group the progress that it has in a mirror's source. It fails if the group has members.
 #[derive(Debug)]
 pub struct ImportQueue {
     /// The group.
     pub group: GroupId,
     /// The new positions. `None` removes one.
     pub positions: Vec<(TopicIdPartition, Option<GroupPosition>)>,
+    /// Whether HTTP workers may be waiting for records. They then continue at the new positions.
+    pub is_final: bool,
 }
 
 impl Request<Shard> for ImportQueue {
@@ -146,7 +148,9 @@ impl Request<Shard> for ImportQueue {
 
     fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
         shard.admit_share_group(&self.group)?;
-        shard.queues.ensure_no_waiters(&self.group)?;
+        if !self.is_final {
+            shard.queues.ensure_no_waiters(&self.group)?;
+        }
         shard.with_queues(|queues, context| {
             queues
                 .groups

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::json;
 use trimaran_api::replica::read_stream::LogHistory;
+use trimaran_metadata::record::TopicOrigin;
 use trimaran_rest_body::native::{Cursor, Position};
 use trimaran_types::{EpochStarts, KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicName};
 
@@ -78,6 +79,30 @@ pub(crate) fn confirm(
         leader_epoch: Some(log.leader_epoch),
         ..position
     })
+}
+
+/// Removes the epochs of a topic's origin from `positions`, and returns a gap for each that is beyond the common records.
+pub(super) fn leave_origin(origin: &TopicOrigin, positions: &mut [Position]) -> Vec<Gap> {
+    let mut gaps = Vec::new();
+    for position in positions {
+        let Position {
+            partition,
+            offset,
+            leader_epoch,
+            ..
+        } = *position;
+        *position = Position::unconfirmed(partition, offset);
+        let Some(offset) = offset else { continue };
+        let next_offset = origin.common_offset(partition, offset, leader_epoch);
+        gaps.extend((next_offset < offset).then_some(Gap {
+            partition,
+            cause: GapCause::Truncated,
+            offset,
+            next_offset,
+            record_epoch: None,
+        }));
+    }
+    gaps
 }
 
 /// Returns the error that reports `gaps`, with a cursor that continues after them. Without gaps, `cursor` is the

@@ -23,7 +23,7 @@ use trimaran_api::rest::search::SearchFilter;
 use trimaran_metadata::{MetadataImage, MetadataVersion, TopicImage};
 use trimaran_rest_body::native::{Cursor, Position};
 use trimaran_security::acl::Operation;
-use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition, TopicName};
+use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
 
 use super::search::filter::Filter;
 use super::{ReadStart, RecordOps};
@@ -58,6 +58,11 @@ pub struct Follow {
     pub format: Option<FieldFormat>,
 }
 
+fn incarnation(cluster_id: impl std::fmt::Display, topic_id: TopicId) -> u64 {
+    let hash = Sha256::digest(format!("{cluster_id}{topic_id}"));
+    u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 is longer")) >> 8
+}
+
 impl RecordOps {
     /// Starts following the committed records of a topic. It needs Read on the topic for as long as it runs.
     ///
@@ -84,7 +89,7 @@ impl RecordOps {
             };
             let mut topic = self.topics.resolve_topic(&request.topic).await?;
             let cursor = match request.cursor.take() {
-                Some(cursor) => {
+                Some(mut cursor) => {
                     let own = cursor.positions.iter().map(|position| position.partition);
                     if request
                         .partitions
@@ -94,6 +99,7 @@ impl RecordOps {
                             "the cursor has other partitions than 'partition' selects",
                         ));
                     }
+                    self.adopt_cursor(topic.topic(), &mut cursor)?;
                     topic = Box::pin(self.topic_of_cursor(topic, &cursor)).await?;
                     cursor
                 }
@@ -136,6 +142,29 @@ impl RecordOps {
         };
         let follower = Follower::new(Arc::clone(self), context.clone(), topic, cursor, view);
         Some(follower.with_optional_refresh())
+    }
+
+    /// Makes a cursor of the origin of a mirrored topic one of `topic`.
+    ///
+    /// # Errors
+    /// Reports a gap if the reader has passed records that this cluster lacks.
+    fn adopt_cursor(&self, topic: &TopicImage, cursor: &mut Cursor) -> OpResult<()> {
+        let origin = self.metadata.with_image(|image| image.origin_of(topic));
+        let Some(origin) =
+            origin.filter(|it| incarnation(&it.cluster_id, it.origin_id) == cursor.incarnation)
+        else {
+            return Ok(());
+        };
+        // Only the origin knows where its epochs end.
+        if (cursor.positions.iter()).any(|it| it.offset.is_none() && it.record_epoch.is_some()) {
+            return Ok(());
+        }
+        cursor.incarnation = self.incarnation(topic);
+        let gaps = gaps::leave_origin(&origin, &mut cursor.positions);
+        match gaps.is_empty() {
+            true => Ok(()),
+            false => Err(gaps::gap_error(&topic.name, cursor.clone(), gaps)),
+        }
     }
 
     /// Returns the topic to which a cursor belongs. The cursor may come from a broker with newer metadata.
@@ -184,8 +213,7 @@ impl RecordOps {
     }
 
     pub(super) fn incarnation(&self, topic: &TopicImage) -> u64 {
-        let hash = Sha256::digest(format!("{}{}", self.metadata.cluster_id(), topic.topic_id));
-        u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 is longer")) >> 8
+        incarnation(self.metadata.cluster_id(), topic.topic_id)
     }
 
     fn earliest_cursor(
