@@ -218,7 +218,10 @@ impl Node {
                 let environment = trimaran_broker::server::Environment {
                     store: Some(Arc::new(StoreClient {
                         broker: self.id,
-                        prefix: self.host_prefix,
+                        prefix: match self.host_prefix {
+                            Settings::STANDBY_PREFIX => "",
+                            prefix => prefix,
+                        },
                     })),
                     disk: disk.mount(),
                     stop,

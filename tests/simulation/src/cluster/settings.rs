@@ -156,6 +156,9 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) const RACKS: [&str; 3] = ["a", "b", "c"];
 
+    /// The host prefix of the cluster that is a mirror first. Its bucket is the one that restores read.
+    pub(crate) const STANDBY_PREFIX: &str = "b-";
+
     pub(crate) const BUCKET_URL: &str = "file:///bucket";
 
     /// Returns the settings of a single node with a prefix of its own, whose defaults would delete every record.

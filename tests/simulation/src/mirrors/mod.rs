@@ -145,9 +145,9 @@ pub(crate) async fn run(
     }
     tracing::info!(target: "simulation", ?moves, ?faults, workloads = ?enabled, ?settings, "seed {seed}");
     let has_backup = scenario.tiered || seed % 10 == 7;
-    let [a, b] = ["a-", "b-"].map(|host_prefix| {
+    let [a, b] = ["a-", Settings::STANDBY_PREFIX].map(|host_prefix| {
         settings.host_prefix = host_prefix;
-        if has_backup && host_prefix == "b-" {
+        if has_backup && host_prefix == Settings::STANDBY_PREFIX {
             settings.draw_bucket();
         }
         Cluster::start(settings.clone())

@@ -20,7 +20,7 @@ const LATENESS_MAX: Duration = Duration::from_secs(90);
 #[derive(Debug)]
 pub(crate) struct StoreClient {
     pub(crate) broker: u32,
-    /// The start of all keys. It is empty for the cluster with the workloads.
+    /// The start of all keys. It is empty for the cluster whose backup is checked.
     pub(crate) prefix: &'static str,
 }
 
