@@ -104,3 +104,31 @@ def test_restore_turns_off_a_retention_that_would_delete_most_of_a_page(cluster:
     wait_for("the expiry", lambda: cluster.offsets(ORDERS).start > 300, True)
     assert "so it is turned off" in Guide(cluster, TIME=str(before)).run(Section.UNDO)
     assert len(read_values(cluster.endpoints, "orders-restored")) == 600
+
+
+@pytest.mark.short
+def test_running_producer_writes_to_a_restored_copy(cluster: TieredCluster) -> None:
+    cluster.cli("config", "set", RETENTION, "remote.log.backup.all.topics=true")
+    cluster.create_topic(PAYMENTS, {})
+    producer = Producer({"bootstrap.servers": cluster.endpoints.bootstrap_servers, "enable.idempotence": True})
+
+    def write(topic: str, values: list[bytes]) -> None:
+        for value in values:
+            producer.produce(topic, value, partition=0)
+            assert producer.flush(TIMEOUT_SECONDS) == 0
+
+    write(PAYMENTS, [b"1", b"2"])
+    cluster.cli("backup", "checkpoint")
+    cluster.cli("restore", "--topic", PAYMENTS, "--as", "copy", "--yes")
+    write("copy", [b"3", b"4"])
+    assert cluster.cli("consume", "copy", "--from", "earliest").split() == ["1", "2", "3", "4"]
+
+
+def test_compare_reads_the_records_that_production_has_only_in_its_bucket(cluster: TieredCluster) -> None:
+    cluster.create_topic(ORDERS, TIERED)
+    cluster.fill(ORDERS, 200)
+    cluster.wait_until_trimmed(ORDERS)
+    cluster.cli("backup", "checkpoint")
+    cluster.cli("restore", "--topic", ORDERS, "--as", "copy", "--yes")
+    compared = cluster.json("backup", "compare", "--source", cluster.endpoints.bootstrap_servers, "--topic", "copy")
+    assert compared["equal_records"] == 200

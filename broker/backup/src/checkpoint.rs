@@ -149,6 +149,12 @@ pub(super) fn restorability(
     damage: Option<String>,
     now: Timestamp,
 ) -> Restorability {
+    // Earlier checkpoints may need the same object.
+    let verdict = if damage.is_some() {
+        &Verdict::default()
+    } else {
+        verdict
+    };
     let cause = damage.or_else(|| verdict.objection.clone());
     Restorability {
         is_restorable: cause.is_none(),

@@ -15,6 +15,7 @@ mod claims;
 mod cleanup;
 mod cut;
 mod document;
+mod known_damage;
 mod metrics;
 mod offsets;
 mod participant;
@@ -92,6 +93,8 @@ pub(crate) struct WriterState {
     began_at: Option<Timestamp>,
     /// The verdict on the newest checkpoint.
     verdict: Verdict,
+    /// An object of that checkpoint that a verification has found damaged.
+    damage: Option<known_damage::KnownDamage>,
     /// Why the store keeps objects that have expired or were purged, and whether it denies their deletion.
     failed_deletion: Option<(Failing, bool)>,
     /// The URLs of the folders without a recorded owner.

@@ -94,7 +94,8 @@ impl BackupOps {
         let writer = self.writer.lock().clone();
         let written_at = writer.complete_at;
         let consistent = writer.verdict.consistent.map(|point| point.complete_at);
-        let restorable_at = consistent
+        let restorable_at = (writer.damage.as_ref().map(|damage| damage.found_at))
+            .or(consistent)
             .or(writer.began_at)
             .filter(|_| has_checkpoints(&self.metadata.image()));
         let age_seconds = |at: Timestamp| self.metadata.now().0.saturating_sub(at.0) as f64 / 1e3;

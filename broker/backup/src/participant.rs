@@ -58,6 +58,8 @@ pub enum BackupStep {
     RequestCheckpoint,
     /// Repairs a partition, whose objects at these offsets may be corrupt.
     Repair(TopicIdPartition, Vec<Offset>),
+    /// Makes closed partitions forget this cluster's producers. It needs `metadata.version` 12.
+    ResetProducers(Vec<TopicIdPartition>),
 }
 
 /// What a leader needs for its part of a cut.
@@ -99,7 +101,7 @@ impl BackupOps {
         broker: BrokerId,
         step: BackupStep,
     ) -> BoxFuture<'_, OpResult<StepResult>> {
-        let limit = if matches!(step, BackupStep::Repair(..)) {
+        let limit = if matches!(step, BackupStep::Repair(..) | BackupStep::ResetProducers(_)) {
             REPAIR_TIMEOUT
         } else {
             STEP_TIMEOUT
@@ -185,6 +187,7 @@ impl BackupOps {
                     self.tiering()?.set_horizon(partition, horizon);
                 }
             }
+            BackupStep::ResetProducers(ids) => Box::pin(self.reset_producers(ids)).await?,
             BackupStep::RequestCheckpoint => self.accept_checkpoint_request()?,
             BackupStep::Repair(partition, suspect) => {
                 result.damage = self

@@ -64,6 +64,11 @@ impl BackupOps {
         let writer = self.writer.lock().clone();
         problems.extend(deletion_problem(tiering, writer.failed_deletion.as_ref()));
         problems.extend(checkpoint_problem(&writer, now));
+        problems.extend(writer.damage.as_ref().map(|damage| {
+            let summary = "the backup cannot be restored completely".to_owned();
+            let remedy = "run 'trimaran backup repair', or put the object back and run 'trimaran backup verify'";
+            problem(Severity::Degraded, summary, &damage.cause, remedy, 1)
+        }));
         problems.extend(closed_topic_problem(&image).filter(|_| writer.began_at.is_some()));
         problems.extend(
             writer

@@ -63,6 +63,24 @@ impl BackupOps {
         }) {
             remains.push(format!("the backup has an earlier topic of this name; to erase it too: trimaran backup purge {name}"));
         }
+        if image
+            .deleted_topics
+            .iter()
+            .any(|deleted| deleted.topic.name == *name)
+        {
+            remains.push(format!("an earlier topic of this name can still be undeleted; to erase it too: trimaran topic delete {name} --purge"));
+        }
+        let claimed = claims.running().flat_map(|claim| &claim.topics);
+        let copies = claimed.filter(|topic| {
+            image.purged_backups.contains(&topic.origin)
+                || backup.as_ref().is_some_and(|it| {
+                    it.topic(topic.origin).is_none()
+                        && it.purges.iter().any(|(id, _)| *id == topic.origin)
+                })
+        });
+        remains.extend(copies.filter_map(|topic| image.topics.get(topic.copy?)).map(|copy| {
+            format!("an unfinished restore has copied a purged topic to '{0}'; to erase that too: trimaran topic delete {0} --purge", copy.name)
+        }));
         if bucket.keeps_versions() {
             remains.push(
                 "the bucket has versioning, so the store may keep earlier versions of the deleted objects; \

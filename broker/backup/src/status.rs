@@ -2,12 +2,13 @@
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use trimaran_api::rest::backup::{
-    BackupPartition, BackupQuery, BackupRecords, BackupStatus, BackupTopic, BackupTransaction,
-    CheckpointList, RequestedCheckpoint,
+    BackupPartition, BackupQuery, BackupRecords, BackupStatus, BackupTopic, BackupTopicState,
+    BackupTransaction, CheckpointList, RequestedCheckpoint,
 };
 use trimaran_broker_ops::security::is_topic_visible;
 use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_metadata::settings::{REMOTE_COPY_DISABLE, has_checkpoints};
+use trimaran_recovery::verdict::Verdict;
 use trimaran_remote_log::{Manifest, Owner, RemoteError, RemoteSegment, RestoreStage};
 use trimaran_security::acl::Operation;
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicIdPartition, TopicName};
@@ -17,7 +18,7 @@ use super::document::SavedTopic;
 use super::participant::BackupStep;
 use super::source::{Source, read_owner, select_cluster};
 use super::writer::writer_of;
-use super::{BackupOps, MANIFESTS_AT_ONCE, conflict, unavailable};
+use super::{BackupOps, MANIFESTS_AT_ONCE, conflict, known_damage, unavailable};
 
 /// How closely a description looks for damage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +66,22 @@ impl BackupOps {
             .collect();
         let mut status =
             Box::pin(source.describe(&topics, Depth::Manifests, self.metadata.now())).await?;
+        if query.at.is_none() && status.verdict.as_ref().is_some_and(|it| it.is_restorable) {
+            let is_selected = |id: TopicIdPartition| {
+                topics
+                    .iter()
+                    .any(|it| it.topic_id == id.topic_id && it.state == BackupTopicState::Live)
+            };
+            if let Some(damage) =
+                Box::pin(known_damage::first(bucket, &source.cluster, is_selected)).await?
+            {
+                status.verdict = Some(restorability(
+                    &Verdict::default(),
+                    Some(damage.cause),
+                    self.metadata.now(),
+                ));
+            }
+        }
         status.later_topics.retain(is_shown);
         status.has_hidden_topics = query.topic.is_none() && topics.len() < source.topics.len();
         status.restored_from = owner
@@ -102,12 +119,24 @@ impl BackupOps {
         let owner = read_owner(&bucket).await?;
         let cluster = select_cluster(&bucket, owner.as_ref(), cluster).await?;
         let source = Source::open(bucket, cluster).await?;
+        let is_live = |id: TopicIdPartition| {
+            source
+                .latest
+                .topic(id.topic_id)
+                .is_some_and(|it| it.state == BackupTopicState::Live)
+        };
+        let damage = Box::pin(known_damage::first(
+            &source.bucket,
+            &source.cluster,
+            is_live,
+        ))
+        .await?;
         Ok(CheckpointList {
             url: source.bucket.location().to_owned(),
             cluster: source.cluster.to_string(),
             verdict: Some(restorability(
                 &source.latest.history.verdict(),
-                None,
+                damage.map(|damage| damage.cause),
                 self.metadata.now(),
             )),
             checkpoints: source

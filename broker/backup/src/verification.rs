@@ -14,6 +14,7 @@ use trimaran_remote_log::{Bucket, DatedId, RemoteError, RemoteSegment};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{Offset, TopicIdPartition};
 
+use super::known_damage::{self, KnownDamage};
 use super::participant::BackupStep;
 use super::{BackupOps, conflict};
 
@@ -48,7 +49,7 @@ impl BackupOps {
         let segments = listed_segments(bucket, id, snapshot, from).await?;
         let deadline = Instant::now() + VERIFY_STEP;
         let mut result = BackupVerification::default();
-        let mut damage = Vec::new();
+        let (mut verified, mut damage) = (Vec::new(), Vec::new());
         let mut previous_base = None;
         for segment in segments {
             if previous_base
@@ -63,6 +64,7 @@ impl BackupOps {
                 Err(error) if error.is_damage() => damage.push((segment, error)),
                 result => result?,
             }
+            verified.push(segment);
             result.segments += 1;
             result.bytes += segment.bytes;
         }
@@ -70,6 +72,22 @@ impl BackupOps {
             // The leader may have replaced or deleted a segment meanwhile.
             let current = listed_segments(bucket, id, snapshot, from).await?;
             damage.retain(|(segment, _)| current.contains(segment));
+        }
+        let image = self.metadata.image();
+        if let Some(topic) = image.topics.get(id.topic_id) {
+            let found = damage.iter().map(|(segment, error)| KnownDamage {
+                partition: id,
+                segment: *segment,
+                cause: format!("{}-{}: {error}", topic.name, id.partition),
+                found_at: self.metadata.now(),
+            });
+            // The response has the result, even if the bucket is read-only, or another verification has written first.
+            let _ = Box::pin(known_damage::record(
+                bucket,
+                (id, &verified),
+                found.collect(),
+            ))
+            .await;
         }
         (result.damaged_offsets, result.errors) = damage
             .into_iter()
@@ -135,7 +153,7 @@ impl BackupOps {
 }
 
 /// Returns the segments that end after `from` in the manifest or the snapshot, and the pages that cannot be read.
-async fn listed_segments(
+pub(super) async fn listed_segments(
     bucket: &Bucket,
     id: TopicIdPartition,
     snapshot: Option<DatedId>,

@@ -246,6 +246,12 @@ impl Writer<'_> {
         let (backup, _) = read_backup(self.bucket, self.bucket.cluster()).await?;
         let history = backup.map(|backup| backup.history).unwrap_or_default();
         self.ops.writer.lock().verdict = history.verdict();
+        let image = self.ops.metadata.image();
+        let damage = crate::known_damage::first(self.bucket, self.bucket.cluster(), |id| {
+            image.partition(id).is_some()
+        });
+        let damage = Box::pin(damage).await?;
+        self.ops.writer.lock().damage = damage;
         let previous = self.checkpoint(history.newest()).await?;
         let id = DatedId::new(history.next_time(self.ops.metadata.now()));
         let mut cut = Cut::new(id, self.ops.metadata.image(), previous);

@@ -74,13 +74,18 @@ impl MirrorOps {
             keys: LiveKeys::new(end),
             side: Side::Copy,
             next: offsets.start,
-            end: Some(end),
+            end: None,
             paused_at: deadline,
         });
         loop {
             scan.next = scan.next.max(offsets.start);
             let (batches, stable, aborted) =
                 Box::pin(self.read_window(source, original, &scan)).await?;
+            if scan.side == Side::Source && stable < end {
+                return Ok(ScanResult::Impossible(
+                    "a transaction is open in the source",
+                ));
+            }
             let end = *scan.end.get_or_insert(stable);
             scan.next = batches.last().map_or(end, |batch| {
                 batch.header().next_offset().max(scan.next.next())

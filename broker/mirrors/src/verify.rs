@@ -349,6 +349,13 @@ impl<'a> Verifier<'a> {
         if theirs.damage.is_some() {
             return Ok((end, Some((from, "the source's batch is invalid"))));
         }
+        if theirs.batches.is_empty() && !is_compacted(self.image, &pair.topic.name) {
+            let cause = format!(
+                "the source returns no records of {name}-{} at offset {from}",
+                id.partition
+            );
+            return Err(conflict(cause).with_retriable(true));
+        }
         let query = ReadQuery {
             offset: from,
             bytes_max: WINDOW_BYTES as usize,

@@ -151,8 +151,7 @@ impl BackupCommand {
                 compare::run(&source, &topics, connection, &mut printer).await
             }
             Self::Verify { topic } => {
-                let status = fetch_status(connection, &topic_query(topic)).await?;
-                verify::run(&status, connection, &mut printer).await
+                verify::run(&topic_query(topic), connection, &mut printer).await
             }
         }
     }

@@ -137,6 +137,7 @@ impl RestoreArguments {
                 "Topics that are open now, perhaps without the offsets of their groups",
                 &names,
             );
+            report.section("Warnings", &ended.warnings);
             report.paragraph(format!(
                 "Ended {}.",
                 counted(ended.restores as u64, "unfinished restore")

@@ -66,7 +66,7 @@ pub(super) fn verdict_line(verdict: &Restorability) -> String {
         (None, Some(_)) => format!("restorable; it was up to date {age}"),
         (None, None) => "restorable, but not from a consistent checkpoint".to_owned(),
         (Some(cause), None) => {
-            format!("NOT RESTORABLE without --partial: {cause}; no checkpoint is consistent")
+            format!("NOT RESTORABLE without --partial: {cause}")
         }
         (Some(cause), at) => format!(
             "NOT RESTORABLE without --partial: {cause}; the last consistent checkpoint is that of {}, up to date {age}",

@@ -23,19 +23,27 @@ pub(super) const PARTITIONS_AT_ONCE: usize = 4;
 const INCONSISTENT: &str = "the checkpoint is inconsistent";
 
 pub(super) async fn run(
-    status: &BackupStatus,
+    query: &trimaran_api::rest::backup::BackupQuery,
     connection: &Connection,
     printer: &mut Printer,
 ) -> Result {
+    let status = &super::fetch_status(connection, query).await?;
     let mut total = verify_all(status, connection).await?;
-    if let Some(mut verdict) = status.verdict.clone() {
+    let mut verdict = status.verdict.clone();
+    // The objects that an earlier verification has found damaged may be intact again.
+    if total.errors.is_empty() && verdict.as_ref().is_some_and(|it| !it.is_restorable) {
+        verdict = super::fetch_status(connection, query).await?.verdict;
+    }
+    if let Some(mut verdict) = verdict {
         match &verdict.cause {
-            Some(cause) if !total.errors.contains(cause) => {
+            Some(cause) if !total.errors.contains(cause) && total.damaged_offsets.is_empty() => {
                 total.errors.push(format!("{INCONSISTENT}: {cause}"))
             }
             None if !total.damaged_offsets.is_empty() => {
-                (verdict.is_restorable, verdict.cause) =
-                    (false, Some("objects are damaged".to_owned()));
+                verdict = trimaran_api::rest::backup::Restorability {
+                    cause: Some("objects are damaged".to_owned()),
+                    ..Default::default()
+                };
             }
             _ => {}
         }

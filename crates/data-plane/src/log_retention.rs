@@ -152,6 +152,7 @@ impl DirRetention {
         let deletable: Vec<Deletable> = futures_util::stream::iter(handles)
             .map(|handle| async move {
                 let retained = handle.retain().await?;
+                crate::replicas::checkpoint_before_deletion(&handle).await;
                 Some(Deletable { handle, retained })
             })
             .buffer_unordered(CONCURRENT_CHECKS_MAX)

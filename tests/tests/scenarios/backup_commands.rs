@@ -65,6 +65,18 @@ async fn verify_names_every_damaged_object_and_exits_with_1() -> Result<()> {
     });
     dev.run(&format!("rm .trimaran-dev/{orders}*.segment"))?;
     expect(&dev, "trimaran backup verify -t audit", 0, &["no errors"])?;
+    expect(
+        &dev,
+        "trimaran backup verify -t orders",
+        1,
+        &["NOT RESTORABLE"],
+    )?;
+    expect(
+        &dev,
+        "trimaran backup list",
+        0,
+        &["NOT RESTORABLE", "orders-0"],
+    )?;
     dev.run(&format!("echo garbage > .trimaran-dev/{audit}manifest"))?;
     let output = expect(&dev, "trimaran backup verify --json", 1, &[])?;
     let BackupVerification { errors, .. } = serde_json::from_str(&output)?;
@@ -120,12 +132,12 @@ async fn compare_finds_a_record_that_differs_from_production() -> Result<()> {
     let compare = |dev: &Dev| format!("trimaran backup compare --source {} -t orders", dev.kafka());
     drill.run(&format!("trimaran restore --from '{}' --yes", backup.url))?;
     // Neither side's later records are part of the comparison.
-    production.run("echo later | trimaran produce orders")?;
-    drill.run("echo other | trimaran produce orders")?;
+    production.run("echo 6 | trimaran produce orders")?;
+    drill.run("echo 7 | trimaran produce orders")?;
     expect(&drill, &compare(&production), 0, &["5 records"])?;
     expect(&production, &compare(&drill), 1, &["nothing was compared"])?;
 
     production.run("trimaran topic delete orders --purge && trimaran topic create orders -p 1")?;
-    production.run("printf '1\\n2\\nthree\\n4\\n5\\n' | trimaran produce orders")?;
+    production.run("printf '1\\n2\\n33\\n4\\n5\\n' | trimaran produce orders")?;
     expect(&drill, &compare(&production), 1, &["orders-0"]).map(drop)
 }

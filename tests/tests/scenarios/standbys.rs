@@ -510,7 +510,9 @@ fn running_clients_continue_at_the_cut_and_diverged_records_are_saved_once() {
         });
         let (jobs, ()) = tokio::try_join!(waiting_worker, fail_over)?;
         ensure!(jobs == [2, 3, 4], "{jobs:?}");
-        ensure!(poll(standby).await? == json!([2, 3, 4]));
+        // No later poll had confirmed the first one.
+        let offsets = poll(standby).await?;
+        ensure!(offsets == json!([0, 1, 2, 3, 4]), "{offsets}");
 
         main.restart_all().await?;
         reverse(main, standby).await?;

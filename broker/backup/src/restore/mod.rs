@@ -5,6 +5,7 @@
 //! Each part skips what is done, so a request does a bounded amount of work, and repeating it continues even on another broker.
 
 mod differences;
+mod opening;
 mod ownership;
 mod partition;
 mod plan;
@@ -114,6 +115,7 @@ impl BackupOps {
             // The restore itself finds the damage of an earlier plan, and gives that up.
             if job.is_new {
                 job.assess(&backup, request)?;
+                Box::pin(self.check_earlier_topics(&mut job, request)).await?;
                 self.note_differences(&mut job, request, &backup, &image);
                 Box::pin(self.require_idle_groups(&job, request)).await?;
             }
@@ -177,6 +179,16 @@ impl BackupOps {
             }
             return Err(error);
         }
+        if result.is_complete {
+            let ids = job.plan.topics.values().copied().collect();
+            if job.source.is_own() {
+                Box::pin(self.forget_own_producers(&ids)).await?;
+            }
+            let (warnings, changes) =
+                Box::pin(self.review_retention(&ids, !request.topics.is_empty())).await?;
+            job.record_warnings(own, warnings).await?;
+            self.change_settings(context, changes).await?;
+        }
         add_notes(&mut result, &job.plan);
         result
             .warnings
@@ -237,7 +249,12 @@ impl BackupOps {
             .chain(deleted)
             .filter(|it| it.is_closed)
             .collect();
-        let ids: Vec<TopicId> = closed.iter().map(|topic| topic.topic_id).collect();
+        let ids: BTreeSet<TopicId> = closed.iter().map(|topic| topic.topic_id).collect();
+        // This command must also end a restore whose partitions are offline, or still loading.
+        let reset = Box::pin(self.forget_own_producers(&ids)).await.err();
+        let (mut warnings, changes) = Box::pin(self.review_retention(&ids, true)).await?;
+        warnings.extend(reset.map(|error| format!("restart the producers of these topics, because their old state is still known: {error}")));
+        self.change_settings(context, changes).await?;
         self.open_topics(context, ids).await?;
         let mut ownership = Ownership::read(own).await?;
         if !ownership.has_lost_prefix() {
@@ -245,6 +262,7 @@ impl BackupOps {
         }
         Ok(EndedRestores {
             restores: restores.len(),
+            warnings,
             opened_topics: closed.iter().map(|topic| topic.name.clone()).collect(),
         })
     }

@@ -137,6 +137,10 @@ impl Job {
             .collect()
     }
 
+    pub(super) fn checkpoint_id(&self) -> Option<DatedId> {
+        self.plan.checkpoint.as_ref().map(|entry| entry.id)
+    }
+
     pub(super) fn saved_topics(&self) -> Vec<&SavedTopic> {
         self.topics().into_iter().map(|(topic, _)| topic).collect()
     }

@@ -17,18 +17,20 @@ use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_metadata::record::{PartitionPoint, RemoteState};
 use trimaran_metadata::settings::ORIGIN_TOPICS;
 use trimaran_metadata::{MetadataImage, MetadataVersion, origins_for_copy};
-use trimaran_remote_log::{ClusterIdentity, Manifest, ManifestKind, RemoteError, topic_folder};
+use trimaran_remote_log::{
+    ClusterIdentity, DatedId, Manifest, ManifestKind, RemoteError, topic_folder,
+};
 use trimaran_types::{LeaderEpoch, Offset, TopicId, TopicIdPartition, TopicName};
 
 use super::differences::replication_factor;
 use super::partition::{COPIES_AT_ONCE, TopicRestore};
 use super::plan::Job;
 use super::revocations::keep_later_origins;
-use crate::BackupOps;
 use crate::document::SavedTopic;
 use crate::settings::{restored_settings, suspend_retention};
 use crate::source::Source;
 use crate::status::describe_topic;
+use crate::{BackupOps, conflict, list_names};
 
 /// Where a restored topic comes from. The object is in the topic's folder, and is deleted with it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +43,9 @@ pub struct Provenance {
     pub partitions: Vec<PartitionPoint>,
     /// The first offset of each partition after the restore's abort markers.
     pub(crate) ends: Vec<Offset>,
+    /// The checkpoint, unless the restore has used the latest uploads.
+    #[serde(default)]
+    checkpoint: Option<DatedId>,
 }
 
 fn provenance_key(topic: TopicId) -> String {
@@ -60,10 +65,49 @@ impl BackupOps {
         Ok(stored.filter(|provenance| provenance.cluster == *bucket.cluster()))
     }
 
+    /// Rejects a new plan that counts the topics of a restore from another checkpoint as its own, unless the request accepts that.
+    pub(super) async fn check_earlier_topics(
+        &self,
+        job: &mut Job,
+        request: &RestoreRequest,
+    ) -> OpResult<()> {
+        let (image, mut names) = (self.metadata.image(), Vec::new());
+        let ids: Vec<TopicId> = job
+            .plan
+            .topics
+            .values()
+            .copied()
+            .filter(|_| !job.source.is_own())
+            .collect();
+        for id in ids {
+            if let Some(topic) = image.topics.get(id)
+                && let Some(provenance) = self.provenance(id).await?
+                && provenance.checkpoint != job.checkpoint_id()
+            {
+                names.push(topic.name.clone());
+            }
+        }
+        let mixture = format!(
+            "these topics were restored from another point in time, so transactions with them may be torn: {}",
+            list_names(&names)
+        );
+        match (names.is_empty(), request.partial) {
+            (true, _) => {}
+            (false, true) => job.plan.warnings.push(mixture),
+            (false, false) => {
+                return Err(conflict(format!(
+                    "{mixture}; select their checkpoint with --at, or delete them with --purge, or mix both points with --partial"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     async fn save_provenance(
         &self,
         (topic, id): (&SavedTopic, TopicId),
         manifests: &[Option<Manifest>],
+        checkpoint: Option<DatedId>,
     ) -> OpResult<()> {
         let (bucket, key) = (self.bucket()?, provenance_key(id));
         let ends = manifests
@@ -79,6 +123,7 @@ impl BackupOps {
             name: topic.name.clone(),
             partitions: points.collect(),
             ends: ends.collect(),
+            checkpoint,
         };
         let (_, version) = bucket.load_if_intact::<IgnoredAny>(&key).await?;
         bucket.save(&key, &provenance, version).await?;
@@ -119,7 +164,8 @@ impl BackupOps {
             return Ok(());
         };
         if topic.records != BackupRecords::None {
-            self.save_provenance((topic, topic_id), &manifests).await?;
+            self.save_provenance((topic, topic_id), &manifests, job.checkpoint_id())
+                .await?;
         }
         let (renamed, creation, warnings) = self.creation(
             &job.source,

@@ -28,7 +28,7 @@ pub struct CheckpointList {
     pub cluster: String,
     /// The retained checkpoints, oldest first. An idle cluster adds none.
     pub checkpoints: Vec<BackupCheckpoint>,
-    /// The verdict on the newest one. It does not cover damaged objects. Earlier releases give none.
+    /// The verdict on the newest one. It covers only the damage that a verification has found. Earlier releases give none.
     #[serde(default)]
     pub verdict: Option<Restorability>,
 }
@@ -311,6 +311,9 @@ pub struct EndedRestores {
     pub restores: usize,
     /// The topics that were closed. Groups may lack their offsets there.
     pub opened_topics: Vec<TopicName>,
+    /// What needs attention in those topics.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// Body of `POST /v1/restore/compare`.

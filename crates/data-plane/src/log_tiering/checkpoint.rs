@@ -140,7 +140,11 @@ impl LogTiering {
         }
         let mut link = leadership.handle.remote().state.lock();
         let Some(hold) = link.hold.as_mut().filter(|hold| hold.owner == id) else {
-            return SnapshotState::Failed(LEADER_CHANGED.to_owned());
+            let failure = progress
+                .failing
+                .as_ref()
+                .map(|failing| failing.cause.clone());
+            return SnapshotState::Failed(failure.unwrap_or_else(|| LEADER_CHANGED.to_owned()));
         };
         hold.deadline = Instant::now() + HOLD_LIFETIME;
         match &progress.failing {

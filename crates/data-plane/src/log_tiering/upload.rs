@@ -109,6 +109,17 @@ impl LeaderTask {
                 return Ok(Next::Later);
             }
         }
+        // Without a hold, a record from `until` on may have superseded a tombstone before the read.
+        let is_held = cut
+            .zip(self.live_cut())
+            .is_some_and(|(old, new)| old.owner == new.owner);
+        let read = segments
+            .iter()
+            .filter(|(base, _)| (log.segment_base..until).contains(base));
+        let may_lack_tombstones = next.kind == ManifestKind::Copy && !is_held && !is_generation;
+        if may_lack_tombstones && has_shrunk(read, &reader) {
+            return Ok(Next::Now);
+        }
         if uploads.is_empty() && !is_generation {
             return Ok(Next::Later);
         }
@@ -261,4 +272,12 @@ fn build_segment(
     // The list is incomplete if retention has deleted the records meanwhile. This read then fails.
     log.read(offsets.start, offsets.start, 0)?;
     Ok((builder.bytes() > 0).then(|| builder.finish(aborted, epoch, now)))
+}
+
+/// Returns whether compaction has rewritten any of these segments, each given by its base offset and its earlier size.
+fn has_shrunk<'a>(mut earlier: impl Iterator<Item = &'a (Offset, u64)>, log: &LogReader) -> bool {
+    let current: std::collections::BTreeMap<Offset, u64> =
+        log.segment_sizes().into_iter().collect();
+    let start = current.keys().next().copied();
+    earlier.any(|(base, bytes)| Some(*base) >= start && current.get(base) < Some(bytes))
 }

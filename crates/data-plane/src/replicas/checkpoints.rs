@@ -217,6 +217,12 @@ enum CheckpointOutcome {
     TooSlow,
 }
 
+/// Makes durable what a start would derive from a log's batches: its leader epochs and its producers. Deleted
+/// segments could no longer provide them. The wait is bounded, because a full disk needs the deletion.
+pub(crate) async fn checkpoint_before_deletion(handle: &PartitionHandle) {
+    checkpoint_log(handle).await;
+}
+
 async fn checkpoint_log(handle: &PartitionHandle) -> CheckpointOutcome {
     let (done, ended) = oneshot::channel();
     let checkpoint = async { handle.send(Event::Checkpoint(done)).await && ended.await.is_ok() };

@@ -57,6 +57,7 @@ use crate::partition::{AppendObserver, BrokerShared, RemoteShared};
 use crate::producer_budget::ProducerBudget;
 
 pub use admission::WaitingReplica;
+pub(crate) use checkpoints::checkpoint_before_deletion;
 pub use client::{MarkerWriter, ReplicaState, marker_in};
 pub use create::CreateError;
 pub(crate) use damage::CorruptionOutcome;

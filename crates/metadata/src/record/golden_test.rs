@@ -956,7 +956,11 @@ fn mirrors_require_metadata_version_10_and_standbys_11() {
         assert_eq!(record.metadata_version(), MetadataVersion::V10, "{name}");
     }
     for (name, record) in standby_samples() {
-        assert_eq!(record.metadata_version(), MetadataVersion::V11, "{name}");
+        let level = match name {
+            "standby-history" | "standby-saved-tail" | "topic-origin" => MetadataVersion::V12,
+            _ => MetadataVersion::V11,
+        };
+        assert_eq!(record.metadata_version(), level, "{name}");
     }
 }
 

@@ -69,6 +69,21 @@ pub fn closing_markers(
     abort_markers(markers, log_end, now).collect()
 }
 
+/// Returns the markers that make a restored log forget this cluster's Kafka producers, which may still be running.
+/// Their sequence numbers would otherwise continue those in the backup.
+pub fn reset_markers(
+    log_end: Offset,
+    producers: &[SnapshotProducer],
+    local_ids: &ProducerIdsImage,
+    now: Timestamp,
+) -> Vec<RecordBatch> {
+    let local = producers.iter().filter(|it| {
+        let is_allocated = it.producer.0.unsigned_abs() < local_ids.next_producer_id;
+        is_allocated && !it.producer.is_key_derived() && it.epoch != RESET_EPOCH
+    });
+    abort_markers(local.map(|it| (it.producer, RESET_EPOCH)), log_end, now).collect()
+}
+
 /// Returns the name of the topic in which a reversal or a consistent failover saves the records that it removes.
 pub fn diverged_topic(link: &MirrorTopic) -> String {
     let joined = link.joined_at.0 / 1_000;

@@ -15,6 +15,8 @@ use super::compare::decode;
 const KEYS_MAX: usize = 3_500_000;
 /// The offset of a key without a value.
 const ABSENT: Offset = Offset(-1);
+/// The offset of a key that the copy has changed since, so that compaction may have removed its value.
+const CHANGED: Offset = Offset(-2);
 
 /// The cluster from which records come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,14 +91,17 @@ impl LiveKeys {
         } else {
             ABSENT
         };
-        if record.offset >= self.end || *offsets == [ABSENT; 2] {
+        if record.offset >= self.end && side == Side::Copy {
+            offsets[side as usize] = CHANGED;
+        } else if record.offset >= self.end || *offsets == [ABSENT; 2] {
             self.offsets.remove(&hash);
         }
     }
 
     /// Returns the first difference, ignoring the records before `start`.
     pub fn difference(&self, start: Offset) -> Option<(Offset, &'static str)> {
-        let differences = self.offsets.values().filter_map(|offsets| {
+        let compared = self.offsets.values().filter(|[copy, _]| *copy != CHANGED);
+        let differences = compared.filter_map(|offsets| {
             match offsets.map(|offset| Some(offset).filter(|offset| *offset >= start)) {
                 [copy, source] if copy == source => None,
                 [copy, None] => Some((copy?, "the source has deleted the key of this record")),

@@ -11,6 +11,10 @@ use trimaran_types::{KafkaError, Offset, ProducerId, Timestamp, TopicId};
 use super::{Source, SourceCluster, SourceError};
 use crate::rules::batches::SourceBatches;
 
+/// How often, and for how long each time, a read waits for records that the source must have.
+const EMPTY_FETCHES_MAX: usize = 5;
+const REMOTE_WAIT_MS: i32 = 1_000;
+
 /// An offset that [`Source::offsets`] looks up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Boundary {
@@ -146,9 +150,34 @@ impl Source {
             leader_epoch: -1,
             offset,
         };
+        let mut response = self.fetch_once(target, bytes_max, is_committed, 0).await?;
+        // A broker responds without records while it is still reading them from its bucket.
+        for _ in 0..EMPTY_FETCHES_MAX {
+            let end = if is_committed {
+                response.last_stable_offset
+            } else {
+                response.high_watermark
+            };
+            if offset.0 >= end || !response.records.clone().into_bytes().is_empty() {
+                break;
+            }
+            response = self
+                .fetch_once(target, bytes_max, is_committed, REMOTE_WAIT_MS)
+                .await?;
+        }
+        Ok(response)
+    }
+
+    async fn fetch_once(
+        &mut self,
+        target: FetchTarget<'_>,
+        bytes_max: i32,
+        is_committed: bool,
+        wait_ms: i32,
+    ) -> Result<fetch::ResponsePartition, SourceError> {
         let request = FetchRequest {
             isolation_level: is_committed.into(),
-            ..fetch_request([target], bytes_max, bytes_max, 0)
+            ..fetch_request([target], bytes_max, bytes_max, wait_ms)
         };
         let verify = |response: &FetchResponse| {
             check(response.error_code, &None)?;
@@ -160,7 +189,7 @@ impl Source {
             // A throttled response has no partitions.
             check(first.ok_or(KafkaError::RequestTimedOut)?.error_code, &None)
         };
-        let leader = Target::Leader(topic.to_owned(), target.partition);
+        let leader = Target::Leader(target.topic.to_owned(), target.partition);
         let response = self.client.call(&leader, &request, verify).await?;
         let first = response
             .responses
