@@ -280,7 +280,7 @@ mod tests {
             of_topics(&topics, &backup, &image.replay_pending(&other).unwrap()),
             [
                 "retention.ms=604800000 as a setting of the topic, because this cluster has another default: t",
-                "this cluster's default max.message.bytes=999 instead of 1048588: t",
+                "this cluster's default max.message.bytes=999 instead of 9437184: t",
             ]
         );
     }

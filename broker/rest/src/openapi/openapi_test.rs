@@ -184,7 +184,8 @@ fn example_query(operation: &Operation) -> String {
     let pairs = parameters
         .filter(|it| it.location == "query")
         .filter_map(|it| {
-            let source = if it.is_required { "enum" } else { "examples" };
+            let has_choices = it.is_required && it.schema["enum"].is_array();
+            let source = if has_choices { "enum" } else { "examples" };
             Some(format!("{}={}", it.name, it.schema[source][0].as_str()?))
         });
     match pairs.collect::<Vec<_>>().join("&") {

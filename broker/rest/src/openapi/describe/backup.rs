@@ -53,7 +53,8 @@ pub(super) fn operations() -> Vec<Operation> {
             .body::<PurgeBackupRequest>(json!({ "topic": "orders" }))
             .response::<PurgedBackups>(200),
         operation(Method::GET, paths::BACKUP_PURGE, "Wait for a purge, and name what it leaves")
-            .query("topic", text(), "The name of the purged topic. It is required.")
+            .query("topic", json!({ "type": "string", "examples": ["orders"] }), "The name of the purged topic.")
+            .required(&["topic"])
             .response::<PurgeRemains>(200),
         operation(
             Method::POST,
