@@ -134,7 +134,7 @@ async fn compare_finds_a_record_that_differs_from_production() -> Result<()> {
     // Neither side's later records are part of the comparison.
     production.run("echo 6 | trimaran produce orders")?;
     drill.run("echo 7 | trimaran produce orders")?;
-    expect(&drill, &compare(&production), 0, &["5 records"])?;
+    expect(&drill, &compare(&production), 0, &["5 equal records"])?;
     expect(&production, &compare(&drill), 1, &["nothing was compared"])?;
 
     production.run("trimaran topic delete orders --purge && trimaran topic create orders -p 1")?;

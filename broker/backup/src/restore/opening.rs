@@ -8,7 +8,8 @@ use trimaran_api::controller::{AlterTopicConfigsRequest, ConfigEntry, TopicStatu
 use trimaran_api::paths;
 use trimaran_broker_ops::fan_out::join_bounded;
 use trimaran_broker_ops::{OpResult, RequestContext};
-use trimaran_data_plane::partition::AppendOrigin;
+use trimaran_data_plane::partition::{AppendOrder, AppendOrigin, PartitionRole};
+use trimaran_metadata::record::RemoteState;
 use trimaran_metadata::settings::RemoteMode;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_mirror::rules::ending::reset_markers;
@@ -51,26 +52,42 @@ impl BackupOps {
     }
 
     async fn reset_partition(&self, id: TopicIdPartition) -> OpResult<()> {
-        let replicas = self.router.local();
-        let offsets = self.router.offsets(id, None).await?;
-        let handle = replicas
-            .get(id)
-            .ok_or_else(|| unavailable("a restored partition has moved"))?;
+        let moved = || unavailable("a restored partition has no leader on this broker");
+        let handle = self.router.local().get(id).ok_or_else(moved)?;
+        // A closed partition serves no offsets, but nothing else appends to it either.
+        let status = handle.status();
+        let epoch = status
+            .leader_epoch
+            .filter(|_| status.role == PartitionRole::Leader);
+        let origin = AppendOrigin::Restore(epoch.ok_or_else(moved)?);
         let producers = handle
             .producers()
             .await
             .map_err(|error| unavailable(error.to_string()))?;
-        let (ids, now) = (self.metadata.image().producer_ids, self.metadata.now());
-        let markers = reset_markers(offsets.log_end, &producers, &ids, now);
-        if markers.is_empty() && offsets.high_watermark < offsets.log_end {
-            return Err(unavailable(
-                "a restored partition is still being replicated",
-            ));
+        let image = self.metadata.image();
+        let remote = image
+            .topics
+            .get(id.topic_id)
+            .and_then(|topic| topic.remote_state(id.partition));
+        if status.high_watermark < status.log_end
+            || matches!(remote, Some(RemoteState::LoadingUntil(_)))
+        {
+            return Err(unavailable("a restored partition is still being loaded"));
         }
+        let markers = reset_markers(
+            status.log_end,
+            &producers,
+            &image.producer_ids,
+            self.metadata.now(),
+        );
         if !markers.is_empty() {
-            let origin = AppendOrigin::Restore(offsets.leader_epoch);
-            let appended =
-                replicas.append_from(origin, id, markers, RequiredAcks::All, APPEND_TIMEOUT);
+            let appended = handle.append_ordered(
+                AppendOrder::default(),
+                origin,
+                markers,
+                RequiredAcks::All,
+                APPEND_TIMEOUT,
+            );
             appended
                 .await
                 .map_err(|error| unavailable(error.to_string()))?;
