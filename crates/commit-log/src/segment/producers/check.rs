@@ -205,7 +205,9 @@ fn check_sequence(
     } else {
         Sequence::NONE
     };
-    if last.is_followed_by(actual) {
+    // A marker with a negative epoch makes the log forget its producer, which may have continued elsewhere.
+    let is_forgotten = entry.epoch.0 < 0 && !batch.producer.is_key_derived();
+    if is_forgotten || last.is_followed_by(actual) {
         return Ok(());
     }
     Err(ProducerStateError::OutOfOrderSequence {

@@ -101,6 +101,17 @@ fn unknown_producer_may_start_at_any_sequence() {
 }
 
 #[test]
+fn producer_that_a_marker_has_reset_may_start_at_any_sequence() {
+    let states = states_after(&[data(0, 0, 3, 0), end(ID.0, -1, TransactionEnd::Abort, 3)]);
+    for first in [0, 3, 17] {
+        assert_eq!(
+            validate(&states, data(0, first, 3, 4)),
+            Ok(AppendDecision::New)
+        );
+    }
+}
+
+#[test]
 fn only_the_next_sequence_is_accepted() {
     let states = states_after(&[data(0, 0, 10, 0), data(0, 10, 5, 20)]);
     assert_eq!(
