@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, KafkaException, Producer
 
 from chaos import records
 from chaos.records import read_values, wait_for
@@ -122,6 +122,49 @@ def test_running_producer_writes_to_a_restored_copy(cluster: TieredCluster) -> N
     cluster.cli("restore", "--topic", PAYMENTS, "--as", "copy", "--yes")
     write("copy", [b"3", b"4"])
     assert cluster.cli("consume", "copy", "--from", "earliest").split() == ["1", "2", "3", "4"]
+
+
+@pytest.mark.short
+def test_restore_detaches_the_clients_of_the_deleted_topic(cluster: TieredCluster) -> None:
+    cluster.cli("config", "set", RETENTION, "remote.log.backup.all.topics=true")
+    cluster.create_topic(ORDERS, {})
+    cluster.create_topic(PAYMENTS, {})
+    old, new = records.numbered("old", 20), records.numbered("new", 30)
+    records.write(cluster.endpoints, ORDERS, old[:10])
+    consumers = []
+    for protocol in "classic", "consumer":
+        records.commit(cluster.endpoints, protocol, ORDERS, 5)
+        settings = {"group.id": protocol, "group.protocol": protocol, "topic.metadata.refresh.interval.ms": 1000}
+        consumers.append(Consumer(records.client_settings(cluster.endpoints, settings)))
+    before = cluster.json("backup", "checkpoint")["at"]
+    records.write(cluster.endpoints, ORDERS, old[10:])
+
+    def read(consumer: Consumer, values: list[bytes]) -> None:
+        missing, deadline = set(values), time.monotonic() + TIMEOUT_SECONDS
+        while missing:
+            assert time.monotonic() < deadline, missing
+            if (message := consumer.poll(0.1)) is not None:
+                missing.discard(message.value())
+
+    for consumer in consumers:
+        consumer.subscribe([ORDERS])
+        read(consumer, old[5:])
+    producer = Producer({"bootstrap.servers": cluster.endpoints.bootstrap_servers, "transactional.id": "bank"})
+    producer.init_transactions(TIMEOUT_SECONDS)
+    producer.begin_transaction()
+    for topic in ORDERS, PAYMENTS:
+        records.send(producer, topic, [{"value": b"transfer"}])
+
+    cluster.cli("topic", "delete", ORDERS, "--yes")
+    output = cluster.cli("restore", "--topic", ORDERS, "--at", str(before), "--yes")
+    assert "transactions are aborted" in output and "'bank'" in output
+    with pytest.raises(KafkaException):
+        producer.commit_transaction(TIMEOUT_SECONDS)
+    assert read_values(cluster.endpoints, PAYMENTS) == []
+    records.write(cluster.endpoints, ORDERS, new)
+    for consumer in consumers:
+        read(consumer, old[5:10] + new)
+        consumer.close()
 
 
 def test_compare_reads_the_records_that_production_has_only_in_its_bucket(cluster: TieredCluster) -> None:

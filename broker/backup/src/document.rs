@@ -125,7 +125,12 @@ impl Backup {
         let live = image
             .topics
             .iter()
-            .filter(|topic| !COORDINATOR_TOPICS.contains(&topic.name.as_str()));
+            .filter(|topic| !COORDINATOR_TOPICS.contains(&topic.name.as_str()))
+            // A mirror's second copy is listed only as the owner of its objects.
+            .filter(|topic| {
+                !trimaran_types::is_replacement_name(topic.name.as_str())
+                    || RemoteMode::of(image, &topic.name) == RemoteMode::Tiered
+            });
         let mut topics: Vec<_> = live.map(|topic| SavedTopic::live(image, topic)).collect();
         topics.sort_by(|left, right| left.name.cmp(&right.name));
         Self {

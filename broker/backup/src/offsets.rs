@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_broker_coordinators::groups::queues::{
     ResetShareOffsets, RestoreShareOffsets, SnapshotQueue,
 };
-use trimaran_broker_coordinators::groups::{CoordinatorHandle, RestoreOffsets, SnapshotGroup};
+use trimaran_broker_coordinators::groups::{CoordinatorHandle, RestoreOffsets};
 use trimaran_broker_ops::forwarding::GroupOperation;
 use trimaran_broker_ops::groups::{GroupOps, parse_group_id_allowing_empty};
 use trimaran_broker_ops::security::Access;
@@ -18,7 +18,7 @@ use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_coordinator::{GroupId, OffsetToCommit};
 use trimaran_metadata::record::RemoteState;
 use trimaran_recovery::checkpoint::SavedGroup;
-use trimaran_recovery::position::{Position, decide};
+use trimaran_recovery::position::{Decision, LocalOffset, Offer, Precedence, decide};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Offset, TopicId, TopicIdPartition, TopicPartition};
 
@@ -143,18 +143,22 @@ impl BackupOps {
             let Some((partition, end)) = self.restored_end(id, topics).await? else {
                 continue;
             };
-            let next_offset = match decide(offset, end, existing.get(&id).map(|it| it.0)) {
-                Position::Saved(offset) => offset,
-                Position::Lowered(end) => {
-                    restored.lowered += 1;
-                    end
+            let (own, offer) = (existing.get(&id).map(|it| it.0), Offer { offset, end });
+            match decide(
+                own.map_or(LocalOffset::Absent, LocalOffset::Consumed),
+                offer,
+                Precedence::Local,
+            ) {
+                Decision::Replace | Decision::Overwrite => {
+                    restored.lowered += usize::from(offset > end)
                 }
-                Position::Unchanged => continue,
-                Position::Kept(own) => {
-                    kept.push(format!("{own} instead of {offset} in {partition}"));
+                Decision::Keep => continue,
+                Decision::Conflict => {
+                    kept.extend(own.map(|own| format!("{own} instead of {offset} in {partition}")));
                     continue;
                 }
-            };
+            }
+            let next_offset = offer.limited();
             let offset = OffsetToCommit {
                 next_offset,
                 leader_epoch: None,
@@ -210,16 +214,10 @@ impl BackupOps {
                 group: group.clone(),
                 offsets,
             };
-            if groups
+            groups
                 .forwarder
                 .run_at_coordinator(groups, &context, &operation)
-                .await?
-            {
-                restored.warnings.push(format!(
-                    "group '{group}' has members; they continue at the restored offsets, but restart any that has kept a \
-                     position in an earlier topic of the same name"
-                ));
-            }
+                .await?;
         }
         if !open.is_empty() {
             groups.set_offsets(&context, &group, open).await?;
@@ -263,7 +261,7 @@ impl BackupOps {
     }
 }
 
-/// Sets a consumer group's offsets in closed topics. It returns whether the group has members.
+/// Sets a consumer group's offsets in closed topics.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RestoreGroupOffsets {
     group: GroupId,
@@ -273,7 +271,7 @@ pub struct RestoreGroupOffsets {
 impl GroupOperation for RestoreGroupOffsets {
     const NAME: &'static str = "restore-group-offsets";
     type Subject = GroupOps;
-    type Output = bool;
+    type Output = ();
 
     fn group(&self) -> &GroupId {
         &self.group
@@ -288,12 +286,9 @@ impl GroupOperation for RestoreGroupOffsets {
         _ops: &GroupOps,
         _context: &RequestContext,
         coordinator: &CoordinatorHandle,
-    ) -> OpResult<bool> {
+    ) -> OpResult<()> {
         let (group, offsets) = (self.group.clone(), self.offsets.clone());
-        coordinator.send(RestoreOffsets { group, offsets }).await?;
-        let group = self.group.clone();
-        let snapshot = coordinator.send(SnapshotGroup { group }).await?;
-        Ok(!snapshot.description.members.is_empty())
+        Ok(coordinator.send(RestoreOffsets { group, offsets }).await?)
     }
 }
 

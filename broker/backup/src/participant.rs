@@ -16,6 +16,7 @@ use trimaran_recovery::checkpoint::SavedGroup;
 use trimaran_remote_log::{DatedId, Horizon, SnapshotState};
 use trimaran_types::{Backoff, BrokerId, Offset, Timestamp, TopicIdPartition, TopicPartition};
 
+use super::restore::Detachment;
 use super::standby_cut::ExportedGroup;
 use super::writer::writer_of;
 use super::{BackupOps, unavailable};
@@ -60,6 +61,8 @@ pub enum BackupStep {
     Repair(TopicIdPartition, Vec<Offset>),
     /// Makes closed partitions forget this cluster's producers. It needs `metadata.version` 12.
     ResetProducers(Vec<TopicIdPartition>),
+    /// Ends the transactions and group memberships that include deleted topics. It needs `metadata.version` 12.
+    DetachClients(Detachment, Vec<TopicIdPartition>),
 }
 
 /// What a leader needs for its part of a cut.
@@ -93,6 +96,9 @@ pub struct StepResult {
     pub(super) copied_groups: Vec<String>,
     #[serde(default)]
     pub(super) unmarked: Vec<TopicPartition>,
+    /// The transactional ids or the groups that were detached.
+    #[serde(default)]
+    pub(super) detached: Vec<String>,
 }
 
 impl BackupOps {
@@ -136,6 +142,7 @@ impl BackupOps {
             exported_offsets: Vec::new(),
             copied_groups: Vec::new(),
             unmarked: Vec::new(),
+            detached: Vec::new(),
         };
         match step {
             BackupStep::HoldRecords(id, partitions) => {
@@ -188,6 +195,9 @@ impl BackupOps {
                 }
             }
             BackupStep::ResetProducers(ids) => Box::pin(self.reset_producers(ids)).await?,
+            BackupStep::DetachClients(detachment, ids) => {
+                result.detached = self.detach_local_clients(detachment, &ids).await?
+            }
             BackupStep::RequestCheckpoint => self.accept_checkpoint_request()?,
             BackupStep::Repair(partition, suspect) => {
                 result.damage = self

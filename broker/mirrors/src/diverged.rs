@@ -3,20 +3,18 @@
 use std::collections::BTreeMap;
 
 use tokio::time::Instant;
-use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, MirrorEvent};
-use trimaran_broker_ops::RequestContext;
+use trimaran_api::controller::{MirrorEvent, SideTopic};
 use trimaran_data_plane::partition::PartitionHandle;
 use trimaran_metadata::record::{CopyEnd, SavedTail};
-use trimaran_metadata::settings::{ORIGIN_TOPICS, is_compacted};
-use trimaran_metadata::{MetadataImage, MetadataVersion, origins_for_copy};
+use trimaran_metadata::settings::is_compacted;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_mirror::rules::ending::{
     copy_end, diverged_records, diverged_topic, last_saved_offset, track_transactions,
 };
 use trimaran_mirror::rules::reversal::{CommonPart, PartitionReversal, ReversalStep};
 use trimaran_records::{RecordBatch, split};
-use trimaran_types::limits::BATCH_BYTES_MAX;
 use trimaran_types::replica::{Isolation, ReadQuery, RequiredAcks};
-use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicName};
+use trimaran_types::{Offset, TopicIdPartition, TopicName};
 
 use super::leaders::{Duty, STEP_TIMEOUT, StepResult};
 use super::{INTERNAL_TIMEOUT, MirrorOps};
@@ -102,15 +100,23 @@ impl MirrorOps {
         let deadline = Instant::now() + STEP_TIMEOUT;
         loop {
             let range = match reversal.step() {
-                ReversalStep::Truncate { offset, records } => {
+                ReversalStep::Truncate {
+                    offset,
+                    records,
+                    copies_again,
+                } => {
+                    // Earlier releases have no side topic for a second copy, which then begins in the emptied log.
+                    let is_emptied =
+                        copies_again && image.metadata_version() < MetadataVersion::V12;
                     let tail = match state.is_rewinding && records > 0 {
                         true => saved_tail(&handle, own_end).await?,
                         false => None,
                     };
                     return Ok(Some(MirrorEvent::Saved {
-                        cut_at: offset,
+                        cut_at: if is_emptied { Offset::ZERO } else { offset },
                         records,
                         tail,
+                        copies_again: copies_again && !is_emptied,
                     }));
                 }
                 ReversalStep::ReadProgress => None,
@@ -178,61 +184,32 @@ impl MirrorOps {
         image: &MetadataImage,
         duty: Duty<'_>,
     ) -> StepResult<Option<TopicIdPartition>> {
-        let name = TopicName::new(&diverged_topic(&duty.topic.link))?;
-        if let Some(topic) = image.topics.by_name(&name) {
+        let link = &duty.topic.link;
+        let existing = match &link.diverged {
+            Some((id, _)) => image.topics.get(*id),
+            None if image.metadata_version() >= MetadataVersion::V12 => None,
+            None => image
+                .topics
+                .by_name(&TopicName::new(&diverged_topic(link))?),
+        };
+        if let Some(topic) = existing {
+            let topic_id = topic.topic_id;
             return Ok(Some(TopicIdPartition {
-                topic_id: topic.topic_id,
+                topic_id,
                 ..duty.id
             }));
         }
-        let mut settings = vec![
-            ("cleanup.policy", "delete".to_owned()),
-            ("retention.ms", "-1".to_owned()),
-            ("retention.bytes", "-1".to_owned()),
-            ("flush.messages", "1".to_owned()),
-            ("message.timestamp.type", "CreateTime".to_owned()),
-            ("max.message.bytes", BATCH_BYTES_MAX.to_string()),
-            ("segment.bytes", BATCH_BYTES_MAX.to_string()),
-        ];
-        let original = image
-            .topics
-            .get(duty.id.topic_id)
-            .ok_or("the topic is deleted")?;
-        if image.metadata_version() >= MetadataVersion::V12 {
-            let inherited = image.effective_config(&original.name, ORIGIN_TOPICS);
-            let origins = origins_for_copy(name.as_str(), original.name.as_str(), inherited);
-            settings.extend(origins.map(|origins| (ORIGIN_TOPICS, origins)));
+        // Another partition of this round may have created it.
+        let is_unchanged = self
+            .metadata
+            .image()
+            .mirrors
+            .topic(link.topic_id)
+            .is_some_and(|it| it.link == *link);
+        if is_unchanged {
+            self.create_side_topic(image, duty.topic, SideTopic::Diverged)
+                .await?;
         }
-        // The same brokers have room for the records, which they are about to truncate.
-        let assignments = original
-            .partitions()
-            .map(|(index, state)| (index, state.target_replicas().collect()));
-        let request = CreateTopicRequest {
-            name: name.to_string(),
-            partitions: None,
-            replication_factor: None,
-            assignments: Some(assignments.collect()),
-            configs: settings
-                .into_iter()
-                .map(|(name, value)| ConfigEntry {
-                    name: name.to_owned(),
-                    value: Some(value),
-                })
-                .collect(),
-            validate_only: false,
-        };
-        let anywhere = CreateTopicRequest {
-            partitions: i64::try_from(original.partition_count()).ok(),
-            assignments: None,
-            ..request.clone()
-        };
-        let context = RequestContext::internal(INTERNAL_TIMEOUT);
-        match self.topics.create_topic(&context, request).await {
-            Err(error) if error.code == KafkaError::InvalidReplicaAssignment => {
-                self.topics.create_topic(&context, anywhere).await
-            }
-            created => created,
-        }?;
         Ok(None)
     }
 

@@ -12,14 +12,15 @@ use trimaran_api::rest::mirrors::{
 use trimaran_broker_cluster::wall_clock;
 use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_metadata::MetadataImage;
-use trimaran_metadata::record::{GroupPoint, GroupPosition, Mirror, MirrorPhase};
+use trimaran_metadata::record::{GroupPoint, GroupPosition, Mirror, MirrorPhase, Replacement};
 use trimaran_mirror::source::SourceGroup;
+use trimaran_recovery::position::Precedence;
 use trimaran_types::{Timestamp, TopicId};
 
 use super::background::syncing_broker;
-use super::group_offsets::{CopiedGroups, CopyMode, GroupMemory, SourceGroups};
+use super::group_offsets::{CopiedGroups, GroupMemory, SourceGroups};
 use super::group_operations::Stage;
-use super::promote::{describe_conflicts, ended_earlier};
+use super::promote::{describe_conflicts, ended_earlier, removed_members};
 use super::{MirrorOps, conflict};
 
 /// A consistent failover needs a confirmation if its cut is this much older than the last copied record.
@@ -30,7 +31,7 @@ impl MirrorOps {
     ///
     /// # Errors
     /// Fails if the mirror does not exist, or a topic is still being reversed. A consistent failover also needs a
-    /// standby with a complete cut, whose groups have no members here.
+    /// standby with a complete cut.
     pub fn fail_over_mirror<'a>(
         &'a self,
         context: &'a RequestContext,
@@ -64,27 +65,50 @@ impl MirrorOps {
         let mut warnings = ended_earlier(selected.len() - pending.len());
         let mut consistent_at = None;
         let change = if request.consistent {
-            Box::pin(self.check_rewind(&mirror, &ids, request)).await?;
+            check_rewind(&facts.image, &mirror, &ids, request)?;
             consistent_at = facts.consistent_at(&mirror, &ids);
             if let Some(cut_at) = consistent_at.filter(|_| !request.accept_old_cut) {
                 require_recent_cut(&facts.image, &before, &ids, cut_at)?;
             }
+            warnings.extend(
+                later_records_warning(&facts.image, &before, &ids).filter(|_| request.dry_run),
+            );
+            warnings.extend(
+                Box::pin(self.waiting_members(&groups_at_points(&facts.image, &ids).groups)).await,
+            );
             MirrorChange::Rewind {
                 topics: ids,
                 is_final,
             }
         } else {
-            warnings
-                .extend(Box::pin(self.resolve_conflicts(&mirror, &before, &ids, request)).await);
+            if !request.dry_run {
+                warnings.extend(
+                    Box::pin(self.resolve_conflicts(&mirror, &before, &ids, request)).await,
+                );
+            }
             MirrorChange::End {
                 topics: ids,
                 phase: MirrorPhase::FailingOver,
                 is_final,
             }
         };
-        self.change(context, name, change).await?;
-
-        let mut topics = self.sealed_topics(&mirror, &selected).await;
+        let mut topics = before.topics.clone();
+        topics.retain(|topic| selected.contains(&topic.topic_id));
+        warnings.extend(abandoned_copies(&topics));
+        if request.dry_run {
+            if let Some(link) = pending
+                .iter()
+                .find(|link| link.phase == MirrorPhase::Reversing)
+            {
+                return Err(conflict(format!(
+                    "topic '{}' is still being reversed; try again when that has ended",
+                    link.name
+                )));
+            }
+        } else {
+            self.change(context, name, change).await?;
+            topics = self.sealed_topics(&mirror, &selected).await;
+        }
         warnings.extend(restore_lags(&mut topics, &before));
         match consistent_at {
             Some(time) => warnings.push(format!(
@@ -116,12 +140,12 @@ impl MirrorOps {
         request: &FailOverMirrorRequest,
     ) -> Vec<String> {
         let image = self.metadata.image();
-        let mode = match mirror.scope.standby {
-            _ if request.keep_local_offsets => CopyMode::Advance,
-            true => CopyMode::Undo,
-            false => CopyMode::Replace,
+        let (stage, precedence) = match mirror.scope.standby {
+            _ if request.keep_local_offsets => (Stage::Final, Precedence::Further),
+            true => (Stage::Undo, Precedence::Undo),
+            false => (Stage::Final, Precedence::Offered),
         };
-        let mut source = groups_at_points(&image, if mode == CopyMode::Undo { ids } else { &[] });
+        let mut source = groups_at_points(&image, if stage == Stage::Undo { ids } else { &[] });
         let cut_at = status
             .failover
             .as_ref()
@@ -142,8 +166,13 @@ impl MirrorOps {
             add_conflict(&mut source.groups, conflict);
         }
         let mut warnings = group_warnings(
-            self.copy_groups(mirror, &source, mode, &GroupMemory::default())
-                .await,
+            self.copy_groups(
+                mirror,
+                &source,
+                (stage, precedence),
+                &GroupMemory::default(),
+            )
+            .await,
         );
         if self.has_standbys() {
             warnings.extend(Box::pin(self.limit_positions(mirror, ids)).await);
@@ -151,18 +180,27 @@ impl MirrorOps {
         warnings
     }
 
-    /// Moves the positions beyond the end of a log back to it, as during a second copy. They would skip new records.
+    /// Moves the positions beyond the end of a log back to it, because they would skip new records.
     async fn limit_positions(&self, mirror: &Mirror, ids: &[TopicId]) -> Vec<String> {
         let image = self.metadata.image();
         let mut cut = self.backup.cut_for_standby(&image, false).await;
-        for topic in cut.topics.values_mut() {
+        for (id, topic) in &mut cut.topics {
+            let is_filled = |index| {
+                matches!(
+                    image
+                        .mirrors
+                        .topic(*id)
+                        .and_then(|it| it.replacement(index)),
+                    Some(Replacement::Filling(_))
+                )
+            };
             for group in &mut topic.groups {
                 group.positions.retain(|(index, position)| {
                     let log = topic
                         .partitions
                         .get(index.0 as usize)
                         .and_then(Option::as_ref);
-                    log.is_some_and(|log| position.next_offset > log.end)
+                    log.is_some_and(|log| position.next_offset > log.end) && !is_filled(*index)
                 });
             }
         }
@@ -175,38 +213,27 @@ impl MirrorOps {
         let mut beyond = SourceGroups::of_topics(topics, &BTreeMap::new());
         beyond.complete_topics.clear();
         group_warnings(
-            self.copy_groups(mirror, &beyond, CopyMode::Replace, &GroupMemory::default())
-                .await,
+            self.copy_groups(
+                mirror,
+                &beyond,
+                (Stage::Final, Precedence::Offered),
+                &GroupMemory::default(),
+            )
+            .await,
         )
     }
 
-    async fn check_rewind(
-        &self,
-        mirror: &Mirror,
-        ids: &[TopicId],
-        request: &FailOverMirrorRequest,
-    ) -> OpResult<()> {
-        if !mirror.scope.standby {
-            return Err(conflict(
-                "only a mirror that was created with --standby has consistent cuts; omit --consistent",
-            ));
-        }
-        if request.keep_local_offsets {
-            return Err(super::invalid(
-                "a consistent failover cannot keep local offsets",
-            ));
-        }
-
-        let groups = groups_at_points(&self.metadata.image(), ids);
-        let moved = self
-            .copy_groups(mirror, &groups, CopyMode::Inspect, &GroupMemory::default())
+    /// Returns a warning for each of the source's `groups` that has members here.
+    pub(super) async fn waiting_members(&self, groups: &[SourceGroup]) -> Vec<String> {
+        let local = self
+            .backup
+            .cut_for_standby(&self.metadata.image(), false)
             .await
-            .moved;
-        moved.first().map_or(Ok(()), |group| {
-            Err(conflict(format!(
-                "group {group} has members here, and cannot return to the cut; stop them first"
-            )))
-        })
+            .groups;
+        let waiting = groups
+            .iter()
+            .filter(|group| local.get(&group.id) == Some(&true));
+        waiting.map(|group| removed_members(&group.id)).collect()
     }
 
     /// On the mirror's syncing broker, returns the groups to the failover points of the topics that await that. Returns
@@ -250,7 +277,12 @@ impl MirrorOps {
     ) -> BTreeMap<TopicId, String> {
         let groups = groups_at_points(image, ids);
         let mut copied = self
-            .copy_groups(mirror, &groups, CopyMode::Rewind, &GroupMemory::default())
+            .copy_groups(
+                mirror,
+                &groups,
+                (Stage::Rewind, Precedence::Offered),
+                &GroupMemory::default(),
+            )
             .await;
         let failure = match copied.errors.pop() {
             None => self
@@ -272,6 +304,51 @@ impl MirrorOps {
     }
 }
 
+/// Rejects a consistent failover that the mirror or the request does not allow. The controllers check the points again.
+fn check_rewind(
+    image: &MetadataImage,
+    mirror: &Mirror,
+    ids: &[TopicId],
+    request: &FailOverMirrorRequest,
+) -> OpResult<()> {
+    if !mirror.scope.standby {
+        return Err(conflict(
+            "only a mirror that was created with --standby has consistent cuts; omit --consistent",
+        ));
+    }
+    if request.keep_local_offsets {
+        return Err(super::invalid(
+            "a consistent failover cannot keep local offsets",
+        ));
+    }
+    let mut topics = ids
+        .iter()
+        .filter_map(|id| image.mirrors.topic(*id))
+        .filter(|_| request.dry_run);
+    match topics.find(|topic| topic.point.as_ref().is_none_or(|point| !point.is_complete)) {
+        Some(topic) => Err(conflict(format!(
+            "topic '{}' is in no complete cut of the source; fail it over first with --topics, or omit --consistent",
+            topic.link.name
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Describes the partitions whose second copies may not be complete.
+fn abandoned_copies(topics: &[MirroredTopicStatus]) -> Vec<String> {
+    let warnings = topics.iter().filter_map(|topic| {
+        let count = topic.partitions.iter().filter(|it| it.is_copied_again).count();
+        (count > 0).then(|| {
+            format!(
+                "{count} partitions of {} were being copied again; one whose second copy is incomplete keeps its old records, \
+                 so it may lack keys or old records of the source, or have keys that the source has deleted",
+                topic.name
+            )
+        })
+    });
+    warnings.collect()
+}
+
 /// Fails if the copies `ids` have records from long after their cut, which was taken at `cut_at`.
 fn require_recent_cut(
     image: &MetadataImage,
@@ -279,7 +356,36 @@ fn require_recent_cut(
     ids: &[TopicId],
     cut_at: Timestamp,
 ) -> OpResult<()> {
-    let (mut later_offsets, mut copied_at) = (0, cut_at);
+    let (later_offsets, copied_at) = after_cut(image, status, ids);
+    match copied_at.map_or(0, |at| at.0.saturating_sub(cut_at.0)) {
+        behind_ms @ OLD_CUT_MS.. => Err(conflict(format!(
+            "the last complete cut is that of {}, and the copy continued for {} s after it, so up to {later_offsets} records would be set aside; \
+             pass --accept-old-cut, or omit --consistent to keep them",
+            wall_clock::to_rfc3339(cut_at),
+            behind_ms / 1_000
+        ))),
+        _ => Ok(()),
+    }
+}
+
+fn later_records_warning(
+    image: &MetadataImage,
+    status: &MirrorStatus,
+    ids: &[TopicId],
+) -> Option<String> {
+    let (count, _) = after_cut(image, status, ids);
+    (count > 0).then(|| {
+        format!("up to {count} records were copied after the cut, and would be saved as diverged")
+    })
+}
+
+/// Returns how many offsets the copies `ids` have after their cut, and the time up to which they have the source's records.
+fn after_cut(
+    image: &MetadataImage,
+    status: &MirrorStatus,
+    ids: &[TopicId],
+) -> (i64, Option<Timestamp>) {
+    let (mut later_offsets, mut copied_at) = (0, None);
     for topic in status
         .topics
         .iter()
@@ -302,19 +408,11 @@ fn require_recent_cut(
                 let seen_at = partition
                     .source_seen_at
                     .map(|at| Timestamp(at.0.saturating_sub_unsigned(lag_ms)));
-                copied_at = copied_at.max(seen_at.unwrap_or(cut_at));
+                copied_at = copied_at.max(seen_at);
             }
         }
     }
-    match copied_at.0.saturating_sub(cut_at.0) {
-        behind_ms @ OLD_CUT_MS.. => Err(conflict(format!(
-            "the last complete cut is that of {}, and the copy continued for {} s after it, so up to {later_offsets} records would be set aside; \
-             pass --accept-old-cut, or omit --consistent to keep them",
-            wall_clock::to_rfc3339(cut_at),
-            behind_ms / 1_000
-        ))),
-        _ => Ok(()),
-    }
+    (later_offsets, copied_at)
 }
 
 /// Gives the partitions their lags from `before` the failover, and describes those that had stopped.
@@ -383,6 +481,7 @@ fn group_warnings(copied: CopiedGroups) -> Vec<String> {
         .iter()
         .map(|id| format!("group {id} has members here, so it keeps its offsets"));
     moved
+        .chain(copied.emptied.iter().map(|id| removed_members(id)))
         .chain(describe_conflicts(&copied.replaced, &copied.conflicts))
         .chain(copied.errors)
         .collect()

@@ -12,6 +12,7 @@ use trimaran_metadata::record::{GroupPoint, Mirror};
 use trimaran_mirror::rules::failover_points::SourceCut;
 use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::source::{Source, SourceCluster, SourceGroup};
+use trimaran_recovery::position::Precedence;
 use trimaran_types::{Offset, PartitionIndex, TopicIdPartition};
 
 use super::group_operations::{
@@ -21,23 +22,6 @@ use super::source_queries::SourceQuery;
 use super::status::StatusFacts;
 use super::sync::link_of;
 use super::{INTERNAL_TIMEOUT, MirrorOps, invalid};
-
-/// The occasion of a copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum CopyMode {
-    /// A round of the sync. A group that is further here goes back on a standby, or if it still moves in the source.
-    Follow,
-    /// The end of the mirror. Each group gets the source's positions.
-    Replace,
-    /// The end of the mirror. A group that is further here keeps its positions.
-    Advance,
-    /// Nothing is copied. The result names the groups that have members.
-    Inspect,
-    /// Another failover of a standby. A group that has consumed here returns to its failover point.
-    Undo,
-    /// A consistent failover.
-    Rewind,
-}
 
 /// The selected groups of a source.
 #[derive(Debug, Default)]
@@ -158,6 +142,10 @@ pub(super) struct CopiedGroups {
     pub copied: Vec<String>,
     /// The groups that have members in this cluster, and were left alone.
     pub moved: Vec<String>,
+    /// The groups whose members were removed.
+    pub emptied: Vec<String>,
+    /// Whether a position had to wait until the source confirms its partition.
+    pub is_incomplete: bool,
     pub conflicts: Vec<OffsetConflict>,
     /// The positions that were further here, and have been replaced.
     pub replaced: Vec<OffsetConflict>,
@@ -168,12 +156,13 @@ pub(super) struct CopiedGroups {
 type GroupKey = (String, bool);
 
 impl MirrorOps {
-    /// Copies the positions of `source`, limited to the records that are copied and committed.
+    /// Copies the positions of `source`, limited to the records that are copied and committed. When a standby becomes
+    /// writable with its source's positions, it removes the members that have been waiting in those groups.
     pub(super) fn copy_groups<'a>(
         &'a self,
         mirror: &'a Mirror,
         source: &'a SourceGroups,
-        mode: CopyMode,
+        (stage, precedence): (Stage, Precedence),
         memory: &'a GroupMemory,
     ) -> BoxFuture<'a, CopiedGroups> {
         Box::pin(async move {
@@ -185,7 +174,7 @@ impl MirrorOps {
             let facts = self.facts().await;
             let mut positions = BTreeMap::new();
             let removes = !source.complete_topics.is_empty()
-                && !matches!(mode, CopyMode::Advance | CopyMode::Inspect);
+                && (stage == Stage::Mirroring || precedence != Precedence::Further);
             if removes {
                 match self.selected_local_groups(mirror).await {
                     Ok(local) => {
@@ -203,16 +192,18 @@ impl MirrorOps {
             {
                 positions.insert(
                     (group.id.clone(), group.is_queue),
-                    limited_positions(&facts, mirror, group, mode, memory),
+                    limited_positions(&facts, mirror, group, (stage, precedence), memory),
                 );
             }
             let removal_of = removals(&facts.image, mirror, source, memory);
-            let stage = match mode {
-                CopyMode::Follow | CopyMode::Inspect => Stage::Mirroring,
-                CopyMode::Replace | CopyMode::Advance => Stage::Final,
-                CopyMode::Rewind => Stage::Rewind,
-                CopyMode::Undo => Stage::Undo,
-            };
+            let removes_members = mirror.scope.standby
+                && stage != Stage::Mirroring
+                && precedence == Precedence::Offered;
+            result.is_incomplete = positions
+                .values()
+                .flatten()
+                .flatten()
+                .any(|it| it.copied.is_none());
             let metadata_index = facts.image.position.index;
             let copies = positions.into_iter().map(|(key, positions)| {
                 let removal = removes.then(|| removal_of(&key.0));
@@ -221,6 +212,7 @@ impl MirrorOps {
                     positions,
                     removal,
                     metadata_index,
+                    removes_members,
                 });
                 (key, copy)
             });
@@ -244,6 +236,9 @@ impl MirrorOps {
         for (id, has_positions, outcome) in join_changes(calls).await {
             match outcome {
                 Ok(outcome) => {
+                    result
+                        .emptied
+                        .extend(outcome.has_removed_members.then(|| id.clone()));
                     if outcome.has_members {
                         result.moved.push(id);
                     } else if has_positions && outcome.conflicts.is_empty() {
@@ -324,6 +319,7 @@ impl MirrorOps {
                 positions: Vec::new(),
                 removal: None,
                 metadata_index: self.metadata.image().position.index,
+                removes_members: false,
             };
             let copies = self
                 .local_groups()
@@ -378,7 +374,7 @@ fn limited_positions(
     facts: &StatusFacts,
     mirror: &Mirror,
     group: &SourceGroup,
-    mode: CopyMode,
+    (stage, precedence): (Stage, Precedence),
     memory: &GroupMemory,
 ) -> OpResult<Vec<CopiedPosition>> {
     let mut positions = Vec::new();
@@ -402,35 +398,23 @@ fn limited_positions(
                 .get(&id)
                 .is_some_and(|report| report.error.is_none() && report.source_end.is_some()),
         };
-        let end = match mode {
-            CopyMode::Follow if !is_confirmed => None,
-            CopyMode::Inspect => None,
-            CopyMode::Rewind => topic
+        let end = match stage {
+            Stage::Mirroring if !is_confirmed => None,
+            Stage::Rewind => topic
                 .point
                 .as_ref()
                 .map(|point| point.partition(partition).end),
-            _ => facts
-                .partitions
-                .get(&id)
-                .and_then(|report| report.committed_end),
+            _ => facts.kept_end(id),
         };
-        if end.is_none()
-            && !matches!(mode, CopyMode::Follow | CopyMode::Inspect)
-            && facts.image.partition(id).is_some()
-        {
+        if end.is_none() && stage != Stage::Mirroring && facts.image.partition(id).is_some() {
             return Err(invalid(format!(
                 "the leader of {name}-{partition} does not respond"
             )));
         }
         let source_offset = position.start();
-        let is_forced = match mode {
-            CopyMode::Follow => {
-                mirror.scope.standby
-                    || memory.has_moved(&group.id, &(name, partition), source_offset)
-            }
-            CopyMode::Replace | CopyMode::Rewind | CopyMode::Undo => true,
-            CopyMode::Advance | CopyMode::Inspect => false,
-        };
+        // A group that still moves in the source has only rehearsed here.
+        let is_forced = precedence != Precedence::Further
+            || memory.has_moved(&group.id, &(name, partition), source_offset);
         positions.push(CopiedPosition {
             partition: id,
             copied: end.map(|end| position.limited_to(end)),

@@ -10,7 +10,7 @@ use trimaran_api::rest::mirrors::OffsetConflict;
 use trimaran_broker_coordinators::groups::queues::{ImportQueue, SnapshotQueue};
 use trimaran_broker_coordinators::groups::{
     CommitOffsets, CoordinationError, CoordinatorHandle, DeleteGroup, DeleteOffsets, GroupSnapshot,
-    RewindGroup, SnapshotGroup, ensure_none_rejected,
+    RewindGroup, SnapshotGroup, WithoutMembers, ensure_none_rejected,
 };
 use trimaran_broker_ops::forwarding::GroupOperation;
 use trimaran_broker_ops::groups::GroupOps;
@@ -22,9 +22,8 @@ use trimaran_coordinator::{
 };
 use trimaran_metadata::record::{GroupPosition, MirrorPhase};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
-use trimaran_mirror::rules::group_offsets::{
-    Decision, LocalCommit, LocalOffset, Members, SourceOffset, decide, may_be_removed,
-};
+use trimaran_mirror::rules::group_offsets::{LocalCommit, Members, classify, may_be_removed};
+use trimaran_recovery::position::{Decision, LocalOffset, Offer, Precedence, decide};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Offset, TopicId, TopicIdPartition, TopicPartition};
 
@@ -51,7 +50,7 @@ pub(super) struct CopiedPosition {
     pub copied: Option<GroupPosition>,
     /// The first unfinished offset without that limit.
     pub source_offset: Offset,
-    /// Whether it replaces the position of a group that is further here.
+    /// Whether its precedence is not [`Precedence::Further`]. Brokers of earlier releases read this form.
     pub is_forced: bool,
 }
 
@@ -73,6 +72,9 @@ pub(super) struct GroupCopy {
     pub removal: Option<Removal>,
     /// The sender's position in the metadata log.
     pub metadata_index: u64,
+    /// Whether members that would keep the group from getting its positions are removed.
+    #[serde(default)]
+    pub removes_members: bool,
 }
 
 /// What has become of one group.
@@ -80,6 +82,8 @@ pub(super) struct GroupCopy {
 pub struct GroupOutcome {
     /// Whether members here have prevented a change.
     pub(super) has_members: bool,
+    #[serde(default)]
+    pub(super) has_removed_members: bool,
     /// The positions that remain different.
     pub(super) conflicts: Vec<OffsetConflict>,
     /// The positions that were further here, and have been replaced.
@@ -130,13 +134,20 @@ impl GroupCopy {
     }
 
     /// `copied` is the position's first unfinished offset, limited to the records here.
-    fn source_offset(&self, position: &CopiedPosition, copied: Offset) -> SourceOffset {
-        SourceOffset {
-            offset: position.source_offset,
-            copied: copied.min(position.source_offset),
-            is_forced: position.is_forced,
-            is_undo: self.stage == Stage::Undo,
-        }
+    fn decide(&self, local: LocalOffset, position: &CopiedPosition, copied: Offset) -> Decision {
+        let precedence = match (self.stage, position.is_forced) {
+            (Stage::Undo, _) => Precedence::Undo,
+            (_, true) => Precedence::Offered,
+            (_, false) => Precedence::Further,
+        };
+        decide(
+            local,
+            Offer {
+                offset: position.source_offset,
+                end: copied,
+            },
+            precedence,
+        )
     }
 
     /// Returns whether a consumer group loses its `local` offset, for which the source has none.
@@ -190,9 +201,8 @@ fn difference(
     topic: &MirroredTopic,
     position: &CopiedPosition,
     local: LocalOffset,
-    has_members: bool,
 ) -> Option<OffsetConflict> {
-    let LocalOffset::Consumed(local_offset) = local else {
+    let (LocalOffset::Consumed(local_offset) | LocalOffset::InUse(local_offset)) = local else {
         return None;
     };
     Some(OffsetConflict {
@@ -202,7 +212,7 @@ fn difference(
         partition: position.partition.partition,
         local_offset,
         source_offset: position.source_offset,
-        has_members,
+        has_members: matches!(local, LocalOffset::InUse(_)),
     })
 }
 
@@ -294,6 +304,7 @@ impl CopyOffsets {
             positions: positions.collect(),
             removal: None,
             metadata_index: 0,
+            removes_members: false,
         }
     }
 
@@ -334,14 +345,10 @@ impl CopyOffsets {
                 leader_epoch: local.leader_epoch,
                 committed_at: local.committed_at,
             });
-            let origin = LocalOffset::of(commit, members, topic.link.joined_at, cut);
-            let decision = decide(
-                origin,
-                copy.source_offset(position, copied.next_offset),
-                has_members,
-            );
+            let origin = classify(commit, members, topic.link.joined_at, cut);
+            let decision = copy.decide(origin, position, copied.next_offset);
             let is_admitted = outcome.record(decision, || {
-                difference(&self.group, topic, position, origin, has_members)
+                difference(&self.group, topic, position, origin)
             });
             if is_admitted
                 && local.is_none_or(|local| {
@@ -367,7 +374,12 @@ impl CopyOffsets {
         (changes, outcome)
     }
 
-    async fn apply(&self, coordinator: &CoordinatorHandle, changes: OffsetChanges) -> OpResult<()> {
+    async fn apply(
+        &self,
+        coordinator: &CoordinatorHandle,
+        changes: OffsetChanges,
+        removes_members: bool,
+    ) -> OpResult<()> {
         let mut offsets = Vec::new();
         let mut removed = Vec::new();
         for (partition, offset) in changes {
@@ -376,18 +388,24 @@ impl CopyOffsets {
                 None => removed.push(partition),
             }
         }
-        if !offsets.is_empty() {
-            let commit = OffsetCommit {
+        let commit = CommitOffsets {
+            commit: OffsetCommit {
                 group: self.group.clone(),
                 committer: Committer::Standalone,
                 offsets,
-            };
-            let request = CommitOffsets {
+            },
+            options: CommitOptions::default(),
+            always_creates_group: false,
+        };
+        if removes_members {
+            let request = WithoutMembers {
                 commit,
-                options: CommitOptions::default(),
-                always_creates_group: false,
+                deleted: removed,
             };
-            ensure_none_rejected(coordinator.send(request).await?)?;
+            return Ok(ensure_none_rejected(coordinator.send(request).await?)?);
+        }
+        if !commit.commit.offsets.is_empty() {
+            ensure_none_rejected(coordinator.send(commit).await?)?;
         }
         if !removed.is_empty() {
             let request = DeleteOffsets {
@@ -420,13 +438,19 @@ impl GroupOperation for CopyOffsets {
         coordinator: &CoordinatorHandle,
     ) -> OpResult<CopyResponse> {
         let group = self.group.clone();
-        let snapshot = if_found(coordinator.send(SnapshotGroup { group }).await)?;
+        let mut snapshot = if_found(coordinator.send(SnapshotGroup { group }).await)?;
         let image = current_image(ops, self.copy.as_ref()).await?;
         let copy = self
             .copy
             .clone()
             .unwrap_or_else(|| self.copy_of_earlier_release(&image));
-        let (changes, outcome) = self.plan(&image, &copy, snapshot.as_ref());
+        let (mut changes, mut outcome) = self.plan(&image, &copy, snapshot.as_ref());
+        let removes_members = copy.removes_members && outcome.has_members;
+        if let Some(group) = snapshot.as_mut().filter(|_| removes_members) {
+            group.description.members.clear();
+            (changes, outcome) = self.plan(&image, &copy, Some(group));
+            outcome.has_removed_members = true;
+        }
         let has_members = snapshot
             .as_ref()
             .is_some_and(|group| !group.description.members.is_empty());
@@ -448,7 +472,7 @@ impl GroupOperation for CopyOffsets {
             let group = self.group.clone();
             coordinator.send(DeleteGroup { group }).await?;
         } else {
-            self.apply(coordinator, changes).await?;
+            self.apply(coordinator, changes, removes_members).await?;
         }
         let (group, ends) = (self.group.clone(), copy.rewound_ends(&image));
         if !ends.is_empty() {
@@ -539,23 +563,22 @@ impl CopyQueue {
             else {
                 continue;
             };
+            let reached = if has_members {
+                LocalOffset::InUse
+            } else {
+                LocalOffset::Consumed
+            };
             let origin = match local {
                 None => LocalOffset::Absent,
                 // A worker that has received records here may have finished any of them.
-                Some(local) if local.next_offset > copied.next_offset => {
-                    LocalOffset::Consumed(local.next_offset)
-                }
-                Some(local) => LocalOffset::Consumed(local.start_offset),
+                Some(local) if local.next_offset > copied.next_offset => reached(local.next_offset),
+                Some(local) => reached(local.start_offset),
             };
-            let decision = decide(
-                origin,
-                self.copy.source_offset(position, copied.start()),
-                has_members,
-            );
+            let decision = self.copy.decide(origin, position, copied.start());
             let is_admitted = outcome.record(decision, || {
                 Some(OffsetConflict {
                     is_queue: true,
-                    ..difference(&self.group, topic, position, origin, has_members)?
+                    ..difference(&self.group, topic, position, origin)?
                 })
             });
             changes.extend(is_admitted.then(|| (position.partition, Some(copied.clone()))));
@@ -603,17 +626,19 @@ impl GroupOperation for CopyQueue {
     ) -> OpResult<GroupOutcome> {
         let group = self.group.clone();
         let snapshot = if_found(coordinator.send(SnapshotQueue { group }).await)?;
-        let has_members = snapshot
+        let is_active = snapshot
             .as_ref()
             .is_some_and(|queue| !queue.description.members.is_empty());
+        let has_members = is_active && !self.copy.removes_members;
         let local = snapshot
             .map(|queue| queue.description.partitions)
             .unwrap_or_default();
         let image = current_image(ops, Some(&self.copy)).await?;
-        let (positions, outcome) = self.plan(&image, &local, has_members);
+        let (positions, mut outcome) = self.plan(&image, &local, has_members);
         if positions.is_empty() || has_members {
             return Ok(outcome);
         }
+        outcome.has_removed_members = is_active;
         for (partition, _) in &positions {
             assert_mirrored(&image, *partition);
         }
@@ -623,13 +648,13 @@ impl GroupOperation for CopyQueue {
         let import = ImportQueue {
             group: group.clone(),
             positions,
-            is_final: self.copy.stage == Stage::Rewind,
+            removes_members: self.copy.removes_members || self.copy.stage == Stage::Rewind,
         };
         let has_workers =
             |error: &CoordinationError| error.kafka_error() == KafkaError::NonEmptyGroup;
         let result = match is_deleted {
             true => match coordinator.send(DeleteGroup { group }).await {
-                Err(error) if has_workers(&error) && import.is_final => {
+                Err(error) if has_workers(&error) && import.removes_members => {
                     coordinator.send(import).await
                 }
                 result => result,

@@ -13,7 +13,7 @@ use trimaran_api::controller::{MirrorChange, MirrorEvent, MirrorLeaderReport};
 use trimaran_broker_ops::fan_out::{join_bounded, join_changes};
 use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_data_plane::partition::{AppendOrigin, PartitionHandle, PartitionRole};
-use trimaran_metadata::record::{Mirror, MirrorPhase};
+use trimaran_metadata::record::{Mirror, MirrorPhase, Replacement};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
 use trimaran_mirror::fetcher::Progress;
 use trimaran_mirror::rules::copy::Remedy;
@@ -44,10 +44,17 @@ pub(super) type StepResult<T> = Result<T, Box<dyn std::error::Error + Send + Syn
 pub(super) struct Duty<'a> {
     pub topic: &'a MirroredTopic,
     pub id: TopicIdPartition,
-    leader_epoch: LeaderEpoch,
+    pub leader_epoch: LeaderEpoch,
 }
 
 impl Duty<'_> {
+    /// Returns the stage of the partition's second copy, which begins once its whole topic has been reversed.
+    fn replacement(&self) -> Option<Replacement> {
+        self.topic
+            .replacement(self.id.partition)
+            .filter(|_| self.topic.link.phase != MirrorPhase::Reversing)
+    }
+
     /// Returns whether the leader must save diverged records.
     fn saves(&self) -> bool {
         self.topic.link.phase == MirrorPhase::Reversing
@@ -86,8 +93,11 @@ impl MirrorOps {
         let duties = self.duties(image, mirror, progress);
         let groups = LazyGroups::new();
         let step = |index: usize| Box::pin(self.step(image, duties[index], progress, &groups));
-        // Saving holds records in memory, so fewer partitions do that at once.
-        let events = match duties.iter().any(Duty::saves) {
+        // Saving and filling hold records in memory, so fewer partitions do that at once.
+        let events = match duties
+            .iter()
+            .any(|it| it.saves() || it.replacement().is_some())
+        {
             true => join_changes((0..duties.len()).map(step)).await,
             false => join_bounded((0..duties.len()).map(step)).await,
         };
@@ -135,8 +145,14 @@ impl MirrorOps {
                 continue;
             };
             let state = topic.partition(id.partition);
+            let has_caught_up = topic.link.replaces.is_some()
+                && state.end.is_none()
+                && entry.clock.complete_at().is_some();
             let has_duty = match topic.link.phase {
-                MirrorPhase::Mirroring => entry.stop.is_some() && state.stop.is_none(),
+                MirrorPhase::Mirroring if topic.replacement(id.partition).is_some() => true,
+                MirrorPhase::Mirroring => {
+                    (entry.stop.is_some() || has_caught_up) && state.stop.is_none()
+                }
                 MirrorPhase::Reversing => state.cut.is_none(),
                 phase => phase.is_ending() && !state.is_sealed,
             };
@@ -156,7 +172,17 @@ impl MirrorOps {
         progress: &Progress,
         groups: &LazyGroups,
     ) -> StepResult<Option<MirrorEvent>> {
+        if let Some(stage) = duty.replacement() {
+            return Box::pin(self.replace(image, duty, stage, progress)).await;
+        }
+        let has_stopped = progress.update(duty.id, |entry| entry.stop.is_some()) == Some(true);
         match duty.topic.link.phase {
+            MirrorPhase::Mirroring if duty.topic.link.replaces.is_some() && !has_stopped => {
+                let is_complete =
+                    progress.update(duty.id, |entry| entry.clock.complete_at().is_some());
+                let end = self.router.local().offsets(duty.id).await?.high_watermark;
+                Ok((is_complete == Some(true)).then_some(MirrorEvent::CaughtUp(end)))
+            }
             MirrorPhase::Mirroring => self.resolve_stop(duty, progress, groups).await,
             _ if duty.saves() => self.save(image, duty).await,
             _ => self.seal(image, duty).await.map(Some),

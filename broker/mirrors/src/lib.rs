@@ -5,7 +5,8 @@
 //! - `background` runs the fetchers of `trimaran_mirror`, and on one broker for each mirror also `sync`,
 //!   which copies topics, settings, `group_offsets`, `schemas` and `access` rules, or all that a `standby` needs.
 //! - `history` binds a standby to its source's metadata log.
-//! - `leaders` completes promotions and reversals in the partitions that this broker leads.
+//! - `leaders` completes promotions and reversals in the partitions that this broker leads. Their `diverged` records and
+//!   a `replacement` of their logs go to `side_topics`.
 //! - `drill` compares restored topics with their originals, as `verify` does for a mirror.
 //! - `source_queries` serves the mirrors of other clusters.
 //!
@@ -30,9 +31,11 @@ mod metrics;
 mod problems;
 mod promote;
 mod readiness;
+mod replacement;
 mod reverse;
 mod reverse_probes;
 mod schemas;
+mod side_topics;
 mod source_queries;
 mod standby;
 mod status;
@@ -223,6 +226,14 @@ impl MirrorOps {
         );
         Err(OpError::new(KafkaError::UnsupportedVersion, message))
     }
+}
+
+/// Runs an operation to its end, even if its caller disconnects.
+async fn to_completion<T: Send + 'static>(
+    operation: impl Future<Output = OpResult<T>> + Send + 'static,
+) -> OpResult<T> {
+    let result = tokio::spawn(Box::pin(operation)).await;
+    result.map_err(|error| OpError::new(KafkaError::UnknownServerError, error.to_string()))?
 }
 
 async fn source_of(mirror: &Mirror) -> OpResult<Source> {

@@ -16,7 +16,7 @@ use trimaran_mirror::source::{Source, SourceCluster};
 use trimaran_types::{Backoff, TopicName};
 
 use super::schemas::{SchemaMirror, audited};
-use super::{MirrorOps, conflict, invalid, select, source_of};
+use super::{MirrorOps, conflict, invalid, select, source_of, to_completion};
 
 /// How long the creation of a mirror waits for its topics.
 const FIRST_SYNC_TIMEOUT: Duration = Duration::from_secs(15);
@@ -173,7 +173,8 @@ impl MirrorOps {
                 self.change(context, name, MirrorChange::SetSourceHistory(None)).await?;
             }
             if request.rejoin {
-                Box::pin(self.rejoin(context, &*self.mirror(name)?, &request.topics)).await?;
+                let (ops, context, mirror, topics) = (self.clone(), context.clone(), self.mirror(name)?, request.topics.clone());
+                to_completion(async move { ops.rejoin(&context, &mirror, &topics).await }).await?;
             }
             let image = self.metadata.image();
             let topics = select(&image, name, &request.topics)?;

@@ -86,8 +86,7 @@ fn partition_problems(facts: &StatusFacts, mirror: &MirrorStatus) -> Vec<Problem
             };
             partition.state == state
                 && facts
-                    .partitions
-                    .get(&id)
+                    .fetch_report(id)
                     .is_some_and(|report| is_lasting(report.idle_ms))
         });
         let (topic, first) = affected.next()?;

@@ -8,22 +8,24 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 use trimaran_api::controller::MirrorChange;
 use trimaran_api::rest::mirrors::{
-    MirroredTopicStatus, OffsetConflict, PromoteMirrorRequest, Promotion,
+    MirroredTopicStatus, OffsetConflict, PromoteMirrorRequest, Promotion, SkippedTopic,
 };
 use trimaran_broker_ops::{OpError, OpResult, RequestContext};
 use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorTopic};
 use trimaran_mirror::rules::promotion::{Action, Event, PromotionAttempt, PromotionFacts};
 use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster};
-use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicId, TopicIdPartition};
+use trimaran_recovery::position::Precedence;
+use trimaran_types::{Offset, PartitionIndex, TopicId, TopicIdPartition};
 
 use super::equality::Comparison;
 use super::fence::Fence;
-use super::group_offsets::{CopiedGroups, CopyMode, GroupMemory, SourceGroups};
+use super::group_offsets::{CopiedGroups, GroupMemory, SourceGroups};
+use super::group_operations::Stage;
 use super::schemas::SchemaMirror;
 use super::status::{SyncReport, explain_stop};
 use super::sync::SyncState;
-use super::{MirrorOps, conflict, invalid, select, source_of};
+use super::{MirrorOps, conflict, invalid, select, source_of, to_completion};
 
 const QUIET_MS_DEFAULT: u32 = 2_000;
 const TIMEOUT_MS_DEFAULT: u32 = 60_000;
@@ -66,7 +68,7 @@ impl MirrorOps {
             let context = context.clone();
             let name = name.to_owned();
             // A client that disconnects must not leave a fence without a promotion.
-            let task = tokio::spawn(async move {
+            to_completion(async move {
                 let details = json!({ "mirror": name, "request": request });
                 ops.administer(
                     &context,
@@ -75,9 +77,8 @@ impl MirrorOps {
                     ops.promote(&context, &name, &request),
                 )
                 .await
-            });
-            task.await
-                .map_err(|error| OpError::new(KafkaError::UnknownServerError, error.to_string()))?
+            })
+            .await
         })
     }
 
@@ -111,7 +112,9 @@ impl MirrorOps {
             copied: CopiedGroups::default(),
             warnings: Vec::new(),
         };
-        Box::pin(promoter.copy_definitions()).await?;
+        if !request.dry_run {
+            Box::pin(promoter.copy_definitions()).await?;
+        }
         let (selected, topics) = self.topics_to_end(name, &request.topics)?;
         let end = MirrorChange::End {
             topics: topics.iter().map(|link| link.topic_id).collect(),
@@ -126,6 +129,17 @@ impl MirrorOps {
             consistent_at: None,
             warnings: Vec::new(),
         };
+        if request.dry_run {
+            promotion.warnings = ended_earlier(selected.len() - promoter.topics.len());
+            promotion
+                .warnings
+                .extend(Box::pin(promoter.rehearse()).await?);
+            promotion.topics = self.status(context, name).await?.topics;
+            promotion
+                .topics
+                .retain(|topic| selected.contains(&topic.topic_id));
+            return Ok(promotion);
+        }
         if !promoter.topics.is_empty() {
             Box::pin(promoter.wait_until_complete()).await?;
             promotion.offsets_copied_at = Some(self.metadata.now());
@@ -198,10 +212,7 @@ impl Promoter<'_> {
             .await?
             .skipped;
         if let Some(first) = skipped.first().filter(|_| self.request.topics.is_empty()) {
-            return Err(conflict(format!(
-                "topic {} is selected but not mirrored: {}; exclude it from the mirror, or name the topics to promote",
-                first.name, first.reason
-            )));
+            return Err(not_mirrored(first));
         }
         if !mirror.adds_topics {
             return Ok(());
@@ -219,9 +230,46 @@ impl Promoter<'_> {
             .map_or(Ok(()), |error| Err(conflict(error)))
     }
 
+    /// Checks what can be checked without a change, and returns the warnings.
+    async fn rehearse(&mut self) -> OpResult<Vec<String>> {
+        let status = self.ops.facts().await.mirror_status(self.mirror);
+        if let Some(first) = status
+            .skipped_topics
+            .first()
+            .filter(|_| self.request.topics.is_empty())
+        {
+            return Err(not_mirrored(first));
+        }
+        if self.topics.is_empty() {
+            return Ok(Vec::new());
+        }
+        if self.request.fence_source {
+            // The source may still be written to, because there is no fence yet.
+            if let Event::Failed(cause) = Box::pin(self.observe()).await? {
+                return Err(conflict(cause));
+            }
+        } else {
+            Box::pin(self.wait_until_complete()).await?;
+        }
+        let mut warnings = status.errors;
+        warnings.extend(
+            status
+                .omissions
+                .iter()
+                .map(|item| format!("not copied: {item}")),
+        );
+        if self.mirror.scope.standby && !self.request.keep_local_offsets {
+            Box::pin(self.read_groups()).await?;
+            warnings.extend(Box::pin(self.ops.waiting_members(&self.groups.groups)).await);
+        }
+        Ok(warnings)
+    }
+
     /// Executes the attempt's actions, until it commits or rejects.
     async fn wait_until_complete(&mut self) -> OpResult<()> {
-        self.schemas = Box::pin(SchemaMirror::prepare(&self.ops.schemas, self.mirror)).await?;
+        if !self.request.dry_run {
+            self.schemas = Box::pin(SchemaMirror::prepare(&self.ops.schemas, self.mirror)).await?;
+        }
         let topics = self.topics.clone();
         let mut fence = Fence::new(self.ops, self.mirror, &topics);
         let mut comparison = Comparison::new(
@@ -245,6 +293,7 @@ impl Promoter<'_> {
                     sleep(delay).await;
                     Box::pin(self.observe()).await
                 }
+                Action::Complete if self.request.dry_run => return Ok(()),
                 Action::Complete => {
                     Box::pin(self.complete(&mut comparison, started + quiet + limit)).await
                 }
@@ -361,10 +410,11 @@ impl Promoter<'_> {
             return Ok(Event::Failed(error.message));
         }
         Box::pin(self.read_groups()).await?;
-        self.copy_groups(CopyMode::Advance).await?;
+        self.copy_groups(Precedence::Further).await?;
         if self.request.keep_local_offsets {
             return Ok(Event::Done);
         }
+        self.copy_groups(Precedence::Offered).await?;
         if let Some(group) = self
             .copied
             .moved
@@ -375,7 +425,6 @@ impl Promoter<'_> {
                 "group {group} has members here, and cannot get the source's offsets; stop them, or pass --keep-local-offsets"
             )));
         }
-        self.copy_groups(CopyMode::Replace).await?;
         Ok(Event::Done)
     }
 
@@ -400,12 +449,18 @@ impl Promoter<'_> {
         Ok(())
     }
 
-    async fn copy_groups(&mut self, mode: CopyMode) -> OpResult<()> {
+    async fn copy_groups(&mut self, precedence: Precedence) -> OpResult<()> {
         let mut copied = self
             .ops
-            .copy_groups(self.mirror, &self.groups, mode, &GroupMemory::default())
+            .copy_groups(
+                self.mirror,
+                &self.groups,
+                (Stage::Final, precedence),
+                &GroupMemory::default(),
+            )
             .await;
         copied.replaced.append(&mut self.copied.replaced);
+        copied.emptied.append(&mut self.copied.emptied);
         self.copied = copied;
         self.copied
             .errors
@@ -416,15 +471,25 @@ impl Promoter<'_> {
     /// Adds what has happened to the result.
     async fn finish(&mut self, promotion: &mut Promotion) {
         // A round of the sync that began earlier may have written older offsets, but cannot any more.
-        let _ = self.copy_groups(CopyMode::Advance).await;
+        let _ = self.copy_groups(Precedence::Further).await;
         let CopiedGroups {
-            copied,
-            moved,
-            conflicts,
+            mut copied,
+            mut moved,
+            mut conflicts,
+            emptied,
             replaced,
             errors,
+            ..
         } = std::mem::take(&mut self.copied);
+        // The members of these groups have joined again, at the source's offsets.
+        copied.extend(moved.extract_if(.., |id| emptied.contains(id)));
+        conflicts.retain(|conflict| !emptied.contains(&conflict.group));
         let warnings = &mut promotion.warnings;
+        warnings.extend(
+            std::collections::BTreeSet::from_iter(&emptied)
+                .into_iter()
+                .map(|id| removed_members(id)),
+        );
         warnings.extend(errors);
         warnings.extend(moved.iter().map(|id| {
             format!("group {id} already has members here, so its offsets were not copied")
@@ -449,6 +514,19 @@ impl Promoter<'_> {
         warnings.append(&mut self.warnings);
         promotion.groups = copied;
     }
+}
+
+fn not_mirrored(topic: &SkippedTopic) -> OpError {
+    conflict(format!(
+        "topic {} is selected but not mirrored: {}; exclude it from the mirror, or name the topics to promote",
+        topic.name, topic.reason
+    ))
+}
+
+pub(super) fn removed_members(group: &str) -> String {
+    format!(
+        "group {group} has members here, which are removed; running ones join again, and continue at the group's new offsets"
+    )
 }
 
 /// Returns the warning for `count` selected topics that the request has not changed.

@@ -122,6 +122,10 @@ fn judge(
             "paused partitions",
         ),
         (
+            count(|partition| partition.is_copied_again),
+            "partitions that are being copied again",
+        ),
+        (
             count(|partition| partition.lag_ms.is_none_or(|lag| lag > CURRENT_MS)),
             "partitions that may be more than a minute behind",
         ),
@@ -156,6 +160,7 @@ fn judge(
 pub(super) fn assess_sync(
     readiness: &mut FailoverReadiness,
     status: &MirrorStatus,
+    lacks_positions: bool,
     now: Timestamp,
 ) {
     let is_older = |time: Option<Timestamp>, limit_ms| {
@@ -165,6 +170,11 @@ pub(super) fn assess_sync(
         readiness.causes.push(
             "new topics, settings and group offsets may be more than a minute behind".to_owned(),
         );
+    }
+    if lacks_positions {
+        readiness
+            .causes
+            .push("some group offsets have not been copied yet".to_owned());
     }
     if status.options.standby
         && !status.topics.is_empty()

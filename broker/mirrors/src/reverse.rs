@@ -4,13 +4,15 @@ use serde_json::json;
 use trimaran_api::controller::{MirrorChange, SecurityChanged, SecurityChanges};
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{
-    CreateMirrorRequest, MirrorStatus, MirroredTopicStatus, OpenTransaction, ReverseMirrorRequest,
+    CreateMirrorRequest, MirrorState, MirrorStatus, MirroredTopicStatus, OpenTransaction,
+    ReverseMirrorRequest,
 };
 use trimaran_broker_ops::fan_out::join_changes;
-use trimaran_broker_ops::{OpResult, RequestContext};
+use trimaran_broker_ops::{OpError, OpResult, RequestContext};
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::{CopyEnd, Mirror, SavedTail};
 use trimaran_metadata::settings::is_compacted;
+use trimaran_mirror::rules::ending::first_diverged;
 use trimaran_mirror::rules::fence::{FENCE_OPERATIONS, fence_acl};
 use trimaran_mirror::rules::reversal::ReversalFacts;
 use trimaran_mirror::rules::settings::SettingsPlan;
@@ -26,7 +28,7 @@ use super::manage::update_to;
 use super::reverse_probes::Probe;
 use super::source_queries::SourceQuery;
 use super::standby::SourceCatalog;
-use super::{MirrorOps, conflict, invalid, select, source_of};
+use super::{MirrorOps, conflict, invalid, select, source_of, to_completion};
 
 /// A topic that is to follow the other cluster. The lists have an item for each partition that both have had.
 #[derive(Debug)]
@@ -52,12 +54,24 @@ impl MirrorOps {
         name: &str,
         request: ReverseMirrorRequest,
     ) -> OpResult<MirrorStatus> {
+        let (ops, context, name) = (self.clone(), context.clone(), name.to_owned());
+        // A client that disconnects must not leave the mirror paused, with only some of its topics reversed.
+        to_completion(async move { ops.run_reversal(&context, &name, request).await }).await
+    }
+
+    async fn run_reversal(
+        &self,
+        context: &RequestContext,
+        name: &str,
+        request: ReverseMirrorRequest,
+    ) -> OpResult<MirrorStatus> {
         let ReverseMirrorRequest {
             source,
             source_config,
             mut options,
             mut topics,
             force,
+            dry_run,
         } = request;
         // The other cluster still copies these from here. They can be reversed later.
         let originals = topics.extract_if(.., |topic| !topic.state.is_writable());
@@ -65,7 +79,7 @@ impl MirrorOps {
             .exclude_topics
             .extend(originals.map(|topic| topic.name.as_str().replace('.', r"\.")));
         let names: Vec<_> = topics.iter().map(|topic| &topic.name).collect();
-        let details = json!({ "mirror": name, "source": source, "topics": names, "force": force });
+        let details = json!({ "mirror": name, "source": source, "topics": names, "force": force, "dry_run": dry_run });
         self.administer(context, "reverse_mirror", details, async {
             if topics.is_empty() {
                 return Err(invalid(
@@ -79,10 +93,112 @@ impl MirrorOps {
                 options,
             };
             let (mirror, cluster) = self.new_mirror(request).await?;
+            if dry_run {
+                return Box::pin(self.rehearse_reversal(&mirror, &cluster, topics, force)).await;
+            }
             Box::pin(self.reverse(context, mirror, &cluster, &topics, force)).await?;
             self.status(context, name).await
         })
         .await
+    }
+
+    /// Makes the checks of a reversal, and returns the status with which it would begin.
+    async fn rehearse_reversal(
+        &self,
+        mirror: &Mirror,
+        cluster: &SourceCluster,
+        topics: Vec<MirroredTopicStatus>,
+        accepts_writers: bool,
+    ) -> OpResult<MirrorStatus> {
+        let (facts, mut source) = (self.facts().await, source_of(mirror).await?);
+        if facts
+            .image
+            .mirrors
+            .get(&mirror.name)
+            .is_some_and(|existing| existing.source_cluster_id != cluster.id)
+        {
+            return Err(copies_another_cluster(&mirror.name));
+        }
+        let reversals = admit_all(&facts.image, cluster, &topics)?;
+        let changes = Box::pin(self.plan_reversals(
+            &facts.image,
+            mirror,
+            &mut source,
+            reversals,
+            accepts_writers,
+        ))
+        .await?;
+        let mut status = MirrorStatus {
+            state: MirrorState::Reversing,
+            topics: Vec::new(),
+            failover: None,
+            ..facts.mirror_status(mirror)
+        };
+        for change in changes {
+            let MirrorChange::Reverse {
+                topic_id,
+                source_topic_id,
+                ends,
+                ..
+            } = change
+            else {
+                continue;
+            };
+            let Some(topic) = topics
+                .iter()
+                .find(|topic| topic.topic_id == source_topic_id)
+            else {
+                continue;
+            };
+            status.topics.push(MirroredTopicStatus {
+                topic_id,
+                source_topic_id: Some(source_topic_id),
+                state: MirrorState::Reversing,
+                diverged_records: self.count_diverged(&facts.image, topic_id, &ends).await?,
+                diverged_topic: None,
+                partitions: Vec::new(),
+                ..topic.clone()
+            });
+        }
+        Ok(status)
+    }
+
+    /// Returns the number of a writable topic's offsets that its copy, which had these `ends`, may lack.
+    async fn count_diverged(
+        &self,
+        image: &MetadataImage,
+        topic_id: TopicId,
+        ends: &[CopyEnd],
+    ) -> OpResult<u64> {
+        let topic = image
+            .topics
+            .get(topic_id)
+            .filter(|_| image.mirrors.read_only_phase(topic_id).is_none());
+        let mut count = 0;
+        for partition in (0..topic.map_or(0, |it| it.partition_count()) as u32).map(PartitionIndex)
+        {
+            let log = self
+                .router
+                .offsets(
+                    TopicIdPartition {
+                        topic_id,
+                        partition,
+                    },
+                    None,
+                )
+                .await?;
+            let end = ends.get(partition.0 as usize);
+            let tail = end
+                .map_or(Offset::ZERO, first_diverged)
+                .clamp(log.log_start, log.log_end);
+            let head = end
+                .and_then(|end| end.start)
+                .unwrap_or(Offset::ZERO)
+                .clamp(log.log_start, tail);
+            count += (head.distance_from(log.log_start) + log.log_end.distance_from(tail))
+                .unsigned_abs();
+        }
+        Ok(count)
     }
 
     async fn reverse(
@@ -113,11 +229,7 @@ impl MirrorOps {
                 ..mirror.clone()
             })),
             Some(existing) if existing.source_cluster_id == cluster.id => update_to(mirror.clone()),
-            Some(_) => {
-                return Err(conflict(format!(
-                    "mirror '{name}' exists here, and copies another cluster"
-                )));
-            }
+            Some(_) => return Err(copies_another_cluster(name)),
         };
         self.change(context, name, change).await?;
         if mirror.scope.copy_acls && !mirror.scope.standby {
@@ -320,6 +432,12 @@ impl MirrorOps {
         }
         Ok(())
     }
+}
+
+fn copies_another_cluster(name: &str) -> OpError {
+    conflict(format!(
+        "mirror '{name}' exists here, and copies another cluster"
+    ))
 }
 
 /// Leaves out the topics whose originals have been deleted. The mirror re-creates those, or reports that their names are taken.

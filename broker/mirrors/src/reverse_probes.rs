@@ -157,7 +157,7 @@ impl MirrorOps {
         Ok(false)
     }
 
-    async fn read_batches(
+    pub(super) async fn read_batches(
         &self,
         id: TopicIdPartition,
         offset: Offset,

@@ -211,6 +211,7 @@ fn obstacle_of(
         });
         match &mirrored.partition(partition).stop {
             Some(stop) if stop.is_skippable => Some(Obstacle::Lasting),
+            None if mirrored.replacement(partition).is_some() => Some(Obstacle::Failure),
             None if report.is_some_and(|report| report.error.is_none()) => None,
             _ => Some(Obstacle::Failure),
         }

@@ -11,7 +11,9 @@ use trimaran_api::rest::mirrors::{
 };
 use trimaran_broker_ops::security::{AuthorizerMode, is_topic_visible};
 use trimaran_broker_ops::{OpResult, RequestContext};
-use trimaran_metadata::record::{CopyEnd, Mirror, MirrorPhase, MirrorStop, MirrorTopic};
+use trimaran_metadata::record::{
+    CopyEnd, Mirror, MirrorPhase, MirrorStop, MirrorTopic, Replacement,
+};
 use trimaran_metadata::{MetadataImage, MirroredTopic};
 use trimaran_mirror::fetcher::PartitionProgress;
 use trimaran_mirror::rules::ending::diverged_topic;
@@ -84,6 +86,8 @@ pub(super) struct SyncReport {
     pub cut_at: Option<Timestamp>,
     /// When this broker first completed a round.
     pub first_synced_at: Option<Timestamp>,
+    /// Whether no round of this broker has copied all positions yet.
+    pub lacks_positions: bool,
 }
 
 impl SyncReport {
@@ -99,6 +103,8 @@ impl SyncReport {
     }
 
     pub(super) fn add_groups(&mut self, groups: CopiedGroups, started_at: Timestamp) {
+        self.lacks_positions =
+            groups.is_incomplete && (self.lacks_positions || self.synced_at.is_none());
         self.errors.extend(groups.errors);
         self.groups = groups.copied;
         self.conflicts = groups.conflicts;
@@ -344,6 +350,41 @@ impl StatusFacts {
             .filter(|report| report.leader_epoch.is_none_or(|reported| reported == epoch))
     }
 
+    /// Returns the end of the records that a partition has after a failover.
+    pub(super) fn kept_end(&self, id: TopicIdPartition) -> Option<Offset> {
+        match self
+            .image
+            .mirrors
+            .topic(id.topic_id)?
+            .replacement(id.partition)
+        {
+            Some(Replacement::Filling(end)) => Some(end),
+            _ => self.partitions.get(&id)?.committed_end,
+        }
+    }
+
+    /// Returns the report on a partition's fetches. During a second copy, they are those of its side topic.
+    pub(super) fn fetch_report(&self, id: TopicIdPartition) -> Option<&PartitionReport> {
+        let own = self.partitions.get(&id);
+        let copy = self
+            .second_copy(id)
+            .filter(|_| own.is_some_and(|it| it.error.is_none()));
+        copy.and_then(|(_, copy)| self.partitions.get(&copy))
+            .or(own)
+    }
+
+    /// Returns the side topic into which a partition's source is being copied.
+    fn second_copy(&self, id: TopicIdPartition) -> Option<(&MirroredTopic, TopicIdPartition)> {
+        let stage = self
+            .image
+            .mirrors
+            .topic(id.topic_id)?
+            .replacement(id.partition)?;
+        self.image
+            .second_copy_partition(id)
+            .filter(|_| stage == Replacement::Copying)
+    }
+
     /// Returns the time of the cut at which all the topics `ids` can fail over.
     pub(super) fn consistent_at(&self, mirror: &Mirror, ids: &[TopicId]) -> Option<Timestamp> {
         let mut latest = self.syncs.get(&mirror.name).and_then(|sync| sync.cut_at);
@@ -405,7 +446,12 @@ impl StatusFacts {
         if self.only_broker.is_none()
             || self.only_broker == syncing_broker(&self.image, &mirror.name)
         {
-            assess_sync(&mut readiness, &status, now);
+            assess_sync(
+                &mut readiness,
+                &status,
+                sync.is_some_and(|it| it.lacks_positions),
+                now,
+            );
         }
         status.failover = Some(readiness);
         status
@@ -528,12 +574,20 @@ impl StatusFacts {
     ) -> MirroredPartitionStatus {
         let stored = topic.partition(partition);
         let phase = topic.link.phase;
-        let report = self.partitions.get(&TopicIdPartition {
-            topic_id: topic.link.topic_id,
+        let topic_id = topic.link.topic_id;
+        let id = TopicIdPartition {
+            topic_id,
             partition,
-        });
+        };
+        let (report, is_copied_again) = (
+            self.fetch_report(id),
+            topic.replacement(partition).is_some(),
+        );
+        let fetched = self
+            .second_copy(id)
+            .map_or(stored, |(side, _)| side.partition(partition));
         let (state, problem) =
-            state_of(&topic.link, stored.stop.as_ref(), mirror.is_paused, report);
+            state_of(&topic.link, fetched.stop.as_ref(), mirror.is_paused, report);
         let blocker = self
             .blocked_topics
             .get(&topic.link.topic_id)
@@ -554,10 +608,17 @@ impl StatusFacts {
             .end
             .as_ref()
             .map(|end| end.offset)
-            .or(report.and_then(|report| report.committed_end));
-        let lag_records = current_end
-            .zip(mirrored_end)
-            .map(|(source, end)| source.distance_from(end).max(0).unsigned_abs());
+            .or(self.kept_end(id));
+        let fetched_end = report
+            .filter(|_| is_copied_again)
+            .map_or(mirrored_end, |it| it.committed_end);
+        // A second copy lags until it has replaced the first.
+        let lag_records = current_end.zip(fetched_end).map(|(source, end)| {
+            source
+                .distance_from(end)
+                .max(is_copied_again.into())
+                .unsigned_abs()
+        });
         let saved_tail = stored
             .saved_tail
             .as_ref()
@@ -577,6 +638,7 @@ impl StatusFacts {
                 Some(0) => Some(0),
                 _ => report.and_then(|report| report.behind_ms),
             },
+            is_copied_again,
             problem,
             aborted_transactions: stored
                 .end

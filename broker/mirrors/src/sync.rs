@@ -23,10 +23,12 @@ use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic};
 use trimaran_mirror::rules::selection::Selection;
 use trimaran_mirror::rules::settings::{SettingsPlan, SourceSetting};
 use trimaran_mirror::source::{Boundary, Source, SourceCluster, SourceTopic};
+use trimaran_recovery::position::Precedence;
 use trimaran_types::schemas::ContextName;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
-use super::group_offsets::{CopyMode, GroupMemory, SourceGroups};
+use super::group_offsets::{GroupMemory, SourceGroups};
+use super::group_operations::Stage;
 use super::history::pinned_history;
 use super::schemas::{SchemaMirror, reserve_ids};
 use super::source_queries::{SourceQuery, SourceSummary};
@@ -353,8 +355,18 @@ impl MirrorOps {
             groups,
             ..SourceGroups::default()
         };
+        let precedence = if mirror.scope.standby {
+            Precedence::Offered
+        } else {
+            Precedence::Further
+        };
         let copied = self
-            .copy_groups(mirror, &groups, CopyMode::Follow, &state.groups)
+            .copy_groups(
+                mirror,
+                &groups,
+                (Stage::Mirroring, precedence),
+                &state.groups,
+            )
             .await;
         state.groups.remember(&groups, &copied);
         report.add_groups(copied, started_at);
@@ -381,7 +393,12 @@ impl MirrorOps {
         }
         let groups = SourceGroups::of_cut(&latest.cut, cluster, mirror)?;
         let copied = self
-            .copy_groups(mirror, &groups, CopyMode::Follow, &state.groups)
+            .copy_groups(
+                mirror,
+                &groups,
+                (Stage::Mirroring, Precedence::Offered),
+                &state.groups,
+            )
             .await;
         state.groups.remember(&groups, &copied);
         report.add_groups(copied, started_at);

@@ -50,6 +50,9 @@ pub(crate) struct PromoteArguments {
     /// shrinks, and then 1m.
     #[arg(long = "wait", value_name = "DURATION", value_parser = |it: &str| parse_milliseconds(it, 0..=86_400_000))]
     wait_ms: Option<u32>,
+    /// Check that the promotion is possible now, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 impl PromoteArguments {
@@ -66,7 +69,11 @@ impl PromoteArguments {
             ""
         };
         let effect = format!("the topics become writable and stop following the source{fence}");
-        require_confirmation(*yes, &describe("promote", &self.change, &topics), &effect)?;
+        require_confirmation(
+            *yes || self.dry_run,
+            &describe("promote", &self.change, &topics),
+            &effect,
+        )?;
         let (started, bar) = (Instant::now(), progress_bar());
         let caught_up = self.wait_for_backlog(topics, connection, &bar).await;
         bar.finish_and_clear();
@@ -82,6 +89,7 @@ impl PromoteArguments {
             quiet_ms: self.quiet_ms,
             timeout_ms: Some(timeout_ms),
             keep_local_offsets: self.keep_local_offsets,
+            dry_run: self.dry_run,
         };
         let wait = Duration::from_millis((timeout_ms + self.quiet_ms.unwrap_or(0)).into());
         let path = mirror.path(paths::MIRROR_PROMOTE);
@@ -92,6 +100,9 @@ impl PromoteArguments {
             failure if matches!(failure.error_code(), Some(409 | 502)) => self.rejection(failure),
             failure => failure,
         })?;
+        if self.dry_run {
+            return printer.result(&promotion, format_dry_run);
+        }
         let promotion = wait_until_writable(promotion, &self.change, connection).await?;
         printer.result(&promotion, |it| format_promotion(it, &mirror.name))
     }
@@ -172,6 +183,9 @@ pub(crate) struct FailoverArguments {
     /// Let groups that have consumed further here keep their offsets. By default they get the source's.
     #[arg(long)]
     keep_local_offsets: bool,
+    /// Show what the failover would lose, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 impl FailoverArguments {
@@ -190,17 +204,25 @@ impl FailoverArguments {
                 "the topics become writable without the records that are not copied yet, and open transactions are aborted"
             }
         };
-        require_confirmation(*yes, &describe("fail over", &self.change, &topics), effect)?;
+        require_confirmation(
+            *yes || self.dry_run,
+            &describe("fail over", &self.change, &topics),
+            effect,
+        )?;
         let request = FailOverMirrorRequest {
             topics: filter.patterns(),
             consistent: self.consistent,
             accept_old_cut: self.accept_old_cut,
             keep_local_offsets: self.keep_local_offsets,
+            dry_run: self.dry_run,
         };
         let path = mirror.path(paths::MIRROR_FAILOVER);
         let promotion = connection
             .post_at_most_once(&path, &request, SOURCE_TIMEOUT)
             .await?;
+        if self.dry_run {
+            return printer.result(&promotion, format_dry_run);
+        }
         let promotion = wait_until_writable(promotion, &self.change, connection).await?;
         printer.result(&promotion, |promotion| {
             format_failover(promotion, &mirror.name)
@@ -261,6 +283,26 @@ async fn wait_until_writable(
         }
     }
     Ok(promotion)
+}
+
+fn format_dry_run(promotion: &Promotion) -> String {
+    let mut report = Report::default();
+    let row = |it: &MirroredTopicStatus| {
+        let missing = it.partitions.iter().map(known_missing).sum();
+        vec![
+            it.name.to_string(),
+            it.state.name().to_owned(),
+            it.partition_count.to_string(),
+            count(missing),
+        ]
+    };
+    report.table(
+        &["TOPIC", "STATE", "PARTITIONS", "MISSING"],
+        promotion.topics.iter().map(row).collect(),
+    );
+    report.section("Warnings", &promotion.warnings);
+    report.paragraph("This was a dry run, and nothing has changed. Without --dry-run, these topics become writable.".to_owned());
+    report.finish()
 }
 
 fn format_promotion(promotion: &Promotion, name: &str) -> String {

@@ -23,7 +23,7 @@ use trimaran_types::TopicName;
 use crate::confirmation::require_confirmation;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::output::{Printer, Report, notice};
+use crate::output::{Printer, Report, notice, progress_bar};
 use crate::rebalance::with_retries;
 use cutover::{FailoverArguments, PromoteArguments};
 use options::{CopyOptions, SourceOptions, TopicFilter};
@@ -298,16 +298,20 @@ impl Mirror {
     ) -> Result<MirrorStatus> {
         /// The number of polls between two reports.
         const REPORT_INTERVAL: u32 = 40;
-        let mut polls = 0_u32;
+        let (mut polls, bar) = (0_u32, progress_bar());
+        bar.set_length(topics.len() as u64);
+        bar.set_message("topics done");
         loop {
             let status = with_retries(|| self.fetch(connection)).await?;
-            let pending = status.topics.iter().find(|topic| {
+            let mut remaining = status.topics.iter().filter(|topic| {
                 topics.iter().any(|it| it.name == topic.name)
                     && (topic.state == state || topic.partitions.iter().any(|it| it.state == state))
             });
-            let Some(pending) = pending else {
+            let Some(pending) = remaining.next() else {
+                bar.finish_and_clear();
                 return Ok(status);
             };
+            bar.set_position(topics.len().saturating_sub(remaining.count() + 1) as u64);
             polls = polls.wrapping_add(1);
             if polls.is_multiple_of(REPORT_INTERVAL) {
                 let problem = pending

@@ -44,6 +44,9 @@ pub(crate) struct ReverseArguments {
     /// Reverse the topics even though clients are writing to them.
     #[arg(long)]
     force: bool,
+    /// Check that the reversal is possible now, show how many records have diverged, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 #[derive(Serialize)]
@@ -74,7 +77,7 @@ impl ReverseArguments {
         );
         let effect = "the topics of this cluster become read-only, and the records that the standby \
             lacks are moved to other topics; a standby's users, ACLs and schemas replace this cluster's";
-        require_confirmation(*yes, &action, effect)?;
+        require_confirmation(*yes || self.dry_run, &action, effect)?;
         // The old mirror's registry is this cluster's own.
         let mut options = old.options;
         options.schema_registry = options
@@ -86,11 +89,15 @@ impl ReverseArguments {
             options,
             topics,
             force: self.force,
+            dry_run: self.dry_run,
         };
         let path = mirror.path(paths::MIRROR_REVERSE);
-        let _: MirrorStatus = connection
+        let planned: MirrorStatus = connection
             .post_at_most_once(&path, &request, SOURCE_TIMEOUT)
             .await?;
+        if self.dry_run {
+            return printer.result(&planned, format_dry_run);
+        }
         let status = mirror
             .wait_while(MirrorState::Reversing, &request.topics, connection)
             .await?;
@@ -197,6 +204,20 @@ fn is_reversed(topic: &MirroredTopicStatus, status: &MirrorStatus) -> bool {
             it.source_topic_id == Some(topic.topic_id)
                 && matches!(it.state, Mirroring | Retrying | Paused)
         })
+}
+
+fn format_dry_run(planned: &MirrorStatus) -> String {
+    let mut report = Report::default();
+    let row = |it: &MirroredTopicStatus| vec![it.name.to_string(), it.diverged_records.to_string()];
+    report.table(
+        &["TOPIC", "DIVERGED-AT-MOST"],
+        planned.topics.iter().map(row).collect(),
+    );
+    report.paragraph(format!(
+        "This was a dry run, and nothing has changed. Without --dry-run, these topics become read-only copies of those at {}.",
+        planned.source
+    ));
+    report.finish()
 }
 
 /// `reversed` are the topics as the standby has described them.

@@ -61,6 +61,18 @@ impl Report {
                     });
                 }
             }
+            if let count @ 1.. = topic
+                .partitions
+                .iter()
+                .filter(|it| it.is_copied_again)
+                .count()
+            {
+                problems.push(format!(
+                    "{}: a second copy of {} is being made, and replaces the first once it is complete",
+                    topic.name,
+                    counted(count as u64, "partition")
+                ));
+            }
             if let Some(saved) = &topic.diverged_topic {
                 diverged.push(format!(
                     "{}: {}; read them with: trimaran consume {saved}",

@@ -187,6 +187,7 @@ fn downgrade_records(
     if to < MetadataVersion::V12 {
         check_no_origins(view, to)?;
         check_no_closed_topics(view, to)?;
+        super::mirrors::check_no_second_copies(view).map_err(update_failed)?;
     }
     if to < MetadataVersion::V11 {
         check_replicas_are_compared(view, to)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use trimaran_metadata::{MetadataImage, TopicImage};
-use trimaran_types::{TopicName, diverged_origin};
+use trimaran_types::{TopicName, side_topic_origin};
 
 use crate::{InvalidPattern, Pattern};
 
@@ -133,7 +133,7 @@ impl TopicPattern {
 
     fn matches_name(&self, topic: &TopicName) -> bool {
         // Diverged records were removed from their topic, so an application must not process them unasked.
-        diverged_origin(topic.as_str()).is_none()
+        side_topic_origin(topic.as_str()).is_none()
             && (self.is_from_heartbeat || !topic.is_internal())
             && self.pattern.matches(topic.as_str())
     }

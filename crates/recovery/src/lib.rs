@@ -4,7 +4,7 @@
 //! - [`upload`]: what an upload replaces.
 //! - [`checkpoint`]: what a checkpoint contains.
 //! - [`verdict`]: whether a backup can be restored, and how old it is.
-//! - [`position`]: where a restored group continues.
+//! - [`position`]: where a restored or mirrored group continues.
 //! - [`lost_markers`]: how the transactions end whose markers were in a lost object.
 
 pub mod checkpoint;

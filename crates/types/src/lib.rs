@@ -34,8 +34,8 @@ pub use pacer::BytePacer;
 pub use probation::Probation;
 pub use time::MonotonicTime;
 pub use topic_name::{
-    DIVERGED_INFIX, DIVERGED_SCHEMA_PREFIX, InvalidTopicName, TopicName, diverged_origin,
-    diverged_schema_origin,
+    DIVERGED_INFIX, DIVERGED_SCHEMA_PREFIX, InvalidTopicName, REPLACEMENT_INFIX, TopicName,
+    diverged_schema_origin, is_replacement_name, side_topic_origin,
 };
 pub use topic_partition::{TopicIdPartition, TopicPartition};
 pub use uuid_id::{

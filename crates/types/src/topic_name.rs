@@ -47,12 +47,25 @@ const PARKED_SUFFIX: &str = ".parked";
 /// What separates a topic's name from the time in the name of the topic with its diverged records.
 pub const DIVERGED_INFIX: &str = ".diverged-";
 
-/// Returns `TOPIC` for a name of the form `TOPIC.diverged-SECONDS`, under which a mirror saves diverged records.
-pub fn diverged_origin(name: &str) -> Option<&str> {
+/// What separates a topic's name from the time in the name of the topic that receives its second copy.
+pub const REPLACEMENT_INFIX: &str = ".replacement-";
+
+/// Returns `TOPIC` for the name of a mirror's side topic: `TOPIC.diverged-SECONDS` or `TOPIC.replacement-SECONDS`.
+pub fn side_topic_origin(name: &str) -> Option<&str> {
+    let stem = without_time(name)?;
+    stem.strip_suffix(DIVERGED_INFIX)
+        .or_else(|| stem.strip_suffix(REPLACEMENT_INFIX))
+}
+
+/// Returns whether a name has the form `TOPIC.replacement-SECONDS`.
+pub fn is_replacement_name(name: &str) -> bool {
+    without_time(name).is_some_and(|stem| stem.ends_with(REPLACEMENT_INFIX))
+}
+
+fn without_time(name: &str) -> Option<&str> {
     let stem = name.trim_end_matches(|it: char| it.is_ascii_digit());
     // Every Unix time since 2001 has ten digits.
-    let has_time = name.len() - stem.len() >= 10;
-    stem.strip_suffix(DIVERGED_INFIX).filter(|_| has_time)
+    (name.len() - stem.len() >= 10).then_some(stem)
 }
 
 /// What precedes the id in the subject of a schema that only diverged records use.
@@ -176,10 +189,11 @@ mod tests {
     }
 
     #[test]
-    fn only_a_name_that_ends_in_a_time_has_a_diverged_origin() {
-        assert_eq!(diverged_origin("a.b.diverged-1799040356"), Some("a.b"));
+    fn only_a_name_that_ends_in_a_time_is_that_of_a_side_topic() {
+        assert_eq!(side_topic_origin("a.b.diverged-1799040356"), Some("a.b"));
+        assert_eq!(side_topic_origin("a.replacement-1799040356"), Some("a"));
         for name in ["a.diverged-2", "a.diverged-1799040356-x", "a-1799040356"] {
-            assert_eq!(diverged_origin(name), None, "{name}");
+            assert_eq!(side_topic_origin(name), None, "{name}");
         }
     }
 

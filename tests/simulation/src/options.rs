@@ -79,14 +79,14 @@ pub(crate) struct Scenario {
     #[arg(long, requires = "brokers", conflicts_with_all = ["faults", "workloads", "history"])]
     pub(crate) partitions: Option<u32>,
     /// Runs two clusters that mirror each other in turn, with a promotion or a failover, a reversal
-    /// and the way back.
+    /// and the way back. With `--disasters`, a standby follows the cluster that they strike instead.
     #[arg(long, conflicts_with_all = ["duration", "workloads", "partitions"])]
     pub(crate) mirrors: bool,
     /// Injects faults that the design does not tolerate, and checks that the cluster destroys no
     /// surviving record and reports every loss. Without a value, the seed selects the disasters.
     #[arg(
         long, value_delimiter = ',', num_args = 0..,
-        conflicts_with_all = ["duration", "faults", "workloads", "partitions", "mirrors", "racks", "history"]
+        conflicts_with_all = ["duration", "faults", "workloads", "partitions", "racks", "history"]
     )]
     pub(crate) disasters: Option<Vec<Disaster>>,
     /// Uses tiered storage in every seed, instead of two in five, or one in five with `--disasters`. A fault of the store implies it.
@@ -122,8 +122,8 @@ impl Scenario {
     pub(crate) fn settings(&self, seed: u64) -> Settings {
         let mut settings = match self.partitions {
             Some(_) => Settings::defaults(),
-            None if self.mirrors => Settings::draw_small(),
             None if self.disasters.is_some() => Settings::draw_for_disasters(),
+            None if self.mirrors => Settings::draw_small(),
             None => Settings::draw(),
         };
         let is_requested = |kind| self.faults.as_ref().is_some_and(|it| it.contains(&kind));

@@ -111,7 +111,7 @@ fn simulate(seed: u64, scenario: Scenario, log_filter: Targets) -> (SeedReport, 
     Machine::create("operator".to_owned()).start(async move {
         let outcome = match scenario.partitions {
             Some(partitions) => Box::pin(scale::run(settings, partitions, &shared)).await,
-            None if scenario.mirrors => {
+            None if scenario.mirrors && scenario.disasters.is_none() => {
                 Box::pin(mirrors::run(seed, &scenario, settings, &shared)).await
             }
             None if scenario.disasters.is_some() => {

@@ -80,6 +80,7 @@ mod self_healing;
 mod sick_disks;
 mod slow_disk;
 mod stale_leader;
+mod standby_roles;
 mod standbys;
 mod stored_data;
 mod stragglers;

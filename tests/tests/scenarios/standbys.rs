@@ -12,7 +12,11 @@ use super::mirrors::{
 };
 use super::native_api::client::{Api, column, expect};
 
-async fn create(source: &Cluster, destination: &Cluster, option: &str) -> Result<String> {
+pub(super) async fn create(
+    source: &Cluster,
+    destination: &Cluster,
+    option: &str,
+) -> Result<String> {
     run(
         destination,
         &format!(
@@ -23,7 +27,7 @@ async fn create(source: &Cluster, destination: &Cluster, option: &str) -> Result
     .await
 }
 
-async fn reverse(former: &Cluster, writable: &Cluster) -> Result<()> {
+pub(super) async fn reverse(former: &Cluster, writable: &Cluster) -> Result<()> {
     let status = wait_for_status(writable, |status| status.state.is_writable()).await?;
     let request = json!({ "source": writable.bootstrap_servers(), "options": status.options, "topics": status.topics });
     post(former, "/v1/mirrors/m/reverse", request)
@@ -327,7 +331,7 @@ fn a_gap_stops_the_copy_if_its_records_expired_in_a_queue() {
 }
 
 /// Waits until the standby has a complete cut that was taken after this call.
-async fn wait_for_cut(standby: &Cluster) -> Result<()> {
+pub(super) async fn wait_for_cut(standby: &Cluster) -> Result<()> {
     let since = i64::try_from(std::time::UNIX_EPOCH.elapsed()?.as_millis())?;
     let cut_at = |status: &MirrorStatus| Some(status.failover.as_ref()?.consistent_at?.0);
     wait_for_status(standby, |status| cut_at(status) > Some(since))

@@ -4,12 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trimaran_api::rest::backup::BackupStatus;
+use trimaran_api::rest::backup::{BackupRecords, BackupStatus};
 use trimaran_metadata::record::ConfigResourceType;
 use trimaran_metadata::settings::{SettingClass, TOPIC_SETTINGS};
 use trimaran_metadata::{MetadataImage, MetadataRecord, portable_records};
+use trimaran_security::acl::{AclFilter, PatternFilter, Permission, ResourceType};
 use trimaran_types::schemas::SubjectName;
-use trimaran_types::{TopicId, TopicIdPartition};
+use trimaran_types::{TopicId, TopicIdPartition, TopicName};
 
 use super::plan::user_of;
 use crate::document::{Backup, SavedTopic};
@@ -152,6 +153,9 @@ pub(super) fn of_topics(
         if *id != topic.topic_id {
             add("a new topic id".to_owned());
         }
+        if topic.records == BackupRecords::Tiered {
+            add("no idempotency keys, because the topic is tiered, so a repeated request writes its records again".to_owned());
+        }
         let (saved, replicas) = (topic.replication_factor, replication_factor(topic, image));
         if replicas != saved {
             add(format!("replication factor {replicas} instead of {saved}"));
@@ -188,6 +192,33 @@ pub(super) fn of_topics(
     lines.collect()
 }
 
+/// Returns a warning if the ACLs among `records` protect a topic in a way that those of `image` do not.
+pub(super) fn of_access(
+    topic: &TopicName,
+    records: &[MetadataRecord],
+    image: &MetadataImage,
+    is_open_without_acls: bool,
+) -> Option<String> {
+    let filter = AclFilter {
+        resource_type: Some(ResourceType::Topic),
+        resource_name: Some(topic.to_string()),
+        pattern_type: PatternFilter::Match,
+        ..AclFilter::default()
+    };
+    let is_open = is_open_without_acls && image.acls.matching(&filter).next().is_none();
+    let missing = list_names(records.iter().filter_map(|record| {
+        let MetadataRecord::AccessControlEntry(entry) = record else {
+            return None;
+        };
+        let protects = is_open || entry.acl.permission == Permission::Deny;
+        (protects && filter.matches(&entry.acl) && !image.acls.contains(&entry.acl))
+            .then_some(&entry.acl)
+    }));
+    (!missing.is_empty()).then(|| {
+        format!("more users may have access to '{topic}' than in the backup's cluster, because these ACLs are not restored; add them first: {missing}")
+    })
+}
+
 /// Describes the saved offsets that lie beyond the restored records.
 pub(super) fn of_groups(backup: &Backup, status: &BackupStatus) -> Vec<String> {
     let mut ends = BTreeMap::new();
@@ -217,7 +248,7 @@ pub(super) fn of_groups(backup: &Backup, status: &BackupStatus) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use trimaran_metadata::record::Config;
+    use trimaran_metadata::record::{AccessControlEntry, Config};
     use trimaran_types::Timestamp;
 
     use super::*;
@@ -262,6 +293,41 @@ mod tests {
                     .chain(&merge.effects)
                     .all(|it| it.contains(name))
             );
+        }
+    }
+
+    #[test]
+    fn restore_of_one_topic_warns_about_the_acls_that_protected_it() {
+        let entry = |permission: &str, name: &str| {
+            let acl = serde_json::json!({
+                "resource_type": "TOPIC", "resource_name": name, "pattern_type": "PREFIXED", "principal": "User:eve",
+                "host": "*", "operation": "READ", "permission": permission,
+            });
+            MetadataRecord::from(AccessControlEntry {
+                acl: serde_json::from_value(acl).unwrap(),
+            })
+        };
+        let (allow, deny) = (entry("ALLOW", "sal"), entry("DENY", "sal"));
+        for (saved, existing, is_open_without_acls, warns) in [
+            (&deny, None, false, true),
+            (&deny, Some(&allow), true, true),
+            (&deny, Some(&deny), false, false),
+            (&entry("DENY", "orders"), None, true, false),
+            (&allow, None, false, false),
+            (&allow, None, true, true),
+            (&allow, Some(&deny), true, false),
+        ] {
+            let image = MetadataImage::default()
+                .replay_pending(&Vec::from_iter(existing.cloned()))
+                .unwrap();
+            let topic = TopicName::new("salaries").unwrap();
+            let warning = of_access(
+                &topic,
+                std::slice::from_ref(saved),
+                &image,
+                is_open_without_acls,
+            );
+            assert_eq!(warning.is_some(), warns, "{saved:?} {existing:?}");
         }
     }
 

@@ -1,10 +1,12 @@
 //! Restores a backup into this cluster (ADR 0078).
 //!
 //! The first request saves a `plan` with its `differences`. The order is then the `ownership` of the prefix, the users and
-//! ACLs with their `revocations`, each `partition` and its `topic`, and the offsets. The topics stay closed until the end.
+//! ACLs with their `revocations`, the `old_clients` of its names, each `partition` and its `topic`, and the offsets.
+//! The topics stay closed until the end.
 //! Each part skips what is done, so a request does a bounded amount of work, and repeating it continues even on another broker.
 
 mod differences;
+mod old_clients;
 mod opening;
 mod ownership;
 mod partition;
@@ -16,6 +18,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use differences::Merge;
+pub(crate) use old_clients::Detachment;
 use ownership::Ownership;
 use plan::{Job, Plan};
 use revocations::Revocations;
@@ -117,6 +120,9 @@ impl BackupOps {
                 job.assess(&backup, request)?;
                 Box::pin(self.check_earlier_topics(&mut job, request)).await?;
                 self.note_differences(&mut job, request, &backup, &image);
+                job.plan
+                    .warnings
+                    .extend(self.missing_acls_warnings(&job, request));
                 Box::pin(self.require_idle_groups(&job, request)).await?;
             }
             if request.dry_run {
@@ -127,6 +133,9 @@ impl BackupOps {
                     .warnings
                     .extend(Box::pin(self.preview_topics(&job, request, &image)).await?);
                 add_notes(&mut result, &job.plan);
+                let detached = Box::pin(self.detach_old_clients(&job, request, true)).await;
+                result.effects.extend(detached.effects);
+                result.warnings.extend(detached.warnings);
                 result.preview = Some(RestorePreview {
                     backup,
                     displaced_cluster: ownership.other_owner(),
@@ -181,9 +190,7 @@ impl BackupOps {
         }
         if result.is_complete {
             let ids = job.plan.topics.values().copied().collect();
-            if job.source.is_own() {
-                Box::pin(self.forget_own_producers(&ids)).await?;
-            }
+            Box::pin(self.forget_own_producers(&ids)).await?;
             let (warnings, changes) =
                 Box::pin(self.review_retention(&ids, !request.topics.is_empty())).await?;
             job.record_warnings(own, warnings).await?;
@@ -379,6 +386,27 @@ impl BackupOps {
         })
     }
 
+    /// A restore of single topics brings no ACLs, so this cluster may allow more than the backup's did.
+    fn missing_acls_warnings(&self, job: &Job, request: &RestoreRequest) -> Vec<String> {
+        let security = &self.authorizer.security;
+        if request.topics.is_empty()
+            || job.source.is_own()
+            || security.mode() != AuthorizerMode::Enforce
+        {
+            return Vec::new();
+        }
+        let (image, records) = (self.metadata.image(), &job.source.latest.records);
+        let warnings = job.saved_topics().into_iter().filter_map(|topic| {
+            differences::of_access(
+                &topic.name,
+                records,
+                &image,
+                security.policy.allow_if_no_acl,
+            )
+        });
+        warnings.collect()
+    }
+
     /// Returns the metadata of a whole restore, and a warning for each revocation since its checkpoint.
     fn select_records(&self, job: &Job, request: &RestoreRequest) -> (Merge, Vec<String>) {
         let (image, users) = (self.metadata.image(), &job.plan.existing_users);
@@ -426,6 +454,8 @@ impl BackupOps {
         if !job.plan.has_metadata {
             self.restore_metadata(context, job, request).await?;
         }
+        let detached = Box::pin(self.detach_old_clients(job, request, false)).await;
+        job.plan.add_notes(detached.effects, detached.warnings);
         let deadline = Instant::now() + STEP;
         let mut restored = RestoredTopics::default();
         let topics = job

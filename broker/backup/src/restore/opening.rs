@@ -25,12 +25,13 @@ use crate::{BackupOps, MANIFESTS_AT_ONCE, unavailable};
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl BackupOps {
-    /// Has the leaders of the closed topics among `ids` forget the producers that their loaded records name. A tiered
+    /// Has the leaders of the closed topics among `ids` forget this cluster's producers, which a standby's backup has too. A tiered
     /// topic begins with an empty local log, and knows none.
     pub(super) async fn forget_own_producers(&self, ids: &BTreeSet<TopicId>) -> OpResult<()> {
         let image = self.metadata.image();
         let leaders = by_leader(&image, |topic| {
             topic.is_closed
+                && image.producer_ids.next_producer_id > 0
                 && ids.contains(&topic.topic_id)
                 && RemoteMode::of(&image, &topic.name) != RemoteMode::Tiered
         });

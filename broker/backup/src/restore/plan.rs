@@ -76,6 +76,14 @@ impl Plan {
         is_same_point && self.cluster == source.cluster
     }
 
+    /// Adds the effects and the warnings that the plan does not have yet.
+    pub(super) fn add_notes(&mut self, effects: Vec<String>, warnings: Vec<String>) {
+        for (notes, mut new) in [(&mut self.effects, effects), (&mut self.warnings, warnings)] {
+            new.retain(|note| !notes.contains(note));
+            notes.extend(new);
+        }
+    }
+
     /// Makes sure that no request continues the plan.
     pub(super) fn end(&mut self) {
         (self.is_complete, self.has_skipped_groups) = (true, false);

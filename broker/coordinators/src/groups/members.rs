@@ -1,12 +1,16 @@
-//! Broker-side handling of KIP-848 members, which send their own heartbeats.
+//! Broker-side handling of KIP-848 members, which send their own heartbeats, and the removal of members of any protocol.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use trimaran_coordinator::{Heartbeat, HeartbeatReply, Leave, Subscription, TopicPattern};
+use trimaran_coordinator::{
+    ClassicLeave, GroupId, Heartbeat, HeartbeatReply, Leave, Subscription, TopicPattern,
+};
 use trimaran_types::TopicName;
 
 use super::access::ClientIdentity;
 use super::shard::Shard;
+use super::{ConsumerName, HTTP_HOST, RemoveMembers};
 use crate::runtime::{CoordinationError, Request};
 
 /// The subscription fields of a heartbeat. A field that is `None` keeps its previous value.
@@ -48,7 +52,68 @@ impl Request<Shard> for Leave {
     }
 }
 
+/// Removes the members that still own a partition of a deleted topic with one of these names, and returns their groups.
+/// They join again, and then fetch their groups' offsets. HTTP consumers stay, because their positions have topic ids.
+#[derive(Debug, Clone)]
+pub struct RemoveTopicOwners {
+    /// The names.
+    pub topics: Arc<BTreeSet<TopicName>>,
+    /// Whether to only return the groups.
+    pub is_dry_run: bool,
+}
+
+impl Request<Shard> for RemoveTopicOwners {
+    type Response = Vec<GroupId>;
+
+    fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
+        let mut groups = Vec::new();
+        for (group, owners) in shard.groups.owners_of_deleted(&shard.image, &self.topics) {
+            let owners = owners.into_iter().filter(|it| it.client.host != HTTP_HOST);
+            let members: Vec<_> = owners
+                .map(|it| ClassicLeave {
+                    member: it.member,
+                    instance: it.instance,
+                })
+                .collect();
+            if members.is_empty() {
+                continue;
+            }
+            groups.push(group.clone());
+            if !self.is_dry_run {
+                RemoveMembers { group, members }.apply(shard)?;
+            }
+        }
+        Ok(groups)
+    }
+}
+
 impl Shard {
+    /// Removes the Kafka members and the HTTP consumers that are members of a consumer group.
+    pub(super) fn remove_all_members(&mut self, group: &GroupId) -> Result<(), CoordinationError> {
+        let mut members = Vec::new();
+        for member in self
+            .groups
+            .describe(group)
+            .into_iter()
+            .flat_map(|it| it.members)
+        {
+            let name = ConsumerName {
+                group: group.clone(),
+                instance: member.member.to_string(),
+            };
+            if self.has_consumer(&name) {
+                self.evict_consumer(&name)?;
+            } else {
+                members.push(ClassicLeave {
+                    member: member.member,
+                    instance: member.instance,
+                });
+            }
+        }
+        let group = group.clone();
+        RemoveMembers { group, members }.apply(self).map(drop)
+    }
+
     /// Handles a member's heartbeat. The group's HTTP consumers are reconciled immediately, so that
     /// no member waits for their partitions.
     fn consumer_heartbeat(

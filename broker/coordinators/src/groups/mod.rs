@@ -42,10 +42,11 @@ pub use inspection::{
     DeleteGroup, DescribeGroup, GroupSnapshot, ListGroups, ListTopicReaders, SnapshotGroup,
     SnapshotGroups, ensure_none_rejected,
 };
-pub use members::{ConsumerHeartbeat, HeartbeatSubscription};
+pub use members::{ConsumerHeartbeat, HeartbeatSubscription, RemoveTopicOwners};
 pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics, LagDetail};
 pub use offsets::{
     CommitOffsets, DeleteOffsets, FetchOffsets, RestoreOffsets, RewindGroup, StoredOffsets,
+    WithoutMembers,
 };
 pub use runtime::{CoordinationError, OFFSETS_TOPIC};
 pub use shard::Shard;

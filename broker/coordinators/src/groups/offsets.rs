@@ -44,6 +44,30 @@ impl Request<Shard> for CommitOffsets {
     }
 }
 
+/// Removes all members of a group, and changes its offsets before any of them can join again.
+#[derive(Debug)]
+pub struct WithoutMembers {
+    /// The offsets to commit.
+    pub commit: CommitOffsets,
+    /// The partitions whose offsets are deleted.
+    pub deleted: Vec<TopicPartition>,
+}
+
+impl Request<Shard> for WithoutMembers {
+    type Response = Vec<RejectedOffset>;
+
+    fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
+        let group = self.commit.commit.group.clone();
+        shard.remove_all_members(&group)?;
+        let mut rejected = self.commit.apply(shard)?;
+        if !self.deleted.is_empty() {
+            let partitions = Some(self.deleted);
+            rejected.extend(DeleteOffsets { group, partitions }.apply(shard)?);
+        }
+        Ok(rejected)
+    }
+}
+
 /// Gives a group its offsets in topics that a restore has closed, even while it has members.
 #[derive(Debug)]
 pub struct RestoreOffsets {

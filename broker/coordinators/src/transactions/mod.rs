@@ -27,8 +27,8 @@ pub use http::{
 pub use markers::MarkerSender;
 pub use metrics::TransactionMetrics;
 pub use requests::{
-    AddPartitions, AddedBy, CheckPartition, DescribeTransaction, InitProducer, ListStates,
-    ListTopicWriters, ListTransactions, PrepareEnd, TransactionListing,
+    AbortTopicWriters, AddPartitions, AddedBy, CheckPartition, DescribeTransaction, InitProducer,
+    ListStates, ListTopicWriters, ListTransactions, PrepareEnd, TransactionListing,
 };
 pub use runtime::TRANSACTIONS_TOPIC;
 pub use shard::{TransactionShard, TransactionsConfig, TransactionsContext};

@@ -248,14 +248,47 @@ impl Request<TransactionShard> for ListTopicWriters {
     type Response = Vec<TransactionalId>;
 
     fn apply(self, shard: &mut TransactionShard) -> Result<Self::Response, CoordinationError> {
-        let writers = shard.transactions.iter().filter(|(_, transaction)| {
-            transaction.state == TransactionState::Ongoing
-                && transaction
-                    .partitions
-                    .iter()
-                    .any(|partition| partition.topic == self.0)
-        });
-        Ok(writers.map(|(id, _)| id.clone()).collect())
+        Ok(writers_of(shard, |topic| *topic == self.0))
+    }
+}
+
+fn writers_of(
+    shard: &TransactionShard,
+    is_selected: impl Fn(&TopicName) -> bool,
+) -> Vec<TransactionalId> {
+    let writers = shard.transactions.iter().filter(|(_, transaction)| {
+        transaction.state == TransactionState::Ongoing
+            && transaction
+                .partitions
+                .iter()
+                .any(|it| is_selected(&it.topic))
+    });
+    writers.map(|(id, _)| id.clone()).collect()
+}
+
+/// Aborts the open transactions that include a topic with one of these names, and returns their ids.
+#[derive(Debug, Clone)]
+pub struct AbortTopicWriters {
+    /// The names.
+    pub topics: Arc<BTreeSet<TopicName>>,
+    /// Whether to only return the ids.
+    pub is_dry_run: bool,
+}
+
+impl Request<TransactionShard> for AbortTopicWriters {
+    type Response = Vec<TransactionalId>;
+
+    fn apply(self, shard: &mut TransactionShard) -> Result<Self::Response, CoordinationError> {
+        let writers = writers_of(shard, |topic| self.topics.contains(topic));
+        if !self.is_dry_run {
+            for decision in shard
+                .transactions
+                .abort_ongoing(shard.wall_time, |id| writers.contains(id))
+            {
+                shard.apply_decision(decision)?;
+            }
+        }
+        Ok(writers)
     }
 }
 

@@ -162,7 +162,7 @@ impl CoordinatedState for TransactionShard {
         };
         for decision in self
             .transactions
-            .abort_ongoing(self.wall_time, aborted_prefix)
+            .abort_ongoing(self.wall_time, |id| id.as_str().starts_with(aborted_prefix))
         {
             // No caller waits for a reply.
             let _ = self.apply_decision(decision);

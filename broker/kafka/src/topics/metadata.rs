@@ -11,7 +11,7 @@ use trimaran_kafka_wire::topics::metadata::{
     Broker, MetadataRequest, MetadataResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
 use trimaran_metadata::{BrokerRegistration, BrokersImage, PartitionState, TopicImage};
-use trimaran_types::diverged_origin;
+use trimaran_types::side_topic_origin;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, Timestamp, TopicId};
 
 use crate::cluster::BrokerAddresses;
@@ -54,10 +54,10 @@ pub(super) async fn handle(
             .contains(&context.software.lock().name.as_str())
     };
     if selected.is_none() && may_subscribe() {
-        let is_diverged = |topic: &TopicImage| diverged_origin(topic.name.as_str()).is_some();
+        let is_side_topic = |topic: &TopicImage| side_topic_origin(topic.name.as_str()).is_some();
         metadata
             .topics
-            .retain(|topic| !topic.as_ref().is_ok_and(is_diverged));
+            .retain(|topic| !topic.as_ref().is_ok_and(is_side_topic));
     }
     if selected.is_none() {
         metadata

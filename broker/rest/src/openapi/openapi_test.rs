@@ -95,6 +95,8 @@ async fn broker_with_mirror(operations: &mut [Operation]) -> TestBroker {
         trimmed_partitions: None,
         fence: Vec::new(),
         rewind: None,
+        diverged: None,
+        replaces: None,
         mirror: mirror.name.clone(),
         topic_id: topic.topic_id,
         name: topic.name.clone(),

@@ -2,12 +2,12 @@
 
 use trimaran_api::controller::{
     AddPartitionsRequest, CreateTopicRequest, MirrorEvent, MirrorLeaderReport, SecurityChanges,
-    UpdateFeaturesRequest,
+    SideTopic, UpdateFeaturesRequest,
 };
 use trimaran_metadata::Snapshot;
 use trimaran_metadata::record::{
     CopyEnd, FailoverPoint, MirrorPartitionState, MirrorPhase, MirrorScope, MirrorStop,
-    PartitionPoint, SourceCredentials,
+    PartitionPoint, Replacement, SourceCredentials,
 };
 use trimaran_security::acl::{Operation, PatternType, Permission, ResourceType};
 use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, TopicName};
@@ -20,7 +20,7 @@ use crate::decide::topics::add_partitions;
 
 fn decide(cluster: &TestCluster, change: MirrorChange) -> Result<Decision<()>, DecisionError> {
     let inputs = MirrorInputs {
-        topic_id: id(900),
+        topic_id: id(900 + cluster.image.topics.iter().count() as u32),
         seed: 0,
         now: Timestamp(5),
         default_replication_factor: None,
@@ -225,6 +225,7 @@ fn a_reversal_truncates_each_partition_once_in_a_new_leader_epoch() {
         cut_at: Offset(5),
         records: 2,
         tail: None,
+        copies_again: false,
     };
     report(&mut cluster, 0, 0, saved.clone());
     report(&mut cluster, 0, 1, saved.clone());
@@ -349,7 +350,8 @@ fn a_consistent_failover_needs_a_complete_point_truncated_logs_and_rewound_group
     commit(&mut cluster, update);
     assert!(check_downgrade(&cluster.image).is_err());
     commit(&mut cluster, point_at(5, [0, 0]));
-    report(&mut cluster, 0, 0, MirrorEvent::CopyAgain);
+    empty_for_second_copy(&mut cluster);
+    report(&mut cluster, 0, 1, MirrorEvent::Replaced);
     assert_eq!(
         cluster.state("orders", 0).history.unclean_epoch,
         Some(LeaderEpoch(1))
@@ -374,6 +376,7 @@ fn a_consistent_failover_needs_a_complete_point_truncated_logs_and_rewound_group
                 cut_at: Offset(6),
                 records: 3,
                 tail: None,
+                copies_again: false,
             },
         );
         report(
@@ -448,5 +451,113 @@ fn only_an_operator_binds_a_standby_to_another_history() {
         commit(&mut cluster, MirrorChange::SetSourceHistory(proposed));
         let recorded = cluster.image.mirrors.get("old").unwrap().source_history;
         assert_eq!(recorded == proposed, is_recorded, "{proposed:?}");
+    }
+}
+
+fn add_side_topic(cluster: &mut TestCluster, purpose: SideTopic, name: &str) {
+    let topic = CreateTopicRequest {
+        name: name.to_owned(),
+        partitions: Some(2),
+        replication_factor: None,
+        assignments: None,
+        configs: Vec::new(),
+        validate_only: false,
+    };
+    commit(cluster, MirrorChange::AddSideTopic(id(900), purpose, topic));
+}
+
+const SECOND_COPY: &str = "orders.replacement-1799040356";
+
+/// Takes partition 0 to the stage in which only its side topic has records.
+fn empty_for_second_copy(cluster: &mut TestCluster) {
+    report(cluster, 0, 0, MirrorEvent::CopyAgain);
+    add_side_topic(cluster, SideTopic::Replacement, SECOND_COPY);
+    report(cluster, 0, 0, MirrorEvent::Replaceable(Offset(9)));
+    assert_eq!(phase_and_state(cluster, 0).1.cut, None);
+    let caught_up = MirrorLeaderReport {
+        partition: cluster.partition_id(SECOND_COPY, 0),
+        leader_epoch: LeaderEpoch(0),
+        event: MirrorEvent::CaughtUp(Offset(8)),
+    };
+    commit(cluster, MirrorChange::Report(vec![caught_up]));
+    report(cluster, 0, 0, MirrorEvent::Replaceable(Offset(9)));
+    let state = phase_and_state(cluster, 0).1;
+    assert_eq!(
+        (state.cut.unwrap().offset, state.replacement),
+        (Offset::ZERO, Some(Replacement::Filling(Offset(9))))
+    );
+}
+
+#[test]
+fn a_failover_abandons_an_incomplete_second_copy_and_waits_for_a_complete_one() {
+    let mut cluster = with_topic();
+    empty_for_second_copy(&mut cluster);
+    report(&mut cluster, 1, 0, MirrorEvent::CopyAgain);
+    assert!(check_no_second_copies(&cluster.image).is_err());
+    let phase = MirrorPhase::FailingOver;
+    commit(
+        &mut cluster,
+        MirrorChange::End {
+            topics: vec![id(900)],
+            phase,
+            is_final: true,
+        },
+    );
+    report(&mut cluster, 1, 0, MirrorEvent::Sealed(end_at(4)));
+    report(&mut cluster, 0, 1, MirrorEvent::Sealed(end_at(3)));
+    assert_eq!(
+        (
+            phase_and_state(&cluster, 0).0,
+            cluster.image.topics.iter().count()
+        ),
+        (phase, 2)
+    );
+    report(&mut cluster, 0, 1, MirrorEvent::Replaced);
+    assert_eq!(cluster.image.topics.iter().count(), 1);
+    report(&mut cluster, 0, 1, MirrorEvent::Sealed(end_at(9)));
+    assert_eq!(phase_and_state(&cluster, 0).0, MirrorPhase::FailedOver);
+    assert_eq!(phase_and_state(&cluster, 0).1.end, Some(end_at(9)));
+    assert_eq!(phase_and_state(&cluster, 1).1.cut, None);
+    assert_eq!(check_no_second_copies(&cluster.image), Ok(()));
+}
+
+#[test]
+fn diverged_records_never_go_to_a_topic_that_existed_before() {
+    let mut cluster = with_mirror();
+    cluster.create_topic("orders.diverged-1799040356", &[&[1]], &[]);
+    cluster.create_topic("orders", &[&[1]], &[]);
+    let topic_id = cluster.partition_id("orders", 0).topic_id;
+    let reversal = MirrorChange::Reverse {
+        topic_id,
+        source_topic_id: id(7),
+        ends: vec![end_at(5)],
+        needs_new_copy: false,
+        saved_tails: Vec::new(),
+        source_epochs: None,
+    };
+    commit(&mut cluster, reversal);
+    let topic = CreateTopicRequest {
+        name: "orders.diverged-1799040356".to_owned(),
+        partitions: Some(1),
+        replication_factor: None,
+        assignments: None,
+        configs: Vec::new(),
+        validate_only: false,
+    };
+    for _ in 0..2 {
+        commit(
+            &mut cluster,
+            MirrorChange::AddSideTopic(topic_id, SideTopic::Diverged, topic.clone()),
+        );
+        let (_, name) = cluster
+            .image
+            .mirrors
+            .topic(topic_id)
+            .unwrap()
+            .link
+            .diverged
+            .clone()
+            .unwrap();
+        assert_eq!(name.as_str(), "orders.diverged-1799040357");
     }
 }

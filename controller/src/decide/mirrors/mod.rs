@@ -1,8 +1,10 @@
 //! [`change_mirror`]: creates, changes and deletes mirrors. `topics` moves their topics through
-//! their phases, `reports` records what the leaders have done, and `standby` has the changes of a standby.
+//! their phases, `reports` records what the leaders have done, `standby` has the changes of a standby,
+//! and `side_topics` keep diverged records and second copies.
 
 mod origins;
 mod reports;
+mod side_topics;
 mod standby;
 mod topics;
 
@@ -20,6 +22,7 @@ use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_security::acl::Acl;
 use trimaran_types::{KafkaError, Timestamp, TopicId};
 
+pub(super) use self::side_topics::check_no_second_copies;
 use super::budget::RecordBudget;
 use super::features::require_level;
 use super::{Decision, DecisionError, view_with};
@@ -68,6 +71,7 @@ pub(crate) fn change_mirror(
     }
     let after = view_with(view, &records)?;
     records.extend(origins::changed_origins(&after, &records, &request.change));
+    records.extend(side_topics::remove_unused(view, &after));
     let mut budget = RecordBudget::full_entry();
     if !records.iter().all(|record| budget.try_reserve(record)) {
         let message = "the change does not fit into one metadata log entry; select fewer topics";
@@ -117,6 +121,9 @@ fn change_existing(
             (*source_topic_id, trimmed_partitions.clone()),
             inputs,
         ),
+        MirrorChange::AddSideTopic(id, purpose, topic) => {
+            side_topics::add(view, mirror, (*id, *purpose), topic, inputs)
+        }
         MirrorChange::AddPartitions(id, count) => topics::grow(view, *id, *count, inputs.seed),
         MirrorChange::FollowAcls(acls) => Ok(follow_acls(view, mirror, acls)),
         MirrorChange::AdoptAcls(acls) => Ok(adopt_acls(view, mirror, acls)),

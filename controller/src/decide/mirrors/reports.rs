@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use trimaran_api::controller::{MirrorEvent, MirrorLeaderReport};
 use trimaran_metadata::record::{
-    FailoverPoint, MirrorCut, MirrorPhase, PartitionChange, RemotePartition, RemoteState,
-    RemoveMirror,
+    CopyEnd, FailoverPoint, MirrorCut, MirrorPartitionState, MirrorPhase, PartitionChange,
+    RemotePartition, RemoteState, RemoveMirror, Replacement,
 };
-use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord};
+use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord, MirroredTopic};
 use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicIdPartition};
 
 use super::topics::{partition_record, phase_record};
@@ -20,7 +20,15 @@ pub(super) fn record_reports(view: &MetadataImage, reports: &[MirrorLeaderReport
     let mut restarted = BTreeSet::new();
     for report in reports {
         let recorded = record_report(view, report).unwrap_or_default();
-        if report.event == MirrorEvent::CopyAgain && !recorded.is_empty() {
+        let is_cut = recorded
+            .iter()
+            .any(|it| matches!(it, MetadataRecord::PartitionChange(_)));
+        if is_cut
+            && matches!(
+                report.event,
+                MirrorEvent::CopyAgain | MirrorEvent::Replaceable(_)
+            )
+        {
             restarted.insert(report.partition.topic_id);
         }
         records.extend(recorded);
@@ -53,12 +61,49 @@ fn record_report(view: &MetadataImage, report: &MirrorLeaderReport) -> Option<Ve
         .leader
         .filter(|_| current.leader_epoch == report.leader_epoch)?;
     let mirrored = view.mirrors.topic(id.topic_id)?;
-    let phase = mirrored.link.phase;
-    let old = mirrored.partition(id.partition);
-    let mut state = old.clone();
-    let is_copied = phase == MirrorPhase::Mirroring && state.stop.is_none();
+    let next_epoch = LeaderEpoch(current.leader_epoch.0.checked_add(1)?);
+    let (old, state) = (
+        mirrored.partition(id.partition),
+        state_after(view, mirrored, report, next_epoch),
+    );
+    let is_cut = state.cut != old.cut;
+    if state == *old || (is_cut && !view.brokers.is_active(leader)) {
+        return None;
+    }
+    let mut records = Vec::new();
+    if state.replacement.is_none()
+        && let Some((side, copy)) = view.second_copy_partition(id)
+    {
+        let used = MirrorPartitionState {
+            is_sealed: true,
+            ..side.partition(id.partition).clone()
+        };
+        records.push(partition_record(copy.topic_id, copy.partition, used));
+    }
+    records.push(partition_record(id.topic_id, id.partition, state));
+    if is_cut {
+        records.extend(begin_epoch(view, id, leader));
+    }
+    Some(records)
+}
+
+/// Returns a partition's state after a report. A truncation begins `leader_epoch`.
+fn state_after(
+    view: &MetadataImage,
+    mirrored: &MirroredTopic,
+    report: &MirrorLeaderReport,
+    leader_epoch: LeaderEpoch,
+) -> MirrorPartitionState {
+    let (phase, index) = (mirrored.link.phase, report.partition.partition);
+    let mut state = mirrored.partition(index).clone();
+    let (replacement, is_side_topic) = (
+        mirrored.replacement(index),
+        mirrored.link.replaces.is_some(),
+    );
+    let is_running = phase == MirrorPhase::Mirroring && state.stop.is_none();
+    let is_filling = matches!(replacement, Some(Replacement::Filling(_)));
+    let is_copied = is_running && replacement.is_none();
     let awaits_cut = state.is_rewinding || (phase == MirrorPhase::Reversing && state.cut.is_none());
-    let leader_epoch = LeaderEpoch(current.leader_epoch.0.checked_add(1)?);
     let cut = |offset, saved_records| {
         Some(MirrorCut {
             offset,
@@ -66,8 +111,14 @@ fn record_report(view: &MetadataImage, report: &MirrorLeaderReport) -> Option<Ve
             saved_records,
         })
     };
+    let empty = |state: &mut MirrorPartitionState| {
+        state.cut = cut(Offset::ZERO, state.cut.map_or(0, |cut| cut.saved_records));
+        (state.accepts_loss_at, state.skips_until, state.end) = (None, None, None);
+    };
     match &report.event {
-        MirrorEvent::Stopped(stop) if is_copied => state.stop = Some(stop.clone()),
+        MirrorEvent::Stopped(stop) if is_running && !is_filling => {
+            (state.stop, state.replacement) = (Some(stop.clone()), None)
+        }
         MirrorEvent::Purged { from, until } if is_copied => {
             let counted_until = state
                 .skips_until
@@ -77,13 +128,31 @@ fn record_report(view: &MetadataImage, report: &MirrorLeaderReport) -> Option<Ve
             state.accepts_loss_at = Some(*from);
             state.skips_until = Some(counted_until.max(*until));
         }
-        MirrorEvent::CopyAgain if is_copied => {
-            state.cut = cut(Offset::ZERO, old.cut.map_or(0, |cut| cut.saved_records));
-            state.accepts_loss_at = None;
-            state.skips_until = None;
+        MirrorEvent::CopyAgain if is_copied => match has_version_2(view) && !is_side_topic {
+            true => state.replacement = Some(Replacement::Copying),
+            false => empty(&mut state),
+        },
+        MirrorEvent::CaughtUp(offset) if is_copied && is_side_topic => {
+            state.end.get_or_insert(CopyEnd {
+                offset: *offset,
+                open_transactions: Vec::new(),
+                start: None,
+            });
         }
+        MirrorEvent::Replaceable(end)
+            if is_running && replacement == Some(Replacement::Copying) =>
+        {
+            let copy = view.second_copy_partition(report.partition);
+            if copy.is_some_and(|(side, _)| side.partition(index).end.is_some()) {
+                empty(&mut state);
+                state.replacement = Some(Replacement::Filling(*end));
+            }
+        }
+        MirrorEvent::Replaced if is_filling => state.replacement = None,
         // The first end stands, because a later leader's log may include markers.
-        MirrorEvent::Ended(end) | MirrorEvent::Sealed(end) if phase.is_ending() && !awaits_cut => {
+        MirrorEvent::Ended(end) | MirrorEvent::Sealed(end)
+            if phase.is_ending() && !awaits_cut && !is_filling =>
+        {
             state.end.get_or_insert_with(|| end.clone());
             state.is_sealed |= matches!(report.event, MirrorEvent::Sealed(_));
         }
@@ -91,24 +160,18 @@ fn record_report(view: &MetadataImage, report: &MirrorLeaderReport) -> Option<Ve
             cut_at,
             records,
             tail,
+            copies_again,
         } if awaits_cut => {
             state.saved_tail = tail
                 .clone()
                 .filter(|_| state.is_rewinding && has_version_2(view));
             state.cut = cut(*cut_at, *records);
             state.is_rewinding = false;
+            state.replacement = copies_again.then_some(Replacement::Copying);
         }
         _ => {}
     }
-    let is_cut = state.cut != old.cut;
-    if state == *old || (is_cut && !view.brokers.is_active(leader)) {
-        return None;
-    }
-    let mut records = vec![partition_record(id.topic_id, id.partition, state)];
-    if is_cut {
-        records.extend(begin_epoch(view, id, leader));
-    }
-    Some(records)
+    state
 }
 
 /// Makes every replica begin its role again, and truncate before that.

@@ -136,6 +136,7 @@ pub(super) fn rewind(
             MirrorTopic {
                 phase,
                 rewind,
+                diverged: None,
                 ..mirrored.link.clone()
             }
             .into(),

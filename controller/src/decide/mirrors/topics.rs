@@ -47,6 +47,8 @@ pub(super) fn add(
         trimmed_partitions: trimmed_partitions.filter(|_| has_version_1(view)),
         fence: Vec::new(),
         rewind: None,
+        diverged: None,
+        replaces: None,
     };
     created.records.push(link.into());
     Ok(created.records)
@@ -75,7 +77,15 @@ pub(super) fn resume(
     accept_loss: bool,
 ) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
-    for (mirrored, topic) in selected(view, mirror, ids) {
+    let second_copies = view
+        .mirrors
+        .second_copies()
+        .filter(|side| side.link.replaces.is_some_and(|id| ids.contains(&id)));
+    let ids: Vec<TopicId> = second_copies
+        .map(|side| side.link.topic_id)
+        .chain(ids.iter().copied())
+        .collect();
+    for (mirrored, topic) in selected(view, mirror, &ids) {
         for (index, _) in topic.partitions() {
             let mut state = mirrored.partition(index).clone();
             if let Some(stop) = state.stop.take() {
@@ -185,6 +195,8 @@ pub(super) fn reverse(
         trimmed_partitions: has_version_1(view).then(Vec::new),
         fence: Vec::new(),
         rewind: None,
+        diverged: None,
+        replaces: None,
     }));
     records.extend(topic.partitions().map(|(index, _)| {
         // The other cluster has nothing of a partition that it never saw.

@@ -183,6 +183,8 @@ fn fail_over_copy(topic: &TopicImage, now: Timestamp) -> [MetadataRecord; 2] {
         trimmed_partitions: None,
         fence: Vec::new(),
         rewind: None,
+        diverged: None,
+        replaces: None,
     };
     [mirror.into(), link.into()]
 }

@@ -56,6 +56,9 @@ pub enum MirrorChange {
         #[serde(default)]
         trimmed_partitions: Option<Vec<PartitionIndex>>,
     },
+    /// Creates a side topic of a mirrored topic, unless it has one. The number at the end of its name is raised until
+    /// the name is free. It needs `metadata.version` 12.
+    AddSideTopic(TopicId, SideTopic, CreateTopicRequest),
     /// Raises the partition count of a read-only topic.
     AddPartitions(TopicId, u32),
     /// Makes the ACLs that the mirror has copied equal to these.
@@ -113,6 +116,16 @@ pub enum MirrorChange {
     Report(Vec<MirrorLeaderReport>),
 }
 
+/// The purpose of a topic that a mirror keeps beside one of its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SideTopic {
+    /// It keeps the records that a truncation removes.
+    Diverged,
+    /// It receives a second copy, until that replaces the first.
+    Replacement,
+}
+
 /// A report of a mirrored partition's leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorLeaderReport {
@@ -132,6 +145,12 @@ pub enum MirrorEvent {
     Stopped(MirrorStop),
     /// The copy lacks records or deletions of the source, and must begin again.
     CopyAgain,
+    /// A side topic has everything that the source had at some moment.
+    CaughtUp(Offset),
+    /// The side topic has committed a second copy up to this offset, so the old log can be discarded.
+    Replaceable(Offset),
+    /// The partition has committed its second copy.
+    Replaced,
     /// The source has purged records that all its groups had read, so the copy continues after them.
     Purged {
         /// The end of the copy.
@@ -152,6 +171,9 @@ pub enum MirrorEvent {
         /// The log before that, in a consistent failover.
         #[serde(default)]
         tail: Option<SavedTail>,
+        /// Whether the rest of the log must be replaced with a second copy. It needs `metadata.version` 12.
+        #[serde(default)]
+        copies_again: bool,
     },
 }
 

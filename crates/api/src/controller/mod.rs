@@ -46,7 +46,7 @@ pub use leaders::{
     ElectLeadersRequest, ElectLeadersResponse, ElectionType, PossibleLoss, UncleanElection,
 };
 pub use mirrors::{
-    MirrorChange, MirrorChangeRequest, MirrorChanged, MirrorEvent, MirrorLeaderReport,
+    MirrorChange, MirrorChangeRequest, MirrorChanged, MirrorEvent, MirrorLeaderReport, SideTopic,
 };
 pub use producer_ids::{ProducerIdBlock, ProducerIdsRequest};
 pub use quorum::{

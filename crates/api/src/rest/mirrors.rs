@@ -420,6 +420,9 @@ pub struct MirroredPartitionStatus {
     pub lag_records: Option<u64>,
     /// The time since this partition last had everything of the source; null if that is unknown.
     pub lag_ms: Option<u64>,
+    /// Whether a second copy is about to replace the partition's records. The lag is that of the second copy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_copied_again: bool,
     /// Why the partition is stopped or retrying, and the remedy.
     pub problem: Option<String>,
     /// The transactions that were open at the failover, and were aborted.
@@ -543,6 +546,9 @@ pub struct PromoteMirrorRequest {
     /// Whether groups that have consumed further here keep their offsets, instead of getting the source's.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_local_offsets: bool,
+    /// Whether to only check that the promotion is possible now.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// Body of `POST /v1/mirrors/{mirror}/failover`.
@@ -561,6 +567,9 @@ pub struct FailOverMirrorRequest {
     /// Whether groups that have consumed further here keep their offsets, instead of getting the source's.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_local_offsets: bool,
+    /// Whether to only check the failover, and report what it would lose.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// The result of a promotion or a failover.
@@ -599,4 +608,7 @@ pub struct ReverseMirrorRequest {
     /// Whether to reverse the topics although clients are writing to them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
+    /// Whether to only check the reversal. Each topic's `diverged_records` is then the most that it would save.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use trimaran_types::TopicName;
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{TopicIdPartition, TopicName};
 
 use super::Coordinator;
 use crate::classic::ClassicGroup;
 use crate::consumer::{ConsumerGroup, preferred_assignor};
-use crate::records::Partitions;
+use crate::records::{MemberSubscription, Partitions, decode_assignment};
+
 use crate::streams::describe_as_group;
 use crate::{
     GroupDescription, GroupId, GroupKind, GroupState, MemberDescription, MemberEpoch, Subscription,
@@ -49,6 +51,45 @@ impl Coordinator {
             .chain(pending.map(|(id, _)| id))
             .cloned()
             .collect()
+    }
+
+    /// Returns the members that may still own a partition of a deleted topic with one of these `names`. Clients keep
+    /// their positions by name, so such a member would continue at its old offset in the next topic of that name.
+    pub fn owners_of_deleted(
+        &self,
+        image: &MetadataImage,
+        names: &BTreeSet<TopicName>,
+    ) -> Vec<(GroupId, Vec<MemberDescription>)> {
+        // The name of a purged topic is no longer known.
+        let is_deleted = |id: &TopicIdPartition| {
+            let topic = image.live_or_deleted_topic(id.topic_id);
+            image.topics.get(id.topic_id).is_none()
+                && topic.is_none_or(|it| names.contains(&it.name))
+        };
+        let is_owner = |member: &MemberDescription| {
+            let assigned = member
+                .classic_assignment
+                .as_deref()
+                .and_then(decode_assignment);
+            let subscription = member
+                .classic_subscription
+                .as_deref()
+                .and_then(MemberSubscription::parse);
+            let mut partitions = assigned
+                .into_iter()
+                .chain(subscription.map(|it| it.owned))
+                .flatten();
+            member.assignment.iter().any(is_deleted)
+                || partitions.any(|it| names.contains(&it.topic))
+        };
+        let owners = self.groups().filter_map(|id| {
+            let (mut members, streams) = (self.describe(id)?.members, self.groups.streams(id));
+            if !names.iter().any(|name| streams.is_subscribed_to(name)) {
+                members.retain(is_owner);
+            }
+            (!members.is_empty()).then(|| (id.clone(), members))
+        });
+        owners.collect()
     }
 
     /// Describes a group, or returns `None` if it does not exist.

@@ -153,6 +153,14 @@ impl ShareGroups {
         Ok(reply)
     }
 
+    /// Removes all members of a group, which then join again.
+    pub fn remove_members(&mut self, id: &GroupId) {
+        if let Ok(group) = self.existing(id) {
+            group.members.clear();
+            self.mark_changed((id.clone(), None));
+        }
+    }
+
     /// Leases available records. Partitions without a leader are left out.
     pub fn acquire(&mut self, context: Context<'_>, id: &GroupId, request: &Acquire) -> Vec<Lease> {
         let Some(group) = self.by_id.get_mut(id) else {

@@ -156,6 +156,12 @@ impl Members {
         self.by_id.values().map(|member| member.expires_at).min()
     }
 
+    /// Removes all members.
+    pub(super) fn clear(&mut self) {
+        self.by_id.clear();
+        self.epoch = self.epoch.saturating_add(1);
+    }
+
     /// Removes the members whose sessions have expired.
     pub(super) fn expire(&mut self, now: MonotonicTime) {
         let before = self.by_id.len();

@@ -205,12 +205,15 @@ impl Transactions {
         self.write(id, transaction, reply)
     }
 
-    /// Aborts the ongoing transactions whose ids start with `prefix`, as their timeouts would.
-    pub fn abort_ongoing(&mut self, now: Timestamp, prefix: &str) -> Vec<TransactionDecision<()>> {
+    /// Aborts the selected ones of the ongoing transactions, as their timeouts would.
+    pub fn abort_ongoing(
+        &mut self,
+        now: Timestamp,
+        is_selected: impl Fn(&TransactionalId) -> bool,
+    ) -> Vec<TransactionDecision<()>> {
         let all = self.by_id.iter();
-        let ongoing = all.filter(|(id, stored)| {
-            stored.state == TransactionState::Ongoing && id.as_str().starts_with(prefix)
-        });
+        let ongoing =
+            all.filter(|(id, stored)| stored.state == TransactionState::Ongoing && is_selected(id));
         let ongoing: Vec<_> = ongoing
             .map(|(id, stored)| (id.clone(), stored.epoch))
             .collect();

@@ -13,7 +13,7 @@ use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
 use super::{MetadataImage, TopicImage};
 use crate::record::{
     FailoverPoint, Mirror, MirrorAcl, MirrorPartition, MirrorPartitionState, MirrorPhase,
-    MirrorTopic, PartitionPoint, RemoveMirror, SourceCredentials, TopicOrigin,
+    MirrorTopic, PartitionPoint, RemoveMirror, Replacement, SourceCredentials, TopicOrigin,
 };
 use crate::{InvalidRecord, MetadataRecord};
 
@@ -49,12 +49,31 @@ static UNCHANGED: MirrorPartitionState = MirrorPartitionState {
     skips_until: None,
     purged_records: None,
     saved_tail: None,
+    replacement: None,
 };
 
 impl MirroredTopic {
     /// Returns the state of a partition.
     pub fn partition(&self, partition: PartitionIndex) -> &MirrorPartitionState {
         self.partitions.get(&partition).unwrap_or(&UNCHANGED)
+    }
+
+    /// Returns the stage of a partition's second copy. A promotion or a failover abandons one that is incomplete.
+    pub fn replacement(&self, partition: PartitionIndex) -> Option<Replacement> {
+        let is_followed = matches!(
+            self.link.phase,
+            MirrorPhase::Mirroring | MirrorPhase::Reversing
+        );
+        self.partition(partition)
+            .replacement
+            .filter(|stage| is_followed || *stage != Replacement::Copying)
+    }
+
+    /// Iterates over the partitions that are being replaced.
+    pub fn replacements(&self) -> impl Iterator<Item = (PartitionIndex, Replacement)> {
+        self.partitions
+            .keys()
+            .filter_map(|index| Some((*index, self.replacement(*index)?)))
     }
 }
 
@@ -82,7 +101,15 @@ impl MirrorsImage {
     /// Iterates over the topics of a mirror, including deleted ones.
     pub fn topics_of<'a>(&'a self, mirror: &'a str) -> impl Iterator<Item = &'a MirroredTopic> {
         let topics = self.topics.values().map(Arc::as_ref);
-        topics.filter(move |topic| topic.link.mirror == mirror)
+        topics.filter(move |topic| topic.link.mirror == mirror && topic.link.replaces.is_none())
+    }
+
+    /// Iterates over the side topics that receive the second copies of all mirrors, including deleted ones.
+    pub fn second_copies(&self) -> impl Iterator<Item = &MirroredTopic> {
+        self.topics
+            .values()
+            .map(Arc::as_ref)
+            .filter(|topic| topic.link.replaces.is_some())
     }
 
     /// Returns the phase of a topic to which clients cannot write.
@@ -172,12 +199,14 @@ impl MirrorsImage {
         }
         for (id, topic) in self.topics.clone() {
             let mut topic = Arc::unwrap_or_clone(topic);
+            topic.link.diverged = None;
             let states = topic.partitions.into_iter();
             let states = states.map(|(index, state)| {
                 (
                     index,
                     MirrorPartitionState {
                         saved_tail: None,
+                        replacement: None,
                         ..state
                     },
                 )
@@ -212,7 +241,10 @@ impl MirrorsImage {
 
     pub(crate) fn remove_mirror(&mut self, record: &RemoveMirror) -> Result<(), InvalidRecord> {
         self.require(&record.name)?;
-        let topics = self.topics_of(&record.name).map(|it| it.link.topic_id);
+        let links = self.topics.values().map(|it| &it.link);
+        let topics = links
+            .filter(|it| it.mirror == record.name)
+            .map(|it| it.topic_id);
         for id in topics.collect::<Vec<_>>() {
             self.topics.remove(&id);
         }
@@ -334,6 +366,28 @@ impl MetadataImage {
             is_followed: !mirrored.link.phase.is_writable(),
             partitions: partitions.collect(),
         })
+    }
+
+    /// Returns the side topic that receives the second copy of the topic `id`.
+    pub fn second_copy_of(&self, id: TopicId) -> Option<(&MirroredTopic, &TopicImage)> {
+        let mut copies = self
+            .mirrors
+            .second_copies()
+            .filter(|it| it.link.replaces == Some(id));
+        copies.find_map(|it| Some((it, self.topics.get(it.link.topic_id)?)))
+    }
+
+    /// Returns the partition of a side topic that has the second copy of `id`, unless an earlier one has used it.
+    pub fn second_copy_partition(
+        &self,
+        id: TopicIdPartition,
+    ) -> Option<(&MirroredTopic, TopicIdPartition)> {
+        self.mirrors.topic(id.topic_id)?.replacement(id.partition)?;
+        let (side, topic) = self.second_copy_of(id.topic_id)?;
+        let is_usable =
+            topic.partition(id.partition).is_some() && !side.partition(id.partition).is_sealed;
+        let topic_id = topic.topic_id;
+        is_usable.then_some((side, TopicIdPartition { topic_id, ..id }))
     }
 
     /// Iterates over the topics of a mirror that are not deleted.

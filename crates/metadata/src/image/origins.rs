@@ -4,7 +4,7 @@
 //! them needs the same permission on their origins too. The subject of a diverged schema has an origin in the same way.
 
 use trimaran_security::acl::{AclPolicy, Decision, Operation, Requester, Resource, ResourceType};
-use trimaran_types::{diverged_origin, diverged_schema_origin};
+use trimaran_types::{diverged_schema_origin, side_topic_origin};
 
 use super::MetadataImage;
 use crate::settings::ORIGIN_TOPICS;
@@ -12,7 +12,7 @@ use crate::settings::ORIGIN_TOPICS;
 /// Returns the origins of `topic`, whose value of [`ORIGIN_TOPICS`] is `setting`. Without one, the name of a
 /// topic with diverged records says where they come from, which also protects those of earlier releases.
 pub fn origins_of<'a>(topic: &'a str, setting: Option<&'a str>) -> impl Iterator<Item = &'a str> {
-    let list = setting.or_else(|| diverged_origin(topic));
+    let list = setting.or_else(|| side_topic_origin(topic));
     list.into_iter()
         .flat_map(|list| list.split(','))
         .filter(|name| !name.is_empty())
@@ -38,7 +38,7 @@ impl MetadataImage {
         let is_guarded = match operation {
             Operation::Read => true,
             Operation::Write | Operation::Delete | Operation::AlterConfigs => {
-                diverged_origin(resource.name).is_some()
+                side_topic_origin(resource.name).is_some()
             }
             _ => false,
         };

@@ -160,7 +160,7 @@ metadata_records! {
     /// A mirror was deleted.
     RemoveMirror = 0;
     /// A topic joined a mirror, or entered another phase.
-    MirrorTopic = 1;
+    MirrorTopic = 2;
     /// The state of a mirrored partition was replaced.
     MirrorPartition = 2;
     /// A mirror copied an ACL, or no longer follows it.
@@ -247,7 +247,14 @@ impl MetadataRecord {
                 (record.has_purged_namesake || record.was_mirrored).into()
             }
             Self::Mirror(record) if record.source_history.is_some() => 2,
-            Self::MirrorPartition(record) if record.state.saved_tail.is_some() => 2,
+            Self::MirrorTopic(record) if record.diverged.is_some() || record.replaces.is_some() => {
+                2
+            }
+            Self::MirrorPartition(record)
+                if record.state.saved_tail.is_some() || record.state.replacement.is_some() =>
+            {
+                2
+            }
             Self::Mirror(record) => {
                 (record.scope.standby || !record.skipped_topics.is_empty()).into()
             }
@@ -307,7 +314,7 @@ impl MetadataRecord {
             (RecordType::Config, 2) => MetadataVersion::V11,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
             (RecordType::Partition | RecordType::FeatureLevel, 2)
-            | (RecordType::Mirror | RecordType::MirrorPartition, 2)
+            | (RecordType::Mirror | RecordType::MirrorTopic | RecordType::MirrorPartition, 2)
             | (RecordType::FileDefaults | RecordType::TopicClosure | RecordType::TopicOrigin, _)
             | (RecordType::PartitionChange | RecordType::Topic, 1) => MetadataVersion::V12,
             (RecordType::Partition | RecordType::SoftDeleteTopic, 1)

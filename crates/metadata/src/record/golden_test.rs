@@ -777,7 +777,11 @@ fn mirrors_require_metadata_version_10_and_standbys_11() {
     }
     for (name, record) in standby_samples() {
         let level = match name {
-            "standby-history" | "standby-saved-tail" | "topic-origin" => MetadataVersion::V12,
+            "standby-history"
+            | "standby-saved-tail"
+            | "standby-side-topics"
+            | "standby-replacement"
+            | "topic-origin" => MetadataVersion::V12,
             _ => MetadataVersion::V11,
         };
         assert_eq!(record.metadata_version(), level, "{name}");

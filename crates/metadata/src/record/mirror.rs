@@ -1,7 +1,7 @@
 //! The records of mirrors, which copy topics from another cluster with their offsets (ADR 0057).
 //!
 //! A field that serialises only if it is set needs version 1 of its record, and `metadata.version` 11. The fields
-//! `source_history` and `saved_tail` need version 2, and `metadata.version` 12.
+//! `source_history`, `diverged`, `replaces`, `saved_tail` and `replacement` need version 2, and `metadata.version` 12.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -151,6 +151,12 @@ pub struct MirrorTopic {
     /// Set if the topic fails over, or has failed over, at its failover point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rewind: Option<TopicRewind>,
+    /// The topic that receives the diverged records of the latest reversal or consistent failover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub diverged: Option<(TopicId, TopicName)>,
+    /// Set if this is a side topic that receives the second copy of that topic. `name` is then the name in the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<TopicId>,
 }
 
 /// The return of a topic to its failover point.
@@ -176,6 +182,8 @@ impl MirrorTopic {
             trimmed_partitions: None,
             fence: Vec::new(),
             rewind: None,
+            diverged: None,
+            replaces: None,
             ..self.clone()
         }
     }
@@ -229,9 +237,9 @@ pub struct MirrorPartitionState {
     pub stop: Option<MirrorStop>,
     /// The log end offset at which an operator has allowed the copy to continue despite a loss.
     pub accepts_loss_at: Option<Offset>,
-    /// Where the copy ended, once the topic is being promoted.
+    /// Where the copy ended, once the topic is being promoted. In a side topic, where it first reached the source.
     pub end: Option<CopyEnd>,
-    /// Whether the log is ready for the writes of clients.
+    /// Whether the log is ready for the writes of clients. In a side topic, whether it has served its purpose.
     pub is_sealed: bool,
     /// Where the other cluster's copy of this partition ended, if the mirror is a reversal.
     pub reversed_from: Option<CopyEnd>,
@@ -252,6 +260,19 @@ pub struct MirrorPartitionState {
     /// What a consistent failover has saved: here or, after a reversal, in the other cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved_tail: Option<SavedTail>,
+    /// How far a second copy has come.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replacement: Option<Replacement>,
+}
+
+/// The stages in which a partition's log is replaced with a second copy. The cluster has a whole copy in both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Replacement {
+    /// A side topic copies the source's log, and the partition keeps its old one.
+    Copying,
+    /// The partition has been emptied, and gets the records of the side topic up to this offset.
+    Filling(Offset),
 }
 
 /// The log of a copy before a consistent failover truncated it.

@@ -51,7 +51,7 @@ pub use leader_recovery::LeaderRecovery;
 pub use log_directories::LogDirectories;
 pub use mirror::{
     CopyEnd, Mirror, MirrorAcl, MirrorCut, MirrorPartition, MirrorPartitionState, MirrorPhase,
-    MirrorScope, MirrorStop, MirrorTopic, RemoveMirror, SavedTail, SourceCredentials,
+    MirrorScope, MirrorStop, MirrorTopic, RemoveMirror, Replacement, SavedTail, SourceCredentials,
     SourceHistory, TopicRewind,
 };
 pub use no_op::NoOp;

@@ -36,6 +36,7 @@ impl RemoteMode {
             Self::Tiered
         } else if (is_compacted(image, topic) || backs_up_all_topics(image))
             && !COORDINATOR_TOPICS.contains(&topic.as_str())
+            && !trimaran_types::is_replacement_name(topic.as_str())
         {
             Self::Copied
         } else {

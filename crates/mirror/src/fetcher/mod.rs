@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use trimaran_data_plane::replicas::Replicas;
 use trimaran_kafka_client::{ClientConfig, Endpoint};
-use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop};
+use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorStop, Replacement};
 use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic};
 use trimaran_types::{
     BrokerId, BytePacer, KafkaError, LeaderEpoch, Offset, Timestamp, TopicIdPartition,
@@ -168,7 +168,16 @@ impl MirrorFetcher {
         let (mut work, now) = (Vec::new(), self.replicas.context().clock.now());
         let mut progress = self.progress.partitions();
         let mut previous = std::mem::take(&mut *progress);
-        for (mirrored, topic) in image.mirrored_topics(&self.mirror.name) {
+        let second_copies = image
+            .mirrors
+            .second_copies()
+            .filter(|it| it.link.mirror == self.mirror.name);
+        let second_copies =
+            second_copies.filter_map(|it| Some((it, image.topics.get(it.link.topic_id)?)));
+        for (mirrored, topic) in image
+            .mirrored_topics(&self.mirror.name)
+            .chain(second_copies)
+        {
             let led = topic
                 .partitions()
                 .filter(|(_, it)| it.leader == Some(self.broker_id));
@@ -181,13 +190,8 @@ impl MirrorFetcher {
                 let entry = progress
                     .entry(id)
                     .or_insert(previous.remove(&id).unwrap_or_else(new));
-                let (phase, is_stopped) = (
-                    mirrored.link.phase,
-                    mirrored.partition(partition).stop.is_some(),
-                );
-                let is_copied =
-                    phase == MirrorPhase::Mirroring && !is_stopped && !self.mirror.is_paused;
-                entry.set_duty(phase, is_copied, now);
+                let is_copied = is_fetched(&image, mirrored, id) && !self.mirror.is_paused;
+                entry.set_duty(mirrored.link.phase, is_copied, now);
                 entry.start_limit = image.mirrors.failover_limits(id).map(|point| point.start);
                 if is_copied {
                     work.push(self.work(&image, mirrored, id, state.leader_epoch));
@@ -321,6 +325,24 @@ impl MirrorFetcher {
         }
         routed
     }
+}
+
+/// Returns whether a partition receives the source's records. During a second copy, its side topic does instead.
+fn is_fetched(image: &MetadataImage, topic: &MirroredTopic, id: TopicIdPartition) -> bool {
+    let state = topic.partition(id.partition);
+    let is_needed = match topic.link.replaces {
+        None => topic.replacement(id.partition).is_none(),
+        Some(original) => {
+            let stage = image
+                .mirrors
+                .topic(original)
+                .and_then(|it| it.replacement(id.partition));
+            stage == Some(Replacement::Copying)
+                && !state.is_sealed
+                && image.topics.get(original).is_some()
+        }
+    };
+    is_needed && topic.link.phase == MirrorPhase::Mirroring && state.stop.is_none()
 }
 
 impl Lanes {

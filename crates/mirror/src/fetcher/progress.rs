@@ -89,6 +89,11 @@ impl PartitionProgress {
         }
     }
 
+    /// Notes that a second copy, which has just followed the source, replaces the log.
+    pub fn restart(&mut self, now: Timestamp) {
+        (self.clock, self.restarted_at) = (LagClock::default(), Some(now));
+    }
+
     /// Forgets the failures of an earlier duty, and the time that the partition was idle.
     pub(super) fn set_duty(&mut self, phase: MirrorPhase, is_copied: bool, now: Timestamp) {
         if self.duty.replace((phase, is_copied)) != self.duty {

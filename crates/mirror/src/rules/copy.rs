@@ -53,7 +53,7 @@ pub enum Step {
 /// How a copy may continue without an operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Remedy {
-    /// It discards its log, and begins again.
+    /// It is replaced with a second copy.
     CopyAgain,
     /// It continues at this offset, if all the source's groups have read the records before it.
     SkipTo(Offset),
@@ -88,6 +88,33 @@ impl PartitionCopy {
             is_compacted: start.is_compacted,
             accepted_loss: start.accepted_loss,
         }
+    }
+
+    /// Returns the batches that continue a log at `log_end`. `content` is the next part of a second copy, whose log begins at `start`.
+    pub fn continue_from_copy(
+        log_end: Offset,
+        start: Offset,
+        content: SourceBatches,
+        now: Timestamp,
+    ) -> Step {
+        let mut copy = Self::new(CopyStart {
+            log_end,
+            last_batch: None,
+            is_compacted: false,
+            accepted_loss: None,
+            skips_until: None,
+            may_begin_late: true,
+        });
+        copy.next = start.max(log_end);
+        let high_watermark = copy.next;
+        copy.on_records(
+            SourceRecords {
+                content,
+                high_watermark,
+            },
+            TombstoneRisk::None,
+            now,
+        )
     }
 
     /// Returns the offset at which to fetch.

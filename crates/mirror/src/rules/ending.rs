@@ -6,9 +6,9 @@ use trimaran_commit_log::SnapshotProducer;
 use trimaran_metadata::ProducerIdsImage;
 use trimaran_metadata::record::{CopyEnd, MirrorTopic};
 use trimaran_records::{BatchBuilder, Record, RecordBatch, TimestampType};
-use trimaran_types::DIVERGED_INFIX;
 use trimaran_types::limits::{BATCH_BYTES_MAX, TOPIC_NAME_LENGTH_MAX};
 use trimaran_types::replica::AbortedRange;
+use trimaran_types::{DIVERGED_INFIX, REPLACEMENT_INFIX};
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::batches::abort_markers;
@@ -78,7 +78,7 @@ pub fn reset_markers(
     now: Timestamp,
 ) -> Vec<RecordBatch> {
     let local = producers.iter().filter(|it| {
-        let is_allocated = it.producer.0.unsigned_abs() < local_ids.next_producer_id;
+        let is_allocated = local_ids.may_be_running(it.producer.0.unsigned_abs());
         is_allocated && !it.producer.is_key_derived() && it.epoch != RESET_EPOCH
     });
     abort_markers(local.map(|it| (it.producer, RESET_EPOCH)), log_end, now).collect()
@@ -86,12 +86,24 @@ pub fn reset_markers(
 
 /// Returns the name of the topic in which a reversal or a consistent failover saves the records that it removes.
 pub fn diverged_topic(link: &MirrorTopic) -> String {
+    if let Some((_, name)) = &link.diverged {
+        return name.to_string();
+    }
     let joined = link.joined_at.0 / 1_000;
     // The names must differ even if the clock has been set back.
     let seconds = link.rewind.map_or(joined, |rewind| {
         (rewind.started_at.0 / 1_000).max(joined + 1)
     });
-    let suffix = format!("{DIVERGED_INFIX}{seconds}");
+    side_topic_name(link, DIVERGED_INFIX, seconds)
+}
+
+/// Returns the name to propose for the topic that receives a second copy.
+pub fn replacement_topic(link: &MirrorTopic, now: Timestamp) -> String {
+    side_topic_name(link, REPLACEMENT_INFIX, now.0 / 1_000)
+}
+
+fn side_topic_name(link: &MirrorTopic, infix: &str, seconds: i64) -> String {
+    let suffix = format!("{infix}{seconds}");
     let room = TOPIC_NAME_LENGTH_MAX - suffix.len();
     match link.name.as_str() {
         name if name.len() <= room => format!("{name}{suffix}"),
@@ -221,6 +233,17 @@ mod tests {
         assert_eq!(markers(0), [(7, 1, 4)]);
         assert_eq!(markers(1 << 45), [(7, 1, 4)]);
         assert_eq!(markers(1_000), [(7, 1, -1), (8, 2, -1)]);
+        for (next_producer_id, count) in [(0, 0), (1_000, 2), ((1 << 41) + 1, 3), (1 << 45, 0)] {
+            let ids = ProducerIdsImage {
+                last_block: None,
+                next_producer_id,
+            };
+            assert_eq!(
+                reset_markers(Offset(7), &producers, &ids, Timestamp(0)).len(),
+                count,
+                "{next_producer_id}"
+            );
+        }
     }
 
     #[test]

@@ -77,7 +77,7 @@ pub enum CommonPart {
     Intact,
     /// Everything before the end of the copy, unless a later record may have replaced one in a compaction.
     Compacted,
-    /// Nothing.
+    /// Nothing, once a second copy is complete.
     Unusable,
 }
 
@@ -94,6 +94,8 @@ pub enum ReversalStep {
         offset: Offset,
         /// The number of saved records.
         records: u64,
+        /// Whether the remaining records must be replaced with a second copy.
+        copies_again: bool,
     },
 }
 
@@ -105,6 +107,7 @@ pub struct PartitionReversal {
     /// The number of saved records, once it is known.
     records: Option<u64>,
     cut_at: Offset,
+    copies_again: bool,
 }
 
 impl PartitionReversal {
@@ -123,13 +126,19 @@ impl PartitionReversal {
             CommonPart::Compacted => diverged >= log.end,
             CommonPart::Unusable => false,
         };
+        let has_common_records = log.start < copy.offset.min(log.end);
         Self {
             unsaved: [head, tail]
                 .into_iter()
                 .filter(|range| !range.is_empty())
                 .collect(),
             records: None,
-            cut_at: if is_usable { copy.offset } else { Offset::ZERO },
+            cut_at: if is_usable || has_common_records {
+                copy.offset
+            } else {
+                Offset::ZERO
+            },
+            copies_again: !is_usable && has_common_records,
         }
     }
 
@@ -141,6 +150,7 @@ impl PartitionReversal {
             (None, records) => ReversalStep::Truncate {
                 offset: self.cut_at,
                 records: records.unwrap_or(0),
+                copies_again: self.copies_again,
             },
         }
     }
@@ -190,10 +200,11 @@ mod tests {
         }
     }
 
-    fn truncation(offset: i64, records: u64) -> ReversalStep {
+    fn truncation(offset: i64, records: u64, copies_again: bool) -> ReversalStep {
         ReversalStep::Truncate {
             offset: Offset(offset),
             records,
+            copies_again,
         }
     }
 
@@ -212,19 +223,29 @@ mod tests {
             );
             reversal.on_saved(records, Offset(next));
         }
-        assert_eq!(reversal.step(), truncation(50, 20));
+        assert_eq!(reversal.step(), truncation(50, 20, false));
     }
 
     #[test]
     fn a_compacted_log_is_copied_again_if_it_has_diverged_at_all() {
         let begin =
             |end, common| PartitionReversal::new(Offset(0)..Offset(end), &copy(0, 50), common);
-        assert_eq!(begin(50, CommonPart::Compacted).step(), truncation(50, 0));
-        assert_eq!(begin(50, CommonPart::Unusable).step(), truncation(0, 0));
+        assert_eq!(
+            begin(50, CommonPart::Compacted).step(),
+            truncation(50, 0, false)
+        );
+        assert_eq!(
+            begin(50, CommonPart::Unusable).step(),
+            truncation(50, 0, true)
+        );
+        assert_eq!(
+            begin(0, CommonPart::Unusable).step(),
+            truncation(0, 0, false)
+        );
         let mut diverged = begin(51, CommonPart::Compacted);
         diverged.on_progress(0, None);
         diverged.on_saved(0, Offset(51));
-        assert_eq!(diverged.step(), truncation(0, 0));
+        assert_eq!(diverged.step(), truncation(50, 0, true));
     }
 
     #[test]

@@ -78,7 +78,11 @@ impl Selection {
             name,
             "__consumer_offsets" | "__transaction_state" | "__share_group_state"
         );
-        if is_internal || is_state || name.starts_with("__remote_log_") {
+        if is_internal
+            || is_state
+            || name.starts_with("__remote_log_")
+            || trimaran_types::is_replacement_name(name)
+        {
             Some("it holds the source's own state")
         } else if !self.topics.selects(name) || self.excluded.0.is_match(name) {
             Some("the patterns do not select it")

@@ -227,6 +227,24 @@ impl Settings {
         settings
     }
 
+    /// Gives the cluster an id that it keeps when it loses all its disks.
+    pub(crate) fn fix_cluster_id(&mut self) {
+        self.controller
+            .push(("cluster.id".to_owned(), "production".to_owned()));
+    }
+
+    /// Draws the settings of a standby without a bucket, on the same network as this cluster.
+    pub(crate) fn draw_standby(&self) -> Self {
+        Self {
+            host_prefix: Self::STANDBY_PREFIX,
+            controllers: 1,
+            brokers: 3,
+            network_latency_max: self.network_latency_max,
+            store_latency_max: self.store_latency_max,
+            ..Self::draw_for_disasters()
+        }
+    }
+
     /// Returns whether the brokers' files keep records for a year.
     pub(crate) fn has_long_retention(&self) -> bool {
         self.broker.iter().any(|(key, _)| key == FILE_RETENTION)

@@ -241,16 +241,19 @@ fn find_records(bytes: &Bytes) -> Records {
             start += 1;
             continue;
         };
-        records.extend(numbered_record(&batch));
+        records.extend(numbered_records(&batch));
         start += batch.header().total_bytes();
     }
     records
 }
 
-fn numbered_record(batch: &RecordBatch) -> Option<(RecordId, Offset)> {
-    let record = batch.records().ok()?.next()?.ok()?;
-    let id = str::from_utf8(record.key.as_deref()?).ok()?.parse().ok()?;
-    Some((id, record.offset))
+fn numbered_records(batch: &RecordBatch) -> Records {
+    let records = batch.records().into_iter().flatten().flatten();
+    let numbered = records.filter_map(|record| {
+        let id = str::from_utf8(record.key.as_deref()?).ok()?.parse().ok()?;
+        Some((id, record.offset))
+    });
+    numbered.collect()
 }
 
 #[cfg(test)]

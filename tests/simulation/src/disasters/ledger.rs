@@ -95,6 +95,10 @@ impl Ledger {
         self.unaudited.insert(id);
     }
 
+    pub(super) fn record(&self, id: RecordId) -> &Record {
+        &self.records[id as usize]
+    }
+
     /// Returns the records of a topic in the order in which they were sent.
     pub(super) fn records_of(&self, topic: &Topic) -> impl DoubleEndedIterator<Item = &Record> {
         self.records

@@ -11,6 +11,8 @@
 //! | `quorum-recovers` | After the operator's steps, every controller is a voter and every broker follows them. |
 //! | `copy-is-rejected` | A copy of a running node exits, and the original stays in service. |
 //!
+//! With `--mirrors`, a [`standby`] follows the cluster, and has checks of its own.
+//!
 //! A record is retained from its acknowledgement until DeleteRecords or retention in true time permits its removal.
 
 mod controllers;
@@ -22,6 +24,7 @@ mod operations;
 mod outage;
 mod quorum_repair;
 mod settle;
+mod standby;
 mod topics;
 
 use std::cell::{Cell, RefCell};
@@ -30,7 +33,7 @@ use std::rc::Rc;
 
 use clap::ValueEnum as _;
 use futures_util::FutureExt as _;
-use futures_util::future::try_join_all;
+use futures_util::future::{try_join, try_join_all};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 use trimaran_controller::MemoryDisk;
@@ -46,6 +49,7 @@ use crate::workloads::{NumberedClient, Workloads};
 pub(crate) use kind::Disaster;
 use ledger::{Ledger, Step};
 use settle::Expectations;
+use standby::Standby;
 use topics::Topic;
 
 const ROUNDS: u32 = 4;
@@ -73,13 +77,14 @@ struct Search<'a> {
     /// Whether all damage so far was the loss of segments that have a successor. The gap is then
     /// evidence of the loss, and no other disaster can have removed that evidence.
     is_damage_evident: Cell<bool>,
+    standby: Option<Standby>,
 }
 
 /// Runs the rounds on the operator's machine.
 pub(crate) async fn run(
     seed: u64,
     scenario: &Scenario,
-    settings: Settings,
+    mut settings: Settings,
     results: &Results,
 ) -> Outcome {
     let drawn = draw_subset(Disaster::value_variants());
@@ -87,6 +92,11 @@ pub(crate) async fn run(
     let enabled = requested.unwrap_or(drawn);
     tracing::info!(target: "simulation", disasters = ?enabled, ?settings, "seed {seed}");
 
+    let mut standby = None;
+    if scenario.mirrors {
+        settings.fix_cluster_id();
+        standby = Some(Standby::start(seed, settings.draw_standby()));
+    }
     let cluster = Cluster::start(settings);
     spawn_local(hygiene::watch(cluster.nodes().cloned().collect()));
     wait_for("cluster-starts", START_LIMIT, async || {
@@ -108,6 +118,7 @@ pub(crate) async fn run(
         reserved: RefCell::default(),
         expectations: RefCell::default(),
         is_damage_evident: Cell::new(true),
+        standby,
     };
     search.save_snapshots();
     search.start_producers().await?;
@@ -121,7 +132,11 @@ pub(crate) async fn run(
 impl Search<'_> {
     async fn start_producers(&mut self) -> Outcome {
         for number in 1..=random::between(1, 3) {
-            let topic = Topic::create(&self.cluster, format!("topic{number}")).await?;
+            // A standby that rejoins after a drill copies a compacted topic again.
+            let is_compacted =
+                self.standby.is_some() && !self.cluster.settings.is_tiered && random::one_in(2);
+            let topic =
+                Topic::create(&self.cluster, format!("topic{number}"), is_compacted).await?;
             let (client, ledger) = (self.client(&topic), Rc::clone(&self.ledger));
             spawn_local(Rc::clone(&topic).produce(client, ledger));
             self.topics.push(topic);
@@ -132,6 +147,9 @@ impl Search<'_> {
     async fn run_rounds(&self) -> Outcome {
         sleep(random::seconds(3, 8)).await;
         let mut health = Box::pin(self.settle()).await?;
+        if let Some(standby) = &self.standby {
+            Box::pin(standby.follow(self)).await?;
+        }
         for round in 1..=ROUNDS {
             tracing::info!(target: "simulation", "round {round}");
             self.save_snapshots();
@@ -139,12 +157,22 @@ impl Search<'_> {
             if self.enabled.contains(&Disaster::CopiedNode) && health == settle::HEALTHY {
                 Box::pin(self.copy_node(round)).await?;
             }
-            self.inject_round().await?;
+            if let Some(standby) = &self.standby {
+                try_join(self.inject_round(), Box::pin(standby.disturb(self))).await?;
+            } else {
+                self.inject_round().await?;
+            }
             if self.is_quorum_affected.get() {
                 Box::pin(self.repair_quorum()).await?;
             }
             health = Box::pin(self.settle()).await?;
             self.count_outcome(format!("rounds that ended {health}"), 1);
+            if let Some(standby) = &self.standby {
+                Box::pin(standby.settle(self)).await?;
+            }
+        }
+        if let Some(standby) = &self.standby {
+            Box::pin(standby.outlive_source(self)).await?;
         }
         self.count_outcome(format!("seeds that ended {health}"), 1);
         let ledger = self.ledger.borrow();
@@ -207,7 +235,9 @@ impl Search<'_> {
     }
 
     fn audit(&self, step: Step) -> Outcome {
-        self.ledger.borrow_mut().audit(&self.cluster, step)
+        self.ledger.borrow_mut().audit(&self.cluster, step)?;
+        let mut standby = self.standby.iter();
+        standby.try_for_each(|it| it.audit(&self.ledger.borrow()))
     }
 
     /// Runs `change`, and attributes the copies that it removes to `step`.

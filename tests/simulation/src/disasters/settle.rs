@@ -71,7 +71,7 @@ impl Expectations {
         !self.are_all_exempt && !self.exempt_topics.contains(&topic.name)
     }
 
-    fn must_be_healthy(&self) -> bool {
+    pub(super) fn must_be_healthy(&self) -> bool {
         !self.are_all_exempt && self.exempt_topics.is_empty()
     }
 }

@@ -21,6 +21,11 @@ const OLD_RECORD_AGE_MS: i64 = 30 * DAY_MS;
 /// The retention of a topic whose records expire during the run. It exceeds every local retention.
 const SHORT_RETENTION: Duration = Duration::from_secs(30);
 
+pub(super) fn now() -> Timestamp {
+    let now = trimaran_runtime::wall_clock().duration_since(UNIX_EPOCH);
+    Timestamp(now.unwrap_or_default().as_millis() as i64)
+}
+
 pub(super) struct Topic {
     pub(super) name: String,
     /// The retention, if the records expire during the run.
@@ -33,10 +38,19 @@ pub(super) struct Topic {
 
 impl Topic {
     /// Draws the settings of a topic, and creates it.
-    pub(super) async fn create(cluster: &Cluster, name: String) -> Outcome<Rc<Self>> {
+    pub(super) async fn create(
+        cluster: &Cluster,
+        name: String,
+        is_compacted: bool,
+    ) -> Outcome<Rc<Self>> {
         let mut configs: BTreeMap<_, _> = cluster.settings.topic.iter().cloned().collect();
         let mut set = |key: &str, value: String| configs.insert(key.to_owned(), value);
         set("min.insync.replicas", random::between(1, 2).to_string());
+        if is_compacted {
+            set("cleanup.policy", "compact,delete".to_owned());
+            // No key occurs twice, so a compaction would only rename the files that the ledger scans.
+            set("min.cleanable.dirty.ratio", "1".to_owned());
+        }
         let short_retention = random::one_in(5).then_some(SHORT_RETENTION);
         if let Some(retention) = short_retention {
             set("retention.ms", retention.as_millis().to_string());
@@ -79,9 +93,7 @@ impl Topic {
     ) {
         loop {
             let id = ledger.borrow_mut().add(&self);
-            let now = trimaran_runtime::wall_clock().duration_since(UNIX_EPOCH);
-            let now_ms = now.unwrap_or_default().as_millis() as i64;
-            let timestamp = Timestamp(now_ms - self.record_age_ms);
+            let timestamp = Timestamp(now().0 - self.record_age_ms);
             match Box::pin(client.write(id, timestamp)).await {
                 Ok(offset) => ledger.borrow_mut().acknowledge(id, offset),
                 Err(_) => sleep(Duration::from_millis(500)).await,

@@ -172,6 +172,7 @@ impl Site {
             options: self.options(),
             topics: topics.to_vec(),
             force: true,
+            dry_run: false,
         };
         let is_done = |state: MirrorState| state == MirrorState::Mirroring;
         self.repeat(paths::MIRROR_REVERSE, &request, is_done)

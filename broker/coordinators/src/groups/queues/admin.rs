@@ -132,15 +132,15 @@ impl Request<Shard> for ExportQueues {
     }
 }
 
-/// Gives a group the progress that it has in a mirror's source. It fails if the group has members.
+/// Gives a group the progress that it has in a mirror's source. It fails if the group keeps members.
 #[derive(Debug)]
 pub struct ImportQueue {
     /// The group.
     pub group: GroupId,
     /// The new positions. `None` removes one.
     pub positions: Vec<(TopicIdPartition, Option<GroupPosition>)>,
-    /// Whether HTTP workers may be waiting for records. They then continue at the new positions.
-    pub is_final: bool,
+    /// Whether to remove the members. They and the waiting HTTP workers then continue at the new positions.
+    pub removes_members: bool,
 }
 
 impl Request<Shard> for ImportQueue {
@@ -148,10 +148,13 @@ impl Request<Shard> for ImportQueue {
 
     fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
         shard.admit_share_group(&self.group)?;
-        if !self.is_final {
+        if !self.removes_members {
             shard.queues.ensure_no_waiters(&self.group)?;
         }
         shard.with_queues(|queues, context| {
+            if self.removes_members {
+                queues.groups.remove_members(&self.group);
+            }
             queues
                 .groups
                 .set_positions(context, &self.group, &self.positions)

@@ -54,6 +54,8 @@ pub(super) fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
         trimmed_partitions: None,
         fence: Vec::new(),
         rewind: None,
+        diverged: None,
+        replaces: None,
     };
     let state = mirror_partition_state();
     let partition = TopicIdPartition {
@@ -112,7 +114,10 @@ pub(super) fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
                     started_at: Timestamp(8),
                     has_groups: true,
                 });
-                samples.push(("standby-topic", topic.into()));
+                samples.push(("standby-topic", topic.clone().into()));
+                topic.diverged = Some((topic_id(), TopicName::new("flights.diverged-1").unwrap()));
+                topic.replaces = Some(topic_id());
+                samples.push(("standby-side-topics", topic.into()));
             }
             MetadataRecord::MirrorPartition(mut partition) => {
                 partition.state = MirrorPartitionState {
@@ -130,7 +135,9 @@ pub(super) fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
                 samples.push(("standby-partition", partition.clone().into()));
                 let end = partition.state.end.clone();
                 partition.state.saved_tail = end.map(|end| SavedTail { end, last_crc: 7 });
-                samples.push(("standby-saved-tail", partition.into()));
+                samples.push(("standby-saved-tail", partition.clone().into()));
+                partition.state.replacement = Some(crate::record::Replacement::Filling(Offset(9)));
+                samples.push(("standby-replacement", partition.into()));
             }
             _ => {}
         }

@@ -1,0 +1,152 @@
+//! Changes of roles with dry runs, waiting members and second copies.
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use trimaran_api::rest::mirrors::{MirrorState, MirrorStatus};
+use trimaran_tests::cluster::Cluster;
+use trimaran_tests::until;
+
+use super::mirrors::{
+    TIMEOUT, expect_offset, post, run, verify, wait_for_status, with_two_clusters, write,
+};
+use super::standbys::{create, reverse, wait_for_cut};
+
+/// Writes a record for each key, with a value that a throttled mirror needs a while for.
+async fn write_keys(cluster: &Cluster, keys: std::ops::Range<i64>) -> Result<()> {
+    for key in keys {
+        let records = json!([{ "key": format!("{key:04}"), "value": "a".repeat(4_000) }]);
+        let response = post(
+            cluster,
+            "/topics/orders/partitions/0",
+            json!({ "records": records }),
+        )
+        .await?;
+        ensure!(response.body["offsets"][0]["offset"].is_i64(), "{response}");
+    }
+    Ok(())
+}
+
+async fn count_records(cluster: &Cluster) -> Result<usize> {
+    Ok(run(cluster, "consume orders --from earliest")
+        .await?
+        .lines()
+        .count())
+}
+
+fn is_copied_again(status: &MirrorStatus) -> bool {
+    status
+        .topics
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .any(|it| it.is_copied_again)
+}
+
+/// Reverses a compacted topic that has 20 common records, and one more in each cluster.
+async fn reverse_diverged_keys(main: &Cluster, standby: &Cluster, throttle: &str) -> Result<()> {
+    run(main, "topic create orders -p 1 -c cleanup.policy=compact").await?;
+    write_keys(main, 0..20).await?;
+    create(main, standby, "--standby").await?;
+    wait_for_cut(standby).await?;
+    run(standby, &format!("mirror update m --throttle {throttle}")).await?;
+    run(standby, "mirror failover m --consistent --yes").await?;
+    write_keys(main, 20..21).await?;
+    write_keys(standby, 30..31).await?;
+    let status = wait_for_status(standby, |status| status.state.is_writable()).await?;
+    let request =
+        json!({ "source": standby.bootstrap_servers(), "topics": status.topics, "dry_run": true });
+    let planned: MirrorStatus = post(main, "/v1/mirrors/m/reverse", request)
+        .await?
+        .success()?;
+    ensure!(planned.topics[0].diverged_records == 1, "{planned:?}");
+    ensure!(run(main, "mirror status m").await.is_err());
+    reverse(main, standby).await
+}
+
+#[test]
+fn a_partition_keeps_its_records_if_its_source_is_lost_during_a_second_copy() {
+    with_two_clusters((1, 1), async |main, standby| {
+        reverse_diverged_keys(main, standby, "1KiB").await?;
+        wait_for_status(main, |it| {
+            it.state == MirrorState::Mirroring && is_copied_again(it)
+        })
+        .await?;
+        standby.kill_all()?;
+        let output = run(main, "mirror failover m --yes").await?;
+        ensure!(output.contains("were being copied again"), "{output}");
+        ensure!(count_records(main).await? == 20);
+        ensure!(!run(main, "topic list").await?.contains(".replacement-"));
+        standby.restart_all().await
+    });
+}
+
+#[test]
+fn a_complete_second_copy_replaces_the_first() {
+    with_two_clusters((1, 1), async |main, standby| {
+        reverse_diverged_keys(main, standby, "100MiB").await?;
+        wait_for_cut(main).await?;
+        wait_for_status(main, |it| it.lag_records == Some(0) && !is_copied_again(it)).await?;
+        let verification = verify(main).await?;
+        ensure!(
+            verification.differences.is_empty() && verification.mismatches.is_empty(),
+            "{verification:?}"
+        );
+        ensure!(count_records(main).await? == 21);
+        ensure!(!run(main, "topic list").await?.contains(".replacement-"));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_waiting_member_blocks_no_change_of_roles_and_a_dry_run_changes_nothing() {
+    for command in ["failover m --consistent", "promote m"] {
+        with_two_clusters((1, 1), async |main, standby| {
+            run(main, "topic create orders -p 1").await?;
+            write(main, "orders", 0..6).await?;
+            run(main, "group seek billing --topic orders --to 4").await?;
+            create(main, standby, "--standby").await?;
+            wait_for_cut(standby).await?;
+            expect_offset(standby, 4).await?;
+            let instance = "/consumers/billing/instances/a";
+            for (path, body) in [
+                ("/consumers/billing".to_owned(), json!({ "name": "a" })),
+                (
+                    format!("{instance}/subscription"),
+                    json!({ "topics": ["orders"] }),
+                ),
+            ] {
+                ensure!(post(standby, &path, body).await?.is_success());
+            }
+            let rest = standby.clients()?.0;
+            until("a poll with records", TIMEOUT, async || {
+                let records: Value = rest.get(&format!("{instance}/records")).await?.success()?;
+                Ok((records != json!([])).then_some(()))
+            })
+            .await?;
+            let offsets = json!([{ "topic": "orders", "partition": 0, "offset": 5 }]);
+            ensure!(
+                post(
+                    standby,
+                    &format!("{instance}/offsets"),
+                    json!({ "offsets": offsets })
+                )
+                .await?
+                .is_success()
+            );
+            expect_offset(standby, 6).await?;
+
+            let planned = run(standby, &format!("mirror {command} --dry-run")).await?;
+            ensure!(
+                planned.contains("group billing has members here"),
+                "{planned}"
+            );
+            wait_for_status(standby, |it| it.state == MirrorState::Mirroring).await?;
+            expect_offset(standby, 6).await?;
+            let output = run(standby, &format!("mirror {command} --yes")).await?;
+            ensure!(
+                output.contains("group billing has members here, which are removed"),
+                "{output}"
+            );
+            expect_offset(standby, 4).await
+        });
+    }
+}
