@@ -83,7 +83,11 @@ fn free_name(view: &MetadataImage, name: &str) -> Option<TopicName> {
 /// Removes the second copies of `view` that no partition needs `after` a change.
 pub(super) fn remove_unused(view: &MetadataImage, after: &MetadataImage) -> Vec<MetadataRecord> {
     let is_needed = |side: &MirroredTopic| {
-        let original = side.link.replaces.and_then(|id| after.mirrors.topic(id));
+        let live = side
+            .link
+            .replaces
+            .filter(|id| after.topics.get(*id).is_some());
+        let original = live.and_then(|id| after.mirrors.topic(id));
         original.is_some_and(|original| {
             original.replacements().any(|(partition, _)| {
                 let topic_id = original.link.topic_id;
