@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from confluent_kafka import AcknowledgeType, ShareConsumer
+from confluent_kafka import AcknowledgeType, KafkaException, Producer, ShareConsumer
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
 from chaos import records
@@ -118,6 +118,21 @@ def test_passwords_and_deletions_follow_before_and_after_a_reversal(main: TlsClu
         assert not cluster.accepts_login("alice", "second-password")
         assert cluster.accepts_login(ADMIN, cluster.admin_password)
         assert not cluster.accepts_login(ADMIN, other.admin_password)
+
+
+@pytest.mark.short
+def test_rejoin_aborts_an_open_transaction(main: TlsCluster, standby: TlsCluster) -> None:
+    standby.cli("mirror", "create", RECOVERY, *main.source_options(), "--standby")
+    standby.wait_for_new_cut()
+    standby.cli("mirror", "failover", RECOVERY, "--yes")
+    producer = Producer(records.client_settings(standby.endpoints, {"transactional.id": "drill"}))
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    records.send(producer, JOBS, [{"value": b"unfinished"}])
+    standby.cli("mirror", "resume", RECOVERY, "--rejoin", "--yes")
+    with pytest.raises(KafkaException):
+        producer.commit_transaction(60)
+    assert records.read_values(standby.endpoints, JOBS) == [b"first"]
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -144,6 +145,7 @@ def test_restore_detaches_the_clients_of_the_deleted_topic(cluster: TieredCluste
         while missing:
             assert time.monotonic() < deadline, missing
             if (message := consumer.poll(0.1)) is not None:
+                assert message.value() not in old[:5]
                 missing.discard(message.value())
 
     for consumer in consumers:
@@ -156,14 +158,22 @@ def test_restore_detaches_the_clients_of_the_deleted_topic(cluster: TieredCluste
         records.send(producer, topic, [{"value": b"transfer"}])
 
     cluster.cli("topic", "delete", ORDERS, "--yes")
-    output = cluster.cli("restore", "--topic", ORDERS, "--at", str(before), "--yes")
+    # The members join again while the topic is closed.
+    with ThreadPoolExecutor(1) as pool:
+        restore = pool.submit(cluster.cli, "restore", "--topic", ORDERS, "--at", str(before), "--yes")
+        early = [[] for _ in consumers]
+        while not restore.done():
+            for consumer, values in zip(consumers, early, strict=True):
+                values += [message.value() for message in consumer.consume(100, 0.1) if not message.error()]
+    output = restore.result()
     assert "transactions are aborted" in output and "'bank'" in output
     with pytest.raises(KafkaException):
         producer.commit_transaction(TIMEOUT_SECONDS)
     assert read_values(cluster.endpoints, PAYMENTS) == []
     records.write(cluster.endpoints, ORDERS, new)
-    for consumer in consumers:
-        read(consumer, old[5:10] + new)
+    for consumer, values in zip(consumers, early, strict=True):
+        assert set(values) <= set(old[5:10]) | {b"transfer"}
+        read(consumer, [value for value in old[5:10] + new if value not in values])
         consumer.close()
 
 

@@ -74,9 +74,9 @@ impl MirrorOps {
         local.retain(|name, _| image.mirrors.get(name).is_some());
         for mirror in image.mirrors.iter() {
             let state = local.entry(mirror.name.clone()).or_default();
-            state
-                .sync
-                .take_if(|_| syncing_broker(image, &mirror.name) != Some(broker_id));
+            if syncing_broker(image, &mirror.name) != Some(broker_id) {
+                (state.sync, state.source_groups) = (None, None);
+            }
             if let Some(sync) = state.sync.as_mut().filter(|_| mirror.is_paused) {
                 *sync = std::mem::take(sync).into_lasting();
             }

@@ -1,6 +1,7 @@
 //! Makes mirrored topics writable without the source: with all that they have, or at their failover points.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use futures_util::future::BoxFuture;
 use serde_json::json;
@@ -68,7 +69,7 @@ impl MirrorOps {
             check_rewind(&facts.image, &mirror, &ids, request)?;
             consistent_at = facts.consistent_at(&mirror, &ids);
             if let Some(cut_at) = consistent_at.filter(|_| !request.accept_old_cut) {
-                require_recent_cut(&facts.image, &before, &ids, cut_at)?;
+                require_recent_cut(&facts.image, &before, &ids, cut_at..facts.now)?;
             }
             warnings.extend(
                 later_records_warning(&facts.image, &before, &ids).filter(|_| request.dry_run),
@@ -85,6 +86,16 @@ impl MirrorOps {
                 warnings.extend(
                     Box::pin(self.resolve_conflicts(&mirror, &before, &ids, request)).await,
                 );
+            } else if mirror.scope.standby && !request.keep_local_offsets {
+                warnings.extend(
+                    Box::pin(self.waiting_members(&groups_at_points(&facts.image, &ids).groups))
+                        .await,
+                );
+                let conflicts = before
+                    .conflicts
+                    .iter()
+                    .filter(|it| pending.iter().any(|link| link.name == it.topic));
+                warnings.extend(describe_conflicts(&Vec::from_iter(conflicts.cloned()), &[]));
             }
             MirrorChange::End {
                 topics: ids,
@@ -349,17 +360,22 @@ fn abandoned_copies(topics: &[MirroredTopicStatus]) -> Vec<String> {
     warnings.collect()
 }
 
-/// Fails if the copies `ids` have records from long after their cut, which was taken at `cut_at`.
+/// Fails if the copies `ids` have records from long after their cut.
 fn require_recent_cut(
     image: &MetadataImage,
     status: &MirrorStatus,
     ids: &[TopicId],
-    cut_at: Timestamp,
+    Range {
+        start: cut_at,
+        end: now,
+    }: Range<Timestamp>,
 ) -> OpResult<()> {
     let (later_offsets, copied_at) = after_cut(image, status, ids);
-    match copied_at.map_or(0, |at| at.0.saturating_sub(cut_at.0)) {
+    // After a restart, no broker knows when the copy ended.
+    let copied_at = copied_at.unwrap_or(if later_offsets > 0 { now } else { cut_at });
+    match copied_at.0.saturating_sub(cut_at.0) {
         behind_ms @ OLD_CUT_MS.. => Err(conflict(format!(
-            "the last complete cut is that of {}, and the copy continued for {} s after it, so up to {later_offsets} records would be set aside; \
+            "the last complete cut is that of {}, and the copy continued for up to {} s after it, so up to {later_offsets} records would be set aside; \
              pass --accept-old-cut, or omit --consistent to keep them",
             wall_clock::to_rfc3339(cut_at),
             behind_ms / 1_000
@@ -430,6 +446,10 @@ fn restore_lags(topics: &mut [MirroredTopicStatus], before: &MirrorStatus) -> Ve
         topic.lag_ms = earlier.lag_ms;
         for (partition, earlier) in topic.partitions.iter_mut().zip(&earlier.partitions) {
             partition.lag_ms = earlier.lag_ms;
+            if earlier.is_copied_again && partition.source_end < earlier.source_end {
+                (partition.source_end, partition.source_seen_at) =
+                    (earlier.source_end, earlier.source_seen_at);
+            }
             if let Some(problem) = earlier
                 .problem
                 .as_ref()
@@ -551,9 +571,73 @@ fn losses(topics: &[MirroredTopicStatus]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use trimaran_metadata::MetadataVersion;
+    use trimaran_metadata::record::{FailoverPoint, MirrorScope, MirrorTopic, PartitionPoint};
     use trimaran_types::{Offset, PartitionIndex, TopicName};
 
     use super::*;
+
+    #[test]
+    fn a_cut_is_too_old_only_if_records_were_copied_a_minute_after_it() {
+        let image = trimaran_test_replicas::image("t", &[Some(1)]);
+        let id = image.topics.iter().next().unwrap().topic_id;
+        let scope = MirrorScope {
+            standby: true,
+            ..MirrorScope::default()
+        };
+        let mirror = json!({
+            "name": "m", "source": "main:1", "source_cluster_id": "main", "credentials": {}, "scope": scope,
+            "is_paused": false, "adds_topics": true,
+        });
+        let link = json!({ "mirror": "m", "topic_id": id, "name": "t", "joined_at": 0, "phase": "mirroring" });
+        let point = FailoverPoint {
+            topic_id: id,
+            taken_at: Timestamp(1_000),
+            is_complete: true,
+            partitions: vec![PartitionPoint {
+                start: Offset(0),
+                stable_end: Offset(10),
+                end: Offset(10),
+            }],
+            groups: Vec::new(),
+        };
+        let records = [
+            MetadataVersion::LATEST.record().into(),
+            serde_json::from_value::<Mirror>(mirror).unwrap().into(),
+            serde_json::from_value::<MirrorTopic>(link).unwrap().into(),
+            point.into(),
+        ];
+        let image = image.replay_pending(&records).unwrap();
+        for (end, seen_at, lag_records, is_rejected) in [
+            (10, Some(999_000), 0, false),
+            (11, Some(60_999), 0, false),
+            (11, Some(61_000), 0, true),
+            (11, Some(61_000), 5, false),
+            (11, Some(66_000), 5, true),
+            (10, None, 0, false),
+            (11, None, 0, true),
+        ] {
+            let partition = json!({
+                "partition": 0, "state": "mirroring", "mirrored_end": end, "source_seen_at": seen_at,
+                "lag_records": lag_records, "lag_ms": 5_000, "aborted_transactions": [],
+            });
+            let topic = json!({
+                "name": "t", "topic_id": id, "state": "mirroring", "partition_count": 1, "diverged_records": 0,
+                "partitions": [partition],
+            });
+            let status = json!({
+                "name": "m", "source": "main:1", "source_cluster_id": "main", "options": {}, "state": "mirroring",
+                "errors": [], "topics": [topic], "skipped_topics": [],
+            });
+            let result = require_recent_cut(
+                &image,
+                &serde_json::from_value(status).unwrap(),
+                &[id],
+                Timestamp(1_000)..Timestamp(999_000),
+            );
+            assert_eq!(result.is_err(), is_rejected, "{partition}");
+        }
+    }
 
     #[test]
     fn a_conflict_replaces_an_older_position_and_adds_a_missing_one() {

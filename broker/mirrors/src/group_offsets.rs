@@ -195,10 +195,13 @@ impl MirrorOps {
                     limited_positions(&facts, mirror, group, (stage, precedence), memory),
                 );
             }
-            let removal_of = removals(&facts.image, mirror, source, memory);
+            let known = (stage == Stage::Rewind)
+                .then(|| self.groups_since_points(&facts.image, mirror))
+                .flatten();
+            let removal_of = removals(&facts.image, mirror, source, memory, known);
             let removes_members = mirror.scope.standby
                 && stage != Stage::Mirroring
-                && precedence == Precedence::Offered;
+                && precedence != Precedence::Further;
             result.is_incomplete = positions
                 .values()
                 .flatten()
@@ -219,6 +222,19 @@ impl MirrorOps {
             self.run_copies(copies.collect(), &mut result).await;
             result
         })
+    }
+
+    /// Returns every group that the source has had since the failover points, if this broker has seen them all.
+    fn groups_since_points(
+        &self,
+        image: &MetadataImage,
+        mirror: &Mirror,
+    ) -> Option<BTreeSet<String>> {
+        let (since, groups) = self.local.lock().get(&mirror.name)?.source_groups.clone()?;
+        let points = image
+            .mirrored_topics(&mirror.name)
+            .filter_map(|(topic, _)| topic.point.as_ref());
+        (points.map(|point| point.taken_at).max()? >= since).then_some(groups)
     }
 
     async fn run_copies(
@@ -342,6 +358,7 @@ fn removals<'a>(
     mirror: &'a Mirror,
     source: &'a SourceGroups,
     memory: &'a GroupMemory,
+    source_groups: Option<BTreeSet<String>>,
 ) -> impl Fn(&String) -> Removal + 'a {
     let mut followed: BTreeSet<&String> = source
         .groups
@@ -367,6 +384,9 @@ fn removals<'a>(
         mirror: mirror.name.clone(),
         except: except.clone(),
         is_followed: followed.contains(id),
+        is_local: source_groups
+            .as_ref()
+            .is_some_and(|groups| !groups.contains(id)),
     }
 }
 

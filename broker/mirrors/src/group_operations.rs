@@ -62,6 +62,9 @@ pub(super) struct Removal {
     pub except: BTreeSet<TopicId>,
     /// Whether the source has or had the group. Another consumer group only reads the standby, and keeps its offsets.
     pub is_followed: bool,
+    /// Whether the source is known not to have had the group, although its offsets may look like copied ones.
+    #[serde(default)]
+    pub is_local: bool,
 }
 
 /// What one group gets.
@@ -160,11 +163,14 @@ impl GroupCopy {
     ) -> bool {
         let is_copied = !had_members && local.leader_epoch < Some(0);
         let predates_reversal = topic.partition(partition.partition).reversed_from.is_some()
+            && !topic.link.has_rejoined
             && local.committed_at < topic.link.joined_at;
         self.removal_in(topic)
             .is_some_and(|removal| match self.stage {
                 Stage::Undo => removal.is_followed && !is_copied,
-                Stage::Rewind => removal.is_followed || is_copied || predates_reversal,
+                Stage::Rewind => {
+                    removal.is_followed || (is_copied && !removal.is_local) || predates_reversal
+                }
                 _ => removal.is_followed || predates_reversal,
             })
     }

@@ -6,6 +6,10 @@ use trimaran_broker_ops::OpResult;
 use trimaran_metadata::record::{Mirror, SourceHistory};
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 
+use trimaran_mirror::source::Source;
+use trimaran_types::Timestamp;
+
+use super::source_queries::SourceQuery;
 use super::{MirrorOps, conflict};
 
 /// Returns the position of `image` in its log.
@@ -14,6 +18,7 @@ pub(super) fn history_of(image: &MetadataImage) -> Option<SourceHistory> {
         began_at: image.features.history_origin()?.at,
         term: image.position.term,
         index: image.position.index,
+        entry_time: image.position.entry_time,
         is_replaced: false,
     })
 }
@@ -27,6 +32,29 @@ pub(super) fn pinned_history(image: &MetadataImage, mirror: &Mirror) -> Option<S
 }
 
 impl MirrorOps {
+    /// Fails unless the source's log still has the `pinned` entry. A log that has returned from a snapshot soon passes that position.
+    pub(super) async fn require_pinned_entry(
+        &self,
+        mirror: &Mirror,
+        source: &mut Source,
+        pinned: Option<SourceHistory>,
+        current: Option<SourceHistory>,
+    ) -> OpResult<()> {
+        self.require_history(mirror, pinned, current).await?;
+        let Some((pinned, _)) = pinned
+            .zip(current)
+            .filter(|(pinned, current)| pinned != current)
+        else {
+            return Ok(());
+        };
+        let entry: Option<(u64, Option<Timestamp>)> =
+            SourceQuery::Entry(pinned.index).send(source).await?;
+        match entry.is_none_or(|(term, time)| pinned.is_at_entry(term, time)) {
+            true => Ok(()),
+            false => self.reject_history(mirror, pinned).await,
+        }
+    }
+
     /// Fails unless the source's `current` position continues the `pinned` one, which was read before it.
     pub(super) async fn require_history(
         &self,
@@ -39,6 +67,11 @@ impl MirrorOps {
         if !pinned.is_replaced && current.is_none_or(|current| pinned.is_continued_by(&current)) {
             return Ok(());
         }
+        self.reject_history(mirror, pinned).await
+    }
+
+    /// Records that the source no longer has the `pinned` log, and fails.
+    async fn reject_history(&self, mirror: &Mirror, pinned: SourceHistory) -> OpResult<()> {
         let latest = pinned_history(&self.metadata.image(), mirror);
         if let Some(latest) =
             latest.filter(|latest| !latest.is_replaced && pinned.is_continued_by(latest))
@@ -58,15 +91,14 @@ impl MirrorOps {
         )))
     }
 
-    /// Records the source's position before its changes are copied, or if none is recorded yet.
+    /// Records the source's position before anything of it is copied.
     pub(super) async fn pin_history(
         &self,
         mirror: &Mirror,
         history: Option<SourceHistory>,
-        has_changes: bool,
     ) -> OpResult<()> {
         let image = self.metadata.image();
-        let is_due = has_changes || pinned_history(&image, mirror).is_none();
+        let is_due = pinned_history(&image, mirror) != history;
         if is_due && history.is_some() && image.metadata_version() >= MetadataVersion::V12 {
             self.change_internally(mirror, MirrorChange::SetSourceHistory(history))
                 .await?;

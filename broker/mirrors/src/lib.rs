@@ -107,6 +107,11 @@ pub(crate) struct LocalMirror {
     progress: Arc<Progress>,
     /// The result of the latest round, if this broker syncs the mirror.
     sync: Option<SyncReport>,
+    /// The ids of all groups that a standby's source has had since that time, if this broker syncs the standby.
+    source_groups: Option<(
+        trimaran_types::Timestamp,
+        std::collections::BTreeSet<String>,
+    )>,
     /// What keeps the groups of a topic from returning to its failover point.
     blocked_topics: BTreeMap<trimaran_types::TopicId, String>,
 }

@@ -243,6 +243,9 @@ impl Promoter<'_> {
         if self.topics.is_empty() {
             return Ok(Vec::new());
         }
+        if let Some(error) = status.errors.first() {
+            return Err(conflict(error));
+        }
         if self.request.fence_source {
             // The source may still be written to, because there is no fence yet.
             if let Event::Failed(cause) = Box::pin(self.observe()).await? {
@@ -251,7 +254,7 @@ impl Promoter<'_> {
         } else {
             Box::pin(self.wait_until_complete()).await?;
         }
-        let mut warnings = status.errors;
+        let mut warnings = Vec::new();
         warnings.extend(
             status
                 .omissions

@@ -1,5 +1,7 @@
 //! [`MirrorOps::reverse_mirror`]: makes a former source follow the cluster that has replaced it.
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 use trimaran_api::controller::{MirrorChange, SecurityChanged, SecurityChanges};
 use trimaran_api::paths;
@@ -259,9 +261,9 @@ impl MirrorOps {
                 ));
             }
             let current = Box::pin(SourceCatalog::read_history(&mut source)).await?;
-            self.require_history(mirror, pinned, current).await?;
+            Box::pin(self.require_pinned_entry(mirror, &mut source, pinned, current)).await?;
         }
-        let mut reversals = Vec::new();
+        let (mut reversals, mut fences) = (Vec::new(), Vec::new());
         for (mirrored, topic) in select(&image, name, patterns)? {
             if !mirrored.link.phase.is_writable() {
                 continue;
@@ -277,6 +279,13 @@ impl MirrorOps {
                     topic.name
                 )));
             };
+            fences.extend(
+                mirrored
+                    .link
+                    .fence
+                    .iter()
+                    .map(|operation| fence_acl(topic.name.as_str(), *operation)),
+            );
             // A partition that was added here has nothing of the source.
             let ends = topic
                 .partitions()
@@ -298,6 +307,10 @@ impl MirrorOps {
         }
         let changes =
             Box::pin(self.plan_reversals(&image, mirror, &mut source, reversals, false)).await?;
+        // The reversal forgets which of the source's ACLs belong to a promotion's fence.
+        if !fences.is_empty() {
+            source.delete_acls(&fences).await?;
+        }
         self.change(context, name, MirrorChange::Pause).await?;
         Box::pin(self.start_reversals(context, name, changes)).await?;
         Box::pin(self.follow_again(context, &*self.mirror(name)?, &mut source, &cluster)).await
@@ -359,10 +372,22 @@ impl MirrorOps {
         name: &str,
         changes: Vec<MirrorChange>,
     ) -> OpResult<()> {
+        let image = self.metadata.image();
+        let topics = changes.iter().filter_map(|change| match change {
+            MirrorChange::Reverse { topic_id, .. } => {
+                Some(image.topics.get(*topic_id)?.name.clone())
+            }
+            _ => None,
+        });
+        let topics: BTreeSet<_> = topics.collect();
+        // A commit would succeed without its records, which the truncation removes. A transaction may also begin meanwhile.
+        Box::pin(self.backup.abort_writers(topics.clone())).await?;
         let changes = changes
             .into_iter()
             .map(|change| Box::pin(self.change(context, name, change)));
-        join_changes(changes).await.into_iter().collect()
+        let result = join_changes(changes).await.into_iter().collect();
+        let _ = Box::pin(self.backup.abort_writers(topics)).await;
+        result
     }
 
     /// Starts copying the topics that are being reversed.

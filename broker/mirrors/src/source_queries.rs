@@ -36,6 +36,8 @@ pub(super) enum SourceQuery {
     CopiedAcls(String),
     /// Returns the ids of the queues for which no record has expired.
     QueuesWithoutLoss,
+    /// Returns the term and the time of the metadata log's entry at this index, unless that is purged.
+    Entry(u64),
     /// Returns a [`SourceCut`].
     Cut { holds_commits: bool },
     /// Returns the [`CatalogPage`] that begins with the record `from`. It is empty if the version is `known`.
@@ -158,6 +160,12 @@ impl MirrorOps {
                             .all(|partition| partition.counts.expired == 0)
                     });
                     encode(&queues.iter().map(|queue| &queue.group).collect::<Vec<_>>())
+                }
+                SourceQuery::Entry(index) => {
+                    self.authorizer
+                        .require_on_cluster(context, Operation::Alter)?;
+                    let entry = Box::pin(self.controllers.metadata_entry(index)).await?;
+                    encode(&entry.map(|entry| (entry.term, entry.timestamp)))
                 }
                 SourceQuery::Cut { holds_commits } => {
                     let image = self.image_for_standby(context).await?;

@@ -42,6 +42,8 @@ pub(super) struct SourceCatalog {
     version: Option<CatalogVersion>,
     /// The position at which the source had this catalog.
     history: Option<SourceHistory>,
+    /// Whether the latest attempt has found that the source's log continues the pinned one.
+    pub is_of_pinned_log: bool,
     image: MetadataImage,
     /// This cluster's metadata when it needed no change, with the result of that comparison.
     settled: Option<(Arc<MetadataImage>, Arc<CatalogPlan>)>,
@@ -111,6 +113,7 @@ impl SourceCatalog {
         *self = Self {
             version: Some(version),
             history,
+            is_of_pinned_log: false,
             image,
             settled: None,
         };
@@ -318,9 +321,16 @@ impl MirrorOps {
     ) -> OpResult<Arc<CatalogPlan>> {
         // With a later image, a slow response would undo what another broker has copied meanwhile.
         let local = self.metadata.image();
+        catalog.is_of_pinned_log = false;
         Box::pin(catalog.refresh(source)).await?;
-        self.require_history(mirror, pinned_history(&local, mirror), catalog.history)
-            .await?;
+        Box::pin(self.require_pinned_entry(
+            mirror,
+            source,
+            pinned_history(&local, mirror),
+            catalog.history,
+        ))
+        .await?;
+        catalog.is_of_pinned_log = true;
         if let Some((_, plan)) = catalog
             .settled
             .as_ref()
@@ -365,8 +375,7 @@ impl MirrorOps {
         report: &mut SyncReport,
     ) -> OpResult<()> {
         let mut plan = self.plan_catalog(mirror, source, catalog).await?;
-        self.pin_history(mirror, catalog.history, !plan.changes.is_empty())
-            .await?;
+        self.pin_history(mirror, catalog.history).await?;
         match self.commit_catalog(mirror, &plan.changes).await {
             // A promotion and the sync may copy at the same time.
             Err(error) if error.code == KafkaError::InvalidUpdateVersion => {

@@ -42,6 +42,8 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(5);
 const SUMMARY_RETRY_INTERVAL: Duration = Duration::from_secs(600);
 /// The most groups that a report remembers.
 const GROUPS_MAX: usize = 10_000;
+/// The number of its source's groups at which a standby begins to collect their ids anew.
+const SOURCE_GROUPS_MAX: usize = 100_000;
 /// The most errors that a report lists.
 const ERRORS_MAX: usize = 20;
 
@@ -147,8 +149,13 @@ pub(super) async fn plan_topics(
     let links = mirror
         .iter()
         .flat_map(|mirror| image.mirrors.topics_of(&mirror.name));
+    let links: Vec<_> = links.collect();
+    let links = links.into_iter();
+    // After a drill, the copies that it has deleted are needed again.
+    let has_rejoined = links.clone().any(|topic| topic.link.has_rejoined);
     let ended: BTreeSet<&str> = links
         .filter(|topic| topic.link.phase.is_writable())
+        .filter(|topic| !has_rejoined || image.topics.get(topic.link.topic_id).is_some())
         .map(|topic| topic.link.name.as_str())
         .collect();
     for (name, topic) in &cluster.topics {
@@ -241,6 +248,22 @@ fn plan_settings(
         plan.inherit_defaults(is_default, was_inherited);
     }
     plan
+}
+
+/// Describes the copies that have more partitions than their origins, as after a drill or a reversal.
+fn extra_partitions(
+    image: &MetadataImage,
+    mirror: &Mirror,
+    cluster: &SourceCluster,
+) -> Vec<String> {
+    let larger = image.mirrored_topics(&mirror.name).filter_map(|(_, topic)| {
+        let (name, own) = (&topic.name, topic.partition_count());
+        let count = cluster.topics.get(name.as_str())?.leaders.len();
+        (own > count).then(|| {
+            format!("the number of partitions of {name}, which is {own} here and {count} in the source, so keys would move to other partitions after a failover")
+        })
+    });
+    larger.take(NAMES_MAX).collect()
 }
 
 /// Returns the mirror's topic of this name, unless it is deleted.
@@ -337,6 +360,9 @@ impl MirrorOps {
         );
         self.record_skipped(mirror, &plan).await?;
         let cluster = self.in_phase(mirror, cluster, |phase| phase == MirrorPhase::Mirroring);
+        report
+            .topic_omissions
+            .extend(extra_partitions(&self.metadata.image(), mirror, &cluster));
         let restored =
             Box::pin(self.restore_log_starts(mirror, source, &cluster, &plan.copied)).await;
         report
@@ -387,11 +413,19 @@ impl MirrorOps {
         let followed =
             Box::pin(self.follow_catalog(mirror, source, &mut state.catalog, report)).await;
         let latest = latest?;
-        if pinned_history(&self.metadata.image(), mirror).is_some_and(|history| history.is_replaced)
-        {
+        if !state.catalog.is_of_pinned_log {
             return followed;
         }
         let groups = SourceGroups::of_cut(&latest.cut, cluster, mirror)?;
+        if let Some(local) = self.local.lock().get_mut(&mirror.name) {
+            let (_, known) = local
+                .source_groups
+                .get_or_insert_with(|| (started_at, BTreeSet::new()));
+            known.extend(groups.groups.iter().map(|group| group.id.clone()));
+            local
+                .source_groups
+                .take_if(|(_, known)| known.len() > SOURCE_GROUPS_MAX);
+        }
         let copied = self
             .copy_groups(
                 mirror,

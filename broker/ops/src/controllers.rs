@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use trimaran_api::ApiError;
+use trimaran_api::controller::{FeedEntry, MetadataLogPage};
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::rpc::{BufferedResponse, CallError, Request, Response};
+use trimaran_api::{ApiError, paths};
 use trimaran_broker_cluster::ControllerClient;
 use trimaran_types::KafkaError;
 
@@ -54,6 +55,25 @@ impl Controllers {
     ) -> OpResult<T> {
         self.send_change(context, Request::post(path).json(change))
             .await
+    }
+
+    /// Returns an entry of the metadata log that has been committed, or `None` if it is purged.
+    ///
+    /// # Errors
+    /// Fails if no controller responds, or the one that does is behind.
+    pub async fn metadata_entry(&self, index: u64) -> OpResult<Option<FeedEntry>> {
+        let request = Request::get(format!("{}?from={index}&max_bytes=1", paths::METADATA_LOG));
+        let page = self
+            .client
+            .query::<MetadataLogPage>(request, self.request_timeout);
+        let page = page.await.map_err(view_error)?;
+        match page.entries.into_iter().next() {
+            None if page.applied_end <= index => Err(OpError::new(
+                KafkaError::NotController,
+                "a controller is behind",
+            )),
+            entry => Ok(entry),
+        }
     }
 
     /// Returns a read-only view with its body unread, from a controller that has a quorum if there is

@@ -244,7 +244,7 @@ async fn select_and_show_conflicts(
     }
     if !conflicts.is_empty() {
         notice(
-            "a group without members gets the source's offsets, unless you pass --keep-local-offsets",
+            "a group gets the source's offsets if it has no members or this is a standby, unless you pass --keep-local-offsets",
         );
     }
     Ok(topics)

@@ -1,4 +1,7 @@
-//! Changes of roles with dry runs, waiting members and second copies.
+//! Changes of roles with dry runs, waiting members and second copies, what a drill leaves behind, and a restored source.
+
+use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -7,7 +10,8 @@ use trimaran_tests::cluster::Cluster;
 use trimaran_tests::until;
 
 use super::mirrors::{
-    TIMEOUT, expect_offset, post, run, verify, wait_for_status, with_two_clusters, write,
+    TIMEOUT, expect_offset, expect_records, identical, post, run, verify, wait_for_status,
+    with_two_clusters, write,
 };
 use super::standbys::{create, reverse, wait_for_cut};
 
@@ -98,7 +102,7 @@ fn a_complete_second_copy_replaces_the_first() {
 
 #[test]
 fn a_waiting_member_blocks_no_change_of_roles_and_a_dry_run_changes_nothing() {
-    for command in ["failover m --consistent", "promote m"] {
+    for command in ["failover m --consistent", "failover m", "promote m"] {
         with_two_clusters((1, 1), async |main, standby| {
             run(main, "topic create orders -p 1").await?;
             write(main, "orders", 0..6).await?;
@@ -149,4 +153,88 @@ fn a_waiting_member_blocks_no_change_of_roles_and_a_dry_run_changes_nothing() {
             expect_offset(standby, 4).await
         });
     }
+}
+
+#[test]
+fn a_rejoin_removes_the_fence_copies_a_deleted_topic_and_keeps_a_local_group() {
+    with_two_clusters((1, 1), async |main, standby| {
+        for topic in ["orders", "payments"] {
+            run(main, &format!("topic create {topic} -p 1")).await?;
+            write(main, topic, 0..6).await?;
+        }
+        create(main, standby, "--standby").await?;
+        wait_for_cut(standby).await?;
+        run(standby, "group seek billing --topic orders --to 4").await?;
+        for command in ["failover m --consistent", "promote m --fence-source"] {
+            run(standby, &format!("mirror {command} --yes")).await?;
+            run(standby, "topic delete payments --yes").await?;
+            run(standby, "mirror resume m --rejoin --yes").await?;
+            expect_records(standby, "payments", identical(0..6)).await?;
+            wait_for_cut(standby).await?;
+            expect_offset(standby, 4).await?;
+        }
+        for cluster in [main, standby] {
+            ensure!(!run(cluster, "acl list").await?.contains("orders"));
+        }
+        Ok(())
+    });
+}
+
+fn copy_directory(from: &Path, to: &Path) -> Result<()> {
+    ensure!(
+        Command::new("cp")
+            .arg("-aT")
+            .args([from, to])
+            .status()?
+            .success()
+    );
+    Ok(())
+}
+
+#[test]
+fn a_standby_keeps_its_catalog_when_the_source_returns_from_a_recent_snapshot() {
+    with_two_clusters((1, 1), async |main, standby| {
+        run(main, "topic create orders -p 1").await?;
+        let snapshots = tempfile::tempdir()?;
+        let mut volumes = Vec::new();
+        for name in main.names() {
+            volumes.push((
+                main.node(name)?.data_path().to_owned(),
+                snapshots.path().join(name.to_string()),
+            ));
+        }
+        main.kill_all()?;
+        volumes
+            .iter()
+            .try_for_each(|(live, saved)| copy_directory(live, saved))?;
+        // The restored log then uses the same term, and soon passes the index of the ACL.
+        main.restart_all().await?;
+        run(
+            main,
+            "acl add --principal shop --operation read --topic orders",
+        )
+        .await?;
+        create(main, standby, "--standby").await?;
+        standby.wait_for_output("acl list", &["shop"]).await?;
+        run(standby, "mirror pause m").await?;
+        main.kill_all()?;
+        for (live, saved) in &volumes {
+            std::fs::remove_dir_all(live)?;
+            copy_directory(saved, live)?;
+        }
+        main.restart_all().await?;
+        for number in 0..10 {
+            run(main, &format!("topic create other-{number} -p 1")).await?;
+        }
+        run(standby, "mirror resume m").await?;
+        wait_for_status(standby, |status| {
+            status
+                .errors
+                .iter()
+                .any(|it| it.contains("--accept-history"))
+        })
+        .await?;
+        ensure!(run(standby, "acl list").await?.contains("shop"));
+        Ok(())
+    });
 }

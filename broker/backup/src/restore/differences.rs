@@ -10,7 +10,7 @@ use trimaran_metadata::settings::{SettingClass, TOPIC_SETTINGS};
 use trimaran_metadata::{MetadataImage, MetadataRecord, portable_records};
 use trimaran_security::acl::{AclFilter, PatternFilter, Permission, ResourceType};
 use trimaran_types::schemas::SubjectName;
-use trimaran_types::{TopicId, TopicIdPartition, TopicName};
+use trimaran_types::{TopicId, TopicIdPartition};
 
 use super::plan::user_of;
 use crate::document::{Backup, SavedTopic};
@@ -194,28 +194,29 @@ pub(super) fn of_topics(
 
 /// Returns a warning if the ACLs among `records` protect a topic in a way that those of `image` do not.
 pub(super) fn of_access(
-    topic: &TopicName,
+    topic: &str,
     records: &[MetadataRecord],
     image: &MetadataImage,
     is_open_without_acls: bool,
 ) -> Option<String> {
     let filter = AclFilter {
         resource_type: Some(ResourceType::Topic),
-        resource_name: Some(topic.to_string()),
+        resource_name: Some(topic.to_owned()),
         pattern_type: PatternFilter::Match,
         ..AclFilter::default()
     };
     let is_open = is_open_without_acls && image.acls.matching(&filter).next().is_none();
-    let missing = list_names(records.iter().filter_map(|record| {
+    let missing = records.iter().filter_map(|record| {
         let MetadataRecord::AccessControlEntry(entry) = record else {
             return None;
         };
         let protects = is_open || entry.acl.permission == Permission::Deny;
         (protects && filter.matches(&entry.acl) && !image.acls.contains(&entry.acl))
             .then_some(&entry.acl)
-    }));
+    });
+    let missing = list_names(BTreeSet::from_iter(missing));
     (!missing.is_empty()).then(|| {
-        format!("more users may have access to '{topic}' than in the backup's cluster, because these ACLs are not restored; add them first: {missing}")
+        format!("more users may have access to '{topic}' than before, because these ACLs are not restored; add them first: {missing}")
     })
 }
 
@@ -320,9 +321,8 @@ mod tests {
             let image = MetadataImage::default()
                 .replay_pending(&Vec::from_iter(existing.cloned()))
                 .unwrap();
-            let topic = TopicName::new("salaries").unwrap();
             let warning = of_access(
-                &topic,
+                "salaries",
                 std::slice::from_ref(saved),
                 &image,
                 is_open_without_acls,

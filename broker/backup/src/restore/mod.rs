@@ -23,7 +23,7 @@ use ownership::Ownership;
 use plan::{Job, Plan};
 use revocations::Revocations;
 use serde_json::json;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 pub use topic::Provenance;
 use trimaran_api::controller::{RemoteChange, RemoteChanged};
 use trimaran_api::paths;
@@ -33,7 +33,10 @@ use trimaran_api::rest::backup::{
 use trimaran_broker_ops::security::AuthorizerMode;
 use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_metadata::record::RemoteState;
-use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion, portable_records};
+use trimaran_metadata::settings::ORIGIN_TOPICS;
+use trimaran_metadata::{
+    MetadataImage, MetadataRecord, MetadataVersion, origins_of, portable_records,
+};
 use trimaran_remote_log::RestoreStage;
 use trimaran_remote_log::store::StoreUrl;
 use trimaran_security::acl::{Operation, Resource};
@@ -386,23 +389,23 @@ impl BackupOps {
         })
     }
 
-    /// A restore of single topics brings no ACLs, so this cluster may allow more than the backup's did.
+    /// A restore of single topics brings no ACLs, so this cluster may allow more than was allowed at the checkpoint or since.
     fn missing_acls_warnings(&self, job: &Job, request: &RestoreRequest) -> Vec<String> {
         let security = &self.authorizer.security;
-        if request.topics.is_empty()
-            || job.source.is_own()
-            || security.mode() != AuthorizerMode::Enforce
-        {
+        if request.topics.is_empty() || security.mode() != AuthorizerMode::Enforce {
             return Vec::new();
         }
-        let (image, records) = (self.metadata.image(), &job.source.latest.records);
-        let warnings = job.saved_topics().into_iter().filter_map(|topic| {
-            differences::of_access(
-                &topic.name,
-                records,
-                &image,
-                security.policy.allow_if_no_acl,
-            )
+        let image = self.metadata.image();
+        let records = [job.source.backup(), &job.source.latest]
+            .map(|backup| &backup.records[..])
+            .concat();
+        // The ACLs of a copy's origins protect it too.
+        let names = job.saved_topics().into_iter().flat_map(|topic| {
+            let (name, origins) = (topic.name.as_str(), topic.configs.get(ORIGIN_TOPICS));
+            origins_of(name, origins.map(String::as_str)).chain([name])
+        });
+        let warnings = BTreeSet::from_iter(names).into_iter().filter_map(|name| {
+            differences::of_access(name, &records, &image, security.policy.allow_if_no_acl)
         });
         warnings.collect()
     }
@@ -455,6 +458,9 @@ impl BackupOps {
             self.restore_metadata(context, job, request).await?;
         }
         let detached = Box::pin(self.detach_old_clients(job, request, false)).await;
+        if detached.has_removed_members {
+            job.plan.members_removed_at = Some(self.metadata.now());
+        }
         job.plan.add_notes(detached.effects, detached.warnings);
         let deadline = Instant::now() + STEP;
         let mut restored = RestoredTopics::default();
@@ -498,6 +504,10 @@ impl BackupOps {
                 self.metadata.wait_until(|image| loading(image) == 0),
             )
             .await;
+            if let Some(removed_at) = job.plan.members_removed_at {
+                let elapsed = Duration::from_millis(self.metadata.now().0.abs_diff(removed_at.0));
+                sleep(old_clients::REJOIN_TIME.saturating_sub(elapsed)).await;
+            }
             result.loading_partitions = loading(&self.metadata.image());
             result.is_complete = result.loading_partitions == 0;
         }

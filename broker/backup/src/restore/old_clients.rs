@@ -26,6 +26,10 @@ use crate::{BackupOps, list_names, unavailable};
 const COORDINATOR_WAIT: Duration = Duration::from_secs(10);
 const COORDINATOR_BACKOFF: Backoff = Backoff::from_millis(50, 1_000);
 
+/// How long the topics stay closed after members were removed. A member reads at its old position until its next
+/// heartbeat, which the default settings send within five seconds.
+pub(super) const REJOIN_TIME: Duration = Duration::from_secs(7);
+
 /// Selects the clients that [`BackupStep::DetachClients`] affects.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Detachment {
@@ -52,7 +56,7 @@ impl Clients {
     const fn effect(self) -> &'static str {
         match self {
             Self::Transactions => {
-                "these open transactions are aborted, because they include a deleted topic of the same name"
+                "these open transactions are aborted, because they include a deleted topic of the same name, and their producers may need a restart"
             }
             Self::Groups => {
                 "the members of these groups must join again, because they may have positions in a deleted topic of the same name"
@@ -66,6 +70,7 @@ impl Clients {
 pub(super) struct Detached {
     pub effects: Vec<String>,
     pub warnings: Vec<String>,
+    pub has_removed_members: bool,
 }
 
 impl BackupOps {
@@ -109,6 +114,7 @@ impl BackupOps {
                 sleep(backoff.next_delay()).await;
             }
             if !names.is_empty() {
+                detached.has_removed_members |= matches!(clients, Clients::Groups);
                 let names = list_names(names.iter().map(|name| format!("'{name}'")));
                 detached
                     .effects
@@ -116,6 +122,25 @@ impl BackupOps {
             }
         }
         detached
+    }
+
+    /// Aborts the open transactions that include one of the `topics`, from `metadata.version` 12.
+    ///
+    /// # Errors
+    /// Fails if a transaction coordinator is unavailable.
+    pub async fn abort_writers(&self, topics: BTreeSet<TopicName>) -> OpResult<()> {
+        if self.metadata.image().metadata_version() < MetadataVersion::V12 {
+            return Ok(());
+        }
+        let detachment = Detachment {
+            clients: Clients::Transactions,
+            topics,
+            is_dry_run: false,
+        };
+        let aborted = self
+            .detach_everywhere(&detachment, &mut BTreeSet::new())
+            .await;
+        aborted.map_err(|error| unavailable(format!("cannot abort the open transactions, because a partition of {TRANSACTIONS_TOPIC} is unavailable: {error}")))
     }
 
     /// Adds the `names` of the affected clients, and fails unless all coordinators have responded.

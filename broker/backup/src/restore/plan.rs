@@ -58,6 +58,9 @@ pub(super) struct Plan {
     /// The warnings about those groups.
     #[serde(default)]
     pub group_warnings: Vec<String>,
+    /// When the restore last removed members from their groups.
+    #[serde(default)]
+    pub members_removed_at: Option<Timestamp>,
 }
 
 impl Plan {
@@ -519,6 +522,7 @@ fn new_plan(
         progress: BTreeMap::new(),
         passed_groups: 0,
         group_warnings: Vec::new(),
+        members_removed_at: None,
     })
 }
 

@@ -68,6 +68,9 @@ pub(super) async fn handle(
     let mut selectors = selected.into_iter().flatten();
     let topics = metadata.topics.iter().map(|topic| {
         let mut response = match (topic, selectors.next()) {
+            (Ok(topic), _) if topic.is_closed && is_librdkafka(&context.software.lock().name) => {
+                without_leaders(to_topic(topic, &metadata.brokers, addresses, version))
+            }
             // A client that sees no partitions looks up no offsets before the restore has set them.
             (Ok(topic), _) if topic.is_closed => ResponseTopic {
                 name: Some(topic.name.to_string()),
@@ -100,6 +103,20 @@ pub(super) async fn handle(
         ),
         ..Default::default()
     }
+}
+
+/// Given an error for a whole topic, librdkafka asks again without a pause, and does not rebalance when the topic
+/// appears. It does wait for unstable offsets, so it can be shown the partitions of a closed topic.
+fn is_librdkafka(software: &str) -> bool {
+    software.contains("rdkafka") || software.starts_with("confluent-kafka")
+}
+
+fn without_leaders(mut topic: ResponseTopic) -> ResponseTopic {
+    for partition in &mut topic.partitions {
+        partition.error_code = KafkaError::LeaderNotAvailable.into();
+        partition.leader_id = -1;
+    }
+    topic
 }
 
 /// Returns the distinct topics of a request, in its order. As in Kafka, names are ignored if any

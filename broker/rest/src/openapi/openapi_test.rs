@@ -97,6 +97,7 @@ async fn broker_with_mirror(operations: &mut [Operation]) -> TestBroker {
         rewind: None,
         diverged: None,
         replaces: None,
+        has_rejoined: false,
         mirror: mirror.name.clone(),
         topic_id: topic.topic_id,
         name: topic.name.clone(),

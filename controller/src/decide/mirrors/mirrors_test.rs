@@ -429,6 +429,7 @@ fn purged_records_are_counted_once_and_a_downgrade_forgets_them() {
 fn only_an_operator_binds_a_standby_to_another_history() {
     use trimaran_metadata::record::SourceHistory;
     let at = |began_at, term, index, is_replaced| SourceHistory {
+        entry_time: None,
         began_at: Timestamp(began_at),
         term,
         index,

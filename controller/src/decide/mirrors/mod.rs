@@ -140,7 +140,7 @@ fn change_existing(
             ends,
             needs_new_copy,
             saved_tails,
-            ..
+            source_epochs,
         } => {
             let ids = (*topic_id, *source_topic_id);
             topics::reverse(
@@ -148,7 +148,7 @@ fn change_existing(
                 mirror,
                 ids,
                 (ends, saved_tails),
-                *needs_new_copy,
+                (*needs_new_copy, source_epochs.is_none()),
                 inputs.now,
             )
         }

@@ -49,6 +49,7 @@ pub(super) fn add(
         rewind: None,
         diverged: None,
         replaces: None,
+        has_rejoined: false,
     };
     created.records.push(link.into());
     Ok(created.records)
@@ -166,7 +167,7 @@ pub(super) fn reverse(
     mirror: &Mirror,
     (topic_id, source_topic_id): (TopicId, TopicId),
     (ends, saved_tails): (&[CopyEnd], &[Option<SavedTail>]),
-    needs_new_copy: bool,
+    (needs_new_copy, has_rejoined): (bool, bool),
     now: Timestamp,
 ) -> Records {
     let topic = view.topics.get(topic_id);
@@ -197,6 +198,7 @@ pub(super) fn reverse(
         rewind: None,
         diverged: None,
         replaces: None,
+        has_rejoined: has_rejoined && has_version_2(view),
     }));
     records.extend(topic.partitions().map(|(index, _)| {
         // The other cluster has nothing of a partition that it never saw.

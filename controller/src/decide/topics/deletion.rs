@@ -185,6 +185,7 @@ fn fail_over_copy(topic: &TopicImage, now: Timestamp) -> [MetadataRecord; 2] {
         rewind: None,
         diverged: None,
         replaces: None,
+        has_rejoined: false,
     };
     [mirror.into(), link.into()]
 }

@@ -199,7 +199,7 @@ impl MirrorsImage {
         }
         for (id, topic) in self.topics.clone() {
             let mut topic = Arc::unwrap_or_clone(topic);
-            topic.link.diverged = None;
+            (topic.link.diverged, topic.link.has_rejoined) = (None, false);
             let states = topic.partitions.into_iter();
             let states = states.map(|(index, state)| {
                 (

@@ -247,7 +247,11 @@ impl MetadataRecord {
                 (record.has_purged_namesake || record.was_mirrored).into()
             }
             Self::Mirror(record) if record.source_history.is_some() => 2,
-            Self::MirrorTopic(record) if record.diverged.is_some() || record.replaces.is_some() => {
+            Self::MirrorTopic(record)
+                if record.diverged.is_some()
+                    || record.replaces.is_some()
+                    || record.has_rejoined =>
+            {
                 2
             }
             Self::MirrorPartition(record)

@@ -1,7 +1,7 @@
 //! The records of mirrors, which copy topics from another cluster with their offsets (ADR 0057).
 //!
 //! A field that serialises only if it is set needs version 1 of its record, and `metadata.version` 11. The fields
-//! `source_history`, `diverged`, `replaces`, `saved_tail` and `replacement` need version 2, and `metadata.version` 12.
+//! `source_history`, `diverged`, `replaces`, `has_rejoined`, `saved_tail` and `replacement` need version 2, and `metadata.version` 12.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -49,12 +49,24 @@ pub struct SourceHistory {
     pub term: u64,
     /// The index.
     pub index: u64,
+    /// The time of the entry. A log that returns from a snapshot uses indexes and terms again, but at other times.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry_time: Option<Timestamp>,
     /// Whether the source has since responded with another log. That log may grow beyond this position.
     pub is_replaced: bool,
 }
 
 impl SourceHistory {
-    /// Returns whether `later`, which the source has reported after this position, is of the same log.
+    /// Returns whether this position is that of an entry with this `term` and `time`. An entry without records has no time.
+    pub fn is_at_entry(&self, term: u64, time: Option<Timestamp>) -> bool {
+        term == self.term
+            && self
+                .entry_time
+                .is_none_or(|own| own == time.unwrap_or(Timestamp(0)))
+    }
+
+    /// Returns whether `later`, which the source has reported after this position, may be of the same log. Only the
+    /// entry at this position proves that.
     pub const fn is_continued_by(&self, later: &Self) -> bool {
         !self.is_replaced
             && later.began_at.0 == self.began_at.0
@@ -157,6 +169,9 @@ pub struct MirrorTopic {
     /// Set if this is a side topic that receives the second copy of that topic. `name` is then the name in the source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<TopicId>,
+    /// Whether the topic follows its source again after a drill, and so has never been that cluster's source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_rejoined: bool,
 }
 
 /// The return of a topic to its failover point.
@@ -184,6 +199,7 @@ impl MirrorTopic {
             rewind: None,
             diverged: None,
             replaces: None,
+            has_rejoined: false,
             ..self.clone()
         }
     }

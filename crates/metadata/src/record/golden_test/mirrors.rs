@@ -56,6 +56,7 @@ pub(super) fn mirror_samples() -> Vec<(&'static str, MetadataRecord)> {
         rewind: None,
         diverged: None,
         replaces: None,
+        has_rejoined: false,
     };
     let state = mirror_partition_state();
     let partition = TopicIdPartition {
@@ -103,6 +104,7 @@ pub(super) fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
                     began_at: Timestamp(3),
                     term: 4,
                     index: 5,
+                    entry_time: None,
                     is_replaced: false,
                 });
                 samples.push(("standby-history", mirror.into()));
