@@ -85,7 +85,7 @@ pub(super) struct RecordCopy {
     pub(super) offset: Offset,
 }
 
-/// Records that a file no longer contains.
+/// The records that a changed file no longer contains.
 #[derive(Debug)]
 pub(super) struct Removal {
     pub(super) file: FileId,
@@ -192,7 +192,6 @@ impl CopyIndex {
             });
         }
         self.scans.insert(volume, scan);
-        removals.retain(|it| !it.records.is_empty());
         removals
     }
 

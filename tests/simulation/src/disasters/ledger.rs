@@ -1,12 +1,12 @@
 //! [`Ledger`]: every record that a client has sent, and what has happened to its copies. It checks P-KEEP.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 use trimaran_types::Offset;
 
-use super::copies::{CopyIndex, FileKind, RecordCopy, Removal, Volume};
+use super::copies::{CopyIndex, FileId, FileKind, RecordCopy, Removal, Volume};
 use super::topics::Topic;
 use super::{DAY_MS, Disaster};
 use crate::cluster::Cluster;
@@ -72,6 +72,8 @@ pub(super) struct Ledger {
     index: CopyIndex,
     /// The records that have been acknowledged since the last audit.
     unaudited: BTreeSet<RecordId>,
+    /// The records that power cuts have taken from each segment, and that only its journal can write there again.
+    unreplayed: BTreeMap<FileId, Vec<RecordId>>,
 }
 
 impl Ledger {
@@ -122,6 +124,7 @@ impl Ledger {
         }
         let mut affected = std::mem::take(&mut self.unaudited);
         for mut removal in removals {
+            self.track_replay(&mut removal, step);
             if removal.file.kind == FileKind::Transient {
                 // The routine end of a transient copy matters only if it was the last one.
                 removal
@@ -153,6 +156,23 @@ impl Ledger {
             first.history()
         );
         Err(Violation::new("P-KEEP last-copy", detail))
+    }
+
+    /// A journal holds bytes for a position in a segment. A disaster that strikes the segment before they are written there
+    /// removes these records, as it would if the segment itself had been synced.
+    fn track_replay(&mut self, removal: &mut Removal, step: Step) {
+        if removal.file.kind != FileKind::Log {
+            return;
+        }
+        let unreplayed = self.unreplayed.remove(&removal.file).unwrap_or_default();
+        match step {
+            Step::PowerCut => {
+                let records = [unreplayed, removal.records.clone()].concat();
+                self.unreplayed.insert(removal.file.clone(), records);
+            }
+            Step::Disaster(_) => removal.records.extend(unreplayed),
+            Step::Product => {}
+        }
     }
 
     fn note_removal(&mut self, id: RecordId, kind: FileKind, step: Step, text: &Rc<str>) {

@@ -5,7 +5,7 @@
 //! | `P-KEEP standby-copy` | The standby never removes its last copy of a retained record that the source lacks. That includes the records of drills. |
 //! | `P-KEEP standby-catalog` | The standby keeps an ACL that nobody has deleted. |
 //! | `P-LOUD standby-ready` | A standby that is ready has every record that its source serves, and no other record at the same offset. |
-//! | `standby-recovers` | The standby rejoins and is ready whenever its source must be healthy. |
+//! | `standby-recovers` | The standby rejoins and is ready whenever its source must be healthy, unless it has missed a deletion. |
 //! | `standby-fails-over` | After the loss of the source, a failover makes every copied record readable. |
 
 use std::cell::{Cell, RefCell};
@@ -57,6 +57,25 @@ fn is_ready(status: &MirrorStatus) -> bool {
         .failover
         .as_ref()
         .is_some_and(|it| it.verdict == FailoverVerdict::Ready)
+}
+
+/// Returns whether a copy has rightly stopped, because retention or DeleteRecords has passed it while it was away.
+fn has_missed_deletions(search: &Search<'_>, status: &MirrorStatus) -> bool {
+    search.topics.iter().any(|topic| {
+        let copies = status
+            .topics
+            .iter()
+            .filter(|it| it.name.as_str() == topic.name);
+        copies.flat_map(|it| &it.partitions).any(|copy| {
+            let may_be_deleted = topic.short_retention.is_some()
+                || copy.mirrored_end < Some(topic.deleted_before.get());
+            may_be_deleted
+                && copy
+                    .problem
+                    .as_ref()
+                    .is_some_and(|it| it.contains("before they were copied"))
+        })
+    })
 }
 
 fn is_lasting(copy: &RecordCopy) -> bool {
@@ -268,7 +287,10 @@ impl Standby {
             }
         }
         if must_recover {
-            self.wait_for_status(RECOVERS, is_ready).await?;
+            self.wait_for_status(RECOVERS, |it| {
+                is_ready(it) || has_missed_deletions(search, it)
+            })
+            .await?;
         }
         let outcome = poll_until(READY, STEP_LIMIT, POLL_INTERVAL, async || {
             if !is_ready(&self.status().await?) {
