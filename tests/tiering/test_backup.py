@@ -161,7 +161,7 @@ def test_restore_detaches_the_clients_of_the_deleted_topic(cluster: TieredCluste
     # The members join again while the topic is closed.
     with ThreadPoolExecutor(1) as pool:
         restore = pool.submit(cluster.cli, "restore", "--topic", ORDERS, "--at", str(before), "--yes")
-        early = [[] for _ in consumers]
+        early: list[list[bytes | None]] = [[] for _ in consumers]
         while not restore.done():
             for consumer, values in zip(consumers, early, strict=True):
                 values += [message.value() for message in consumer.consume(100, 0.1) if not message.error()]

@@ -207,6 +207,9 @@ impl Promoter<'_> {
             sync,
             ..
         } = self;
+        if mirror.is_active_standby() {
+            Box::pin(ops.confirm_history(mirror, source, &mut sync.catalog)).await?;
+        }
         let cluster = source.describe(None).await?;
         let skipped = Box::pin(ops.sync_topics(mirror, source, &cluster))
             .await?

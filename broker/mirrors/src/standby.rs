@@ -312,6 +312,21 @@ impl MirrorOps {
         source.standby_of == Some(self.metadata.cluster_id().to_string())
     }
 
+    /// Reads the source's catalog, and fails unless its log continues the pinned one.
+    pub(super) async fn confirm_history(
+        &self,
+        mirror: &Mirror,
+        source: &mut Source,
+        catalog: &mut SourceCatalog,
+    ) -> OpResult<()> {
+        let pinned = pinned_history(&self.metadata.image(), mirror);
+        catalog.is_of_pinned_log = false;
+        Box::pin(catalog.refresh(source)).await?;
+        Box::pin(self.require_pinned_entry(mirror, source, pinned, catalog.history)).await?;
+        catalog.is_of_pinned_log = true;
+        Ok(())
+    }
+
     /// Compares this cluster's catalog with the source's current one.
     pub(super) async fn plan_catalog(
         &self,
@@ -321,16 +336,7 @@ impl MirrorOps {
     ) -> OpResult<Arc<CatalogPlan>> {
         // With a later image, a slow response would undo what another broker has copied meanwhile.
         let local = self.metadata.image();
-        catalog.is_of_pinned_log = false;
-        Box::pin(catalog.refresh(source)).await?;
-        Box::pin(self.require_pinned_entry(
-            mirror,
-            source,
-            pinned_history(&local, mirror),
-            catalog.history,
-        ))
-        .await?;
-        catalog.is_of_pinned_log = true;
+        self.confirm_history(mirror, source, catalog).await?;
         if let Some((_, plan)) = catalog
             .settled
             .as_ref()

@@ -345,6 +345,10 @@ impl MirrorOps {
             report.skipped_topics = Vec::new();
             return Ok(());
         }
+        // Another log would also take the topics back to earlier settings.
+        if mirror.is_active_standby() && pinned_history(&self.metadata.image(), mirror).is_some() {
+            Box::pin(self.confirm_history(mirror, source, &mut state.catalog)).await?;
+        }
         if let Err(error) = Box::pin(self.protect_schema_ids(mirror, source, state)).await {
             if mirror.scope.standby {
                 return Err(error);

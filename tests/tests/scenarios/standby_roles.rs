@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use trimaran_api::rest::mirrors::{MirrorState, MirrorStatus};
 use trimaran_tests::cluster::Cluster;
 use trimaran_tests::until;
+use trimaran_types::Offset;
 
 use super::mirrors::{
     TIMEOUT, expect_offset, expect_records, identical, post, run, verify, wait_for_status,
@@ -214,6 +215,7 @@ fn a_standby_keeps_its_catalog_when_the_source_returns_from_a_recent_snapshot() 
             "acl add --principal shop --operation read --topic orders",
         )
         .await?;
+        run(main, "topic alter orders --set retention.ms=123456789").await?;
         create(main, standby, "--standby").await?;
         standby.wait_for_output("acl list", &["shop"]).await?;
         run(standby, "mirror pause m").await?;
@@ -235,6 +237,18 @@ fn a_standby_keeps_its_catalog_when_the_source_returns_from_a_recent_snapshot() 
         })
         .await?;
         ensure!(run(standby, "acl list").await?.contains("shop"));
+        ensure!(
+            run(standby, "topic describe orders")
+                .await?
+                .contains("123456789")
+        );
+        write(main, "orders", 0..1).await?;
+        let status =
+            wait_for_status(standby, |status| status.state == MirrorState::Retrying).await?;
+        ensure!(
+            status.topics[0].partitions[0].mirrored_end == Some(Offset::ZERO),
+            "{status:?}"
+        );
         Ok(())
     });
 }

@@ -166,6 +166,14 @@ impl MirrorFetcher {
     fn local_work(&mut self) -> Vec<Work> {
         let image = Arc::clone(&self.images.borrow_and_update());
         let (mut work, now) = (Vec::new(), self.replicas.context().clock.now());
+        // The records of another history may name schemas by ids that mean something else here.
+        let standby = image
+            .mirrors
+            .standby()
+            .filter(|it| it.name == self.mirror.name);
+        let has_lost_source = standby
+            .and_then(|it| it.source_history)
+            .is_some_and(|it| it.is_replaced);
         let mut progress = self.progress.partitions();
         let mut previous = std::mem::take(&mut *progress);
         let second_copies = image
@@ -190,7 +198,8 @@ impl MirrorFetcher {
                 let entry = progress
                     .entry(id)
                     .or_insert(previous.remove(&id).unwrap_or_else(new));
-                let is_copied = is_fetched(&image, mirrored, id) && !self.mirror.is_paused;
+                let is_copied =
+                    is_fetched(&image, mirrored, id) && !self.mirror.is_paused && !has_lost_source;
                 entry.set_duty(mirrored.link.phase, is_copied, now);
                 entry.start_limit = image.mirrors.failover_limits(id).map(|point| point.start);
                 if is_copied {
