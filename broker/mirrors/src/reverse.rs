@@ -233,6 +233,11 @@ impl MirrorOps {
             Some(existing) if existing.source_cluster_id == cluster.id => update_to(mirror.clone()),
             Some(_) => return Err(copies_another_cluster(name)),
         };
+        // The other cluster may have been rebuilt under its old id, and its metadata now replaces this cluster's.
+        if existing.is_some_and(|existing| existing.source_history.is_some()) {
+            self.change(context, name, MirrorChange::SetSourceHistory(None))
+                .await?;
+        }
         self.change(context, name, change).await?;
         if mirror.scope.copy_acls && !mirror.scope.standby {
             Box::pin(self.adopt_acls(&mirror, &mut source)).await?;

@@ -83,11 +83,13 @@ impl ReverseArguments {
         options.schema_registry = options
             .schema_registry
             .map(|_| standby.addresses()[0].url());
+        // The standby still copies these from here, so the new mirror must leave them out.
+        let copies = old.topics.iter().filter(|it| !it.state.is_writable());
         let request = ReverseMirrorRequest {
             source,
             source_config,
             options,
-            topics,
+            topics: topics.iter().chain(copies).cloned().collect(),
             force: self.force,
             dry_run: self.dry_run,
         };
@@ -99,12 +101,12 @@ impl ReverseArguments {
             return printer.result(&planned, format_dry_run);
         }
         let status = mirror
-            .wait_while(MirrorState::Reversing, &request.topics, connection)
+            .wait_while(MirrorState::Reversing, &topics, connection)
             .await?;
         let are_reversed =
             |topics: &[MirroredTopicStatus]| topics.iter().all(|it| is_reversed(it, &status));
         let mut outcome = Ok(false);
-        if !are_reversed(&request.topics) {
+        if !are_reversed(&topics) {
             let failure = Failure::failed("not every topic follows the standby");
             outcome = Err(failure.try_next(format!("trimaran mirror status {name}")));
         } else if are_reversed(&old.topics) {
@@ -121,7 +123,7 @@ impl ReverseArguments {
                 status,
                 is_standby_mirror_deleted,
             },
-            |reversal| format_reversal(reversal, &request.topics),
+            |reversal| format_reversal(reversal, &topics),
         );
         outcome.and(printed)
     }

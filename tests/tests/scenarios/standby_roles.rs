@@ -8,13 +8,12 @@ use serde_json::{Value, json};
 use trimaran_api::rest::mirrors::{MirrorState, MirrorStatus};
 use trimaran_tests::cluster::Cluster;
 use trimaran_tests::until;
-use trimaran_types::Offset;
 
 use super::mirrors::{
     TIMEOUT, expect_offset, expect_records, identical, post, run, verify, wait_for_status,
     with_two_clusters, write,
 };
-use super::standbys::{create, reverse, wait_for_cut};
+use super::standbys::{create, restart_empty, reverse, wait_for_cut};
 
 /// Writes a record for each key, with a value that a throttled mirror needs a while for.
 async fn write_keys(cluster: &Cluster, keys: std::ops::Range<i64>) -> Result<()> {
@@ -242,13 +241,30 @@ fn a_standby_keeps_its_catalog_when_the_source_returns_from_a_recent_snapshot() 
                 .await?
                 .contains("123456789")
         );
-        write(main, "orders", 0..1).await?;
-        let status =
-            wait_for_status(standby, |status| status.state == MirrorState::Retrying).await?;
-        ensure!(
-            status.topics[0].partitions[0].mirrored_end == Some(Offset::ZERO),
-            "{status:?}"
-        );
+        let has_stopped_fetching = |status: &MirrorStatus| {
+            let problem = status.topics[0].partitions[0].problem.as_deref();
+            problem.is_some_and(|it| it.contains("nothing has been fetched"))
+        };
+        wait_for_status(standby, has_stopped_fetching).await?;
         Ok(())
+    });
+}
+
+#[test]
+fn an_old_standby_follows_a_main_cluster_that_was_rebuilt_under_its_id() {
+    with_two_clusters((1, 1), async |main, standby| {
+        restart_empty(main).await?;
+        run(main, "topic create orders -p 1").await?;
+        write(main, "orders", 0..6).await?;
+        create(main, standby, "--standby").await?;
+        wait_for_cut(standby).await?;
+        run(standby, "mirror failover m --yes").await?;
+        restart_empty(main).await?;
+        create(standby, main, "--standby").await?;
+        expect_records(main, "orders", identical(0..6)).await?;
+        run(main, "mirror promote m --yes").await?;
+        reverse(standby, main).await?;
+        run(main, "group seek billing --topic orders --to 4").await?;
+        expect_offset(standby, 4).await
     });
 }

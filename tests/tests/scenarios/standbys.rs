@@ -339,7 +339,7 @@ pub(super) async fn wait_for_cut(standby: &Cluster) -> Result<()> {
         .map(drop)
 }
 
-async fn restart_empty(cluster: &mut Cluster) -> Result<()> {
+pub(super) async fn restart_empty(cluster: &mut Cluster) -> Result<()> {
     cluster.kill_all()?;
     for name in cluster.names() {
         cluster.node_mut(name)?.wipe()?;

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use trimaran_api::paths;
 use trimaran_api::rest::backup::{BackupCheckpoint, BackupTopic, CheckpointList, Restoration};
 use trimaran_tests::history::{FinalRead, History, Recorder};
-use trimaran_types::Timestamp;
+use trimaran_types::{Offset, Timestamp};
 
 use super::{check_in_sync, wait_for};
 use crate::cluster::{Cluster, Settings};
@@ -139,8 +139,7 @@ async fn check_checkpoint(
     }
     let reads = recorder.history().final_reads;
     for read in reads.iter().filter(|read| read.topic != EXPIRING_TOPIC) {
-        let checked =
-            check_records(read, &topics, history).and_then(|()| check_deleted_keys(read, history));
+        let checked = check_records(read, &topics, history);
         checked.map_err(|cause| {
             failure(
                 "P-TIER restored-records",
@@ -240,18 +239,19 @@ fn check_records(
             return Err(format!("lacks the record at offset {offset}"));
         }
     }
-    Ok(())
+    // The offsets after the checkpoint's end have the restore's abort markers.
+    check_deleted_keys(read, saved.end_offset, history)
 }
 
 /// Succeeds if no key of a restored partition has a value that an acknowledged tombstone before its end has deleted.
-fn check_deleted_keys(read: &FinalRead, history: &History) -> Result<(), String> {
+fn check_deleted_keys(read: &FinalRead, end: Offset, history: &History) -> Result<(), String> {
     let latest: BTreeMap<_, _> = read.records.iter().map(|it| (it.key, it)).collect();
     let tombstones = history.attempts.iter().filter(|attempt| {
         let is_here = attempt.topic == read.topic && attempt.partition == read.partition;
         is_here && attempt.tombstone && attempt.transaction.is_none()
     });
     for tombstone in tombstones {
-        if let Some(offset) = tombstone.acked_offset().filter(|offset| *offset < read.end)
+        if let Some(offset) = tombstone.acked_offset().filter(|offset| *offset < end)
             && let Some(record) = latest.get(&tombstone.key)
             && !record.tombstone
             && record.offset < offset

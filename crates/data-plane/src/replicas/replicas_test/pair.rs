@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use trimaran_commit_log::{Disk, LogConfig, LogDir, RealDisk};
+use trimaran_commit_log::{Disk, LogConfig, LogDir, LogDirError, RealDisk};
 use trimaran_metadata::record::{
     Config, ConfigResourceType, Partition, PartitionChange, RegisterBroker, RemoveTopic, Topic,
 };
@@ -184,8 +184,24 @@ impl Pair {
     pub(super) fn data_dirs(&self, id: BrokerId) -> DataDirs {
         let cluster_id = ClusterId::from_uuid(Uuid::from_u128(1));
         let open = |number: usize| {
-            let (disk, dir_path) = (Arc::clone(&self.disk), self.dir_path(id, number));
-            LogDir::open(disk, &dir_path, cluster_id, id, directory(id, number)).unwrap()
+            let (dir_path, started) = (self.dir_path(id, number), std::time::Instant::now());
+            loop {
+                match LogDir::open(
+                    Arc::clone(&self.disk),
+                    &dir_path,
+                    cluster_id,
+                    id,
+                    directory(id, number),
+                ) {
+                    // After a crash, a blocking thread may still be releasing the directory.
+                    Err(LogDirError::InUse { .. })
+                        if started.elapsed() < Duration::from_secs(30) =>
+                    {
+                        std::thread::yield_now()
+                    }
+                    result => break result.unwrap(),
+                }
+            }
         };
         let dirs = (0..=self.extra_dirs).map(open).collect();
         DataDirs::new(dirs, Vec::new()).unwrap()
