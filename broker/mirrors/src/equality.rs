@@ -386,7 +386,7 @@ impl<'a> Comparison<'a> {
     ) -> OpResult<()> {
         let mut local = self.local_positions().await?;
         let own_queues = self.local_queue_progress().await;
-        let groups = SourceGroups::read(source, &self.cluster, self.mirror).await?;
+        let groups = SourceGroups::read(self.ops, source, &self.cluster, self.mirror).await?;
         findings.not_compared.extend(groups.error);
         let mut moving = BTreeSet::new();
         for group in groups.groups {

@@ -36,16 +36,18 @@ pub(super) struct SourceGroups {
 impl SourceGroups {
     /// Reads the groups in the topics of `cluster`.
     pub(super) async fn read(
+        ops: &MirrorOps,
         source: &mut Source,
         cluster: &SourceCluster,
         mirror: &Mirror,
     ) -> OpResult<Self> {
         if mirror.is_active_standby() {
-            let cut = SourceQuery::Cut {
+            let mut cut = SourceQuery::Cut {
                 holds_commits: false,
             }
             .send(source)
             .await?;
+            Box::pin(ops.keep_lost_positions(mirror, &mut cut)).await?;
             return Self::of_cut(&cut, cluster, mirror);
         }
         let groups =

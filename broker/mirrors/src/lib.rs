@@ -34,6 +34,7 @@ mod readiness;
 mod replacement;
 mod reverse;
 mod reverse_probes;
+mod salvages;
 mod schemas;
 mod side_topics;
 mod source_queries;

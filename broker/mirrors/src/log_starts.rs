@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use trimaran_api::controller::{MirrorChange, MirrorEvent, MirrorLeaderReport};
 use trimaran_broker_ops::OpResult;
 use trimaran_metadata::record::Mirror;
 use trimaran_mirror::rules::settings::SettingsPlan;
 use trimaran_mirror::source::{Boundary, Source, SourceCluster};
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicIdPartition};
 
-use super::leaders::REPORTS_MAX;
 use super::status::StatusFacts;
 use super::sync::link_of;
 use super::{MirrorOps, conflict};
@@ -122,22 +120,7 @@ impl MirrorOps {
                 log.name
             )));
         }
-        let reports = short.iter().filter_map(|log| {
-            // The source must have every record that the second copy discards.
-            let report = facts
-                .current_report(log.id)
-                .filter(|report| report.current_source_end >= report.committed_end)?;
-            Some(MirrorLeaderReport {
-                partition: log.id,
-                leader_epoch: report.leader_epoch?,
-                event: MirrorEvent::CopyAgain,
-            })
-        });
-        let reports: Vec<_> = reports.take(REPORTS_MAX).collect();
-        if reports.is_empty() {
-            return Ok(());
-        }
-        self.change_internally(mirror, MirrorChange::Report(reports))
-            .await
+        let ids: Vec<TopicIdPartition> = short.iter().map(|log| log.id).collect();
+        self.copy_again(mirror, &facts, &ids).await
     }
 }

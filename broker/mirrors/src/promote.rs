@@ -374,10 +374,11 @@ impl Promoter<'_> {
                 .get(link.topic_id)
                 .map_or(0, |topic| topic.partition_count());
             for index in 0..local_count.max(ends[name].len()) {
-                let report = local.current_report(TopicIdPartition {
+                let id = TopicIdPartition {
                     topic_id: link.topic_id,
                     partition: PartitionIndex(index as u32),
-                });
+                };
+                let report = local.current_report(id);
                 // A partition that only this cluster has must be empty.
                 let of_source = |offsets: &[Option<Offset>]| {
                     offsets.get(index).copied().unwrap_or(Some(Offset::ZERO))
@@ -387,6 +388,7 @@ impl Promoter<'_> {
                     source_stable: of_source(&stable[name]),
                     confirmed_end: report.and_then(|report| report.current_source_end),
                     committed_end: report.and_then(|report| report.committed_end),
+                    has_hole: local.hole(id).is_some(),
                 };
                 partitions.insert(format!("{name}-{index}"), facts);
             }
@@ -446,7 +448,9 @@ impl Promoter<'_> {
         self.groups = match self.mirror.is_active_standby()
             && groups.iter().all(|group| group.offsets.is_ok())
         {
-            true => SourceGroups::read(&mut self.source, &self.cluster, self.mirror).await?,
+            true => {
+                SourceGroups::read(self.ops, &mut self.source, &self.cluster, self.mirror).await?
+            }
             false => SourceGroups {
                 groups,
                 ..SourceGroups::default()

@@ -84,7 +84,9 @@ pub(super) fn assess(
     FailoverReadiness {
         verdict,
         causes,
-        missing_records: missing.sum::<Option<u64>>().filter(|_| is_whole),
+        missing_records: missing
+            .sum::<Option<u64>>()
+            .filter(|_| is_whole && partitions.iter().all(|it| !it.is_copied_again)),
         complete_until: lag_ms
             .map(|lag| Timestamp(now.0.saturating_sub_unsigned(lag)))
             .max(consistent_at.filter(|_| is_whole)),

@@ -4,10 +4,11 @@
 //! filled from it. A failover at any moment therefore finds one whole copy in this cluster.
 
 use tokio::time::Instant;
-use trimaran_api::controller::{MirrorEvent, SideTopic};
+use trimaran_api::controller::{MirrorChange, MirrorEvent, MirrorLeaderReport, SideTopic};
+use trimaran_broker_ops::OpResult;
 use trimaran_data_plane::partition::AppendOrigin;
 use trimaran_metadata::MetadataImage;
-use trimaran_metadata::record::{MirrorStop, Replacement};
+use trimaran_metadata::record::{Mirror, MirrorStop, Replacement};
 use trimaran_mirror::fetcher::Progress;
 use trimaran_mirror::rules::batches::SourceBatches;
 use trimaran_mirror::rules::compare::compare;
@@ -16,12 +17,39 @@ use trimaran_types::replica::{Isolation, ReadQuery, RequiredAcks};
 use trimaran_types::{Offset, TopicIdPartition};
 
 use super::MirrorOps;
-use super::leaders::{Duty, STEP_TIMEOUT, StepResult};
+use super::leaders::{Duty, REPORTS_MAX, STEP_TIMEOUT, StepResult};
+use super::status::StatusFacts;
 
 const READ_BYTES: usize = 4 * 1024 * 1024;
 const READ_WAIT_MS: u32 = 500;
 
 impl MirrorOps {
+    /// Starts the replacement of the partitions `ids`.
+    pub(super) async fn copy_again(
+        &self,
+        mirror: &Mirror,
+        facts: &StatusFacts,
+        ids: &[TopicIdPartition],
+    ) -> OpResult<()> {
+        let reports = ids.iter().filter_map(|&partition| {
+            // The source must have every record that the second copy discards.
+            let report = facts
+                .current_report(partition)
+                .filter(|report| report.current_source_end >= report.committed_end)?;
+            Some(MirrorLeaderReport {
+                partition,
+                leader_epoch: report.leader_epoch?,
+                event: MirrorEvent::CopyAgain,
+            })
+        });
+        let reports: Vec<_> = reports.take(REPORTS_MAX).collect();
+        if reports.is_empty() {
+            return Ok(());
+        }
+        self.change_internally(mirror, MirrorChange::Report(reports))
+            .await
+    }
+
     /// Takes the next step of a partition's replacement.
     pub(super) async fn replace(
         &self,
@@ -68,10 +96,10 @@ impl MirrorOps {
     ) -> StepResult<MirrorEvent> {
         let (handle, end) = self.settled_log(duty).await?;
         let new = self.router.offsets(copy, None).await?;
-        let stop = |cause: String| {
+        let stop = |is_skippable: bool, cause: String| {
             MirrorEvent::Stopped(MirrorStop {
                 at: end,
-                is_skippable: false,
+                is_skippable,
                 cause,
             })
         };
@@ -82,8 +110,8 @@ impl MirrorOps {
             )
             .into());
         }
-        let last = end.plus(-1);
-        if last >= handle.status().log_start.max(new.log_start) {
+        let (start, last) = (handle.status().log_start.max(new.log_start), end.plus(-1));
+        if last >= start {
             let (old, second) = (
                 self.read_batches(duty.id, last).await?,
                 self.read_batches(copy, last).await?,
@@ -92,10 +120,22 @@ impl MirrorOps {
                 return Err("the last records of its two copies cannot be read yet".into());
             }
             if let Some((offset, cause)) = compare(&old, &second, last..end, true).difference {
-                return Ok(stop(format!(
-                    "the source's log has been truncated and rewritten: at offset {offset}, {cause}"
-                )));
+                return Ok(stop(
+                    false,
+                    format!(
+                        "the source's log has been truncated and rewritten: at offset {offset}, {cause}"
+                    ),
+                ));
             }
+        }
+        if let Some(offset) = Box::pin(self.first_lost_in_source(duty, copy, start..end)).await? {
+            return Ok(stop(
+                true,
+                format!(
+                    "it may lack records or deletions, but a second copy would remove the record at offset {offset}, which the source \
+                 has lost in a salvage"
+                ),
+            ));
         }
         Ok(MirrorEvent::Replaceable(new.high_watermark))
     }

@@ -1,6 +1,7 @@
 //! [`SourceQuery`]: what a mirror reads from a Trimaran source beyond Kafka's APIs. This file has both sides (ADR 0065).
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -8,15 +9,18 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use trimaran_api::body::{from_msgpack, to_msgpack};
+use trimaran_broker_coordinators::runtime::OFFSETS_TOPIC;
 use trimaran_broker_ops::{OpError, OpResult, RequestContext};
 use trimaran_metadata::record::SourceHistory;
 use trimaran_metadata::settings::backs_up_all_topics;
-use trimaran_metadata::{MetadataImage, MetadataRecord, catalog_records, has_same_catalog};
+use trimaran_metadata::{
+    MetadataImage, MetadataRecord, TopicImage, catalog_records, has_same_catalog,
+};
 use trimaran_mirror::rules::failover_points::SourceCut;
 use trimaran_mirror::source::{Source, SourceError};
 use trimaran_security::acl::{Acl, Operation, Resource};
-use trimaran_types::KafkaError;
 use trimaran_types::schemas::ContextName;
+use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use super::history::history_of;
 use super::{MirrorOps, conflict, invalid};
@@ -65,6 +69,9 @@ pub(super) struct SourceSummary {
     pub hidden_topics: Vec<String>,
     #[serde(default)]
     pub backs_up_all_topics: bool,
+    /// The offsets that salvages have lost, in the topics that the caller may describe.
+    #[serde(default)]
+    pub lost_offsets: Vec<(TopicIdPartition, Vec<Range<Offset>>)>,
 }
 
 /// Identifies the content of a catalog.
@@ -225,6 +232,14 @@ impl MirrorOps {
         }
         // The groups' offsets in a deleted topic are gone, but the standby keeps its own.
         cut.topics.retain(|id, _| after.topics.get(*id).is_some());
+        let coordinators = after
+            .topics
+            .iter()
+            .filter(|topic| topic.name.as_str() == OFFSETS_TOPIC);
+        cut.salvaged_coordinators = coordinators
+            .flat_map(TopicImage::partitions)
+            .map(|(_, state)| !state.history.lost_offsets.is_empty())
+            .collect();
         Ok(cut)
     }
 
@@ -322,7 +337,24 @@ impl MirrorOps {
         let hidden = names.filter(|name| {
             reads_catalog && !access.is_visible(Operation::Describe, Resource::topic(name))
         });
+        let mut lost_offsets = Vec::new();
+        for topic in image.topics.iter() {
+            let (topic_id, resource) = (topic.topic_id, Resource::topic(topic.name.as_str()));
+            for (partition, state) in topic.partitions() {
+                let lost = &state.history.lost_offsets;
+                if !lost.is_empty() && access.is_visible(Operation::Describe, resource) {
+                    lost_offsets.push((
+                        TopicIdPartition {
+                            topic_id,
+                            partition,
+                        },
+                        lost.to_vec(),
+                    ));
+                }
+            }
+        }
         SourceSummary {
+            lost_offsets,
             schema_ids: ids.collect(),
             standby_of: image
                 .mirrors

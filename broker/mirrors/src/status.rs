@@ -579,10 +579,9 @@ impl StatusFacts {
             topic_id,
             partition,
         };
-        let (report, is_copied_again) = (
-            self.fetch_report(id),
-            topic.replacement(partition).is_some(),
-        );
+        let report = self.fetch_report(id);
+        let is_copied_again = topic.replacement(partition).is_some()
+            || (self.hole(id).is_some() && !mirror.scope.keep_deleted_records);
         let fetched = self
             .second_copy(id)
             .map_or(stored, |(side, _)| side.partition(partition));

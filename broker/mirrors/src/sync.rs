@@ -369,9 +369,9 @@ impl MirrorOps {
             .extend(extra_partitions(&self.metadata.image(), mirror, &cluster));
         let restored =
             Box::pin(self.restore_log_starts(mirror, source, &cluster, &plan.copied)).await;
-        report
-            .errors
-            .extend(restored.err().map(|error| error.message));
+        let filled = Box::pin(self.fill_holes(mirror)).await;
+        let errors = [restored, filled].into_iter().filter_map(Result::err);
+        report.errors.extend(errors.map(|error| error.message));
         if mirror.is_active_standby() {
             return Box::pin(self.sync_standby(mirror, source, &cluster, state, report)).await;
         }
@@ -416,10 +416,12 @@ impl MirrorOps {
         let latest = state.cuts.take(source, self.metadata.now()).await;
         let followed =
             Box::pin(self.follow_catalog(mirror, source, &mut state.catalog, report)).await;
-        let latest = latest?;
+        let mut latest = latest?;
         if !state.catalog.is_of_pinned_log {
             return followed;
         }
+        let kept = Box::pin(self.keep_lost_positions(mirror, &mut latest.cut)).await?;
+        report.topic_omissions.extend(kept);
         let groups = SourceGroups::of_cut(&latest.cut, cluster, mirror)?;
         if let Some(local) = self.local.lock().get_mut(&mirror.name) {
             let (_, known) = local

@@ -236,11 +236,14 @@ fn point_bytes_max(point: &FailoverPoint) -> usize {
 }
 
 fn state_bytes_max(state: &MirrorPartitionState) -> usize {
+    /// A range of offsets, with the name of its list.
+    const RANGE_BYTES_MAX: usize = 48;
     let tail = state.saved_tail.as_ref().map(|tail| &tail.end);
     let ends = state.end.iter().chain(&state.reversed_from).chain(tail);
     let transactions: usize = ends.map(|end| end.open_transactions.len()).sum();
     tail.map_or(0, |_| FIXED_BYTES_MAX / 2)
         + transactions * TRANSACTION_BYTES_MAX
+        + state.replaced_losses.len() * RANGE_BYTES_MAX
         + state.stop.as_ref().map_or(0, |it| it.cause.len())
 }
 

@@ -81,6 +81,7 @@ mod sick_disks;
 mod slow_disk;
 mod stale_leader;
 mod standby_roles;
+mod standby_salvages;
 mod standbys;
 mod stored_data;
 mod stragglers;

@@ -63,7 +63,7 @@ impl InternalTopicConfig {
 
 /// Returns the partition of a group id or transactional id among `count` partitions. Like Kafka, it
 /// uses Java's `hashCode` of the key.
-pub(crate) fn partition_of_key(key: &str, count: usize) -> Option<PartitionIndex> {
+pub fn partition_of_key(key: &str, count: usize) -> Option<PartitionIndex> {
     let hash = key.encode_utf16().fold(0_i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(i32::from(unit))
     });

@@ -20,9 +20,9 @@ mod state;
 pub use coordinators::{CoordinatorLocation, Coordinators};
 pub use error::CoordinationError;
 pub use handle::{Handle, Obstacle, Request};
-pub(crate) use internal_topic::partition_of_key;
 pub use internal_topic::{
     InternalTopicConfig, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, batch_bytes_max, internal_topic_kind,
+    partition_of_key,
 };
 pub use owner::LoadingGauge;
 pub use partition_log::{LogRecord, PendingWrite};

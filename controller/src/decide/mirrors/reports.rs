@@ -117,6 +117,7 @@ fn state_after(
     };
     match &report.event {
         MirrorEvent::Stopped(stop) if is_running && !is_filling => {
+            state.needs_new_copy = replacement.is_some();
             (state.stop, state.replacement) = (Some(stop.clone()), None)
         }
         MirrorEvent::Purged { from, until } if is_copied => {
@@ -146,6 +147,9 @@ fn state_after(
             if copy.is_some_and(|(side, _)| side.partition(index).end.is_some()) {
                 empty(&mut state);
                 state.replacement = Some(Replacement::Filling(*end));
+                let current = view.partition(report.partition);
+                state.replaced_losses =
+                    current.map_or_else(Vec::new, |it| it.history.lost_offsets.to_vec());
             }
         }
         MirrorEvent::Replaced if is_filling => state.replacement = None,

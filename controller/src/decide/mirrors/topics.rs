@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use trimaran_api::controller::{AddPartitionsRequest, CreateTopicRequest};
 use trimaran_metadata::record::{
-    CopyEnd, Mirror, MirrorPartition, MirrorPartitionState, MirrorPhase, MirrorTopic,
+    CopyEnd, Mirror, MirrorPartition, MirrorPartitionState, MirrorPhase, MirrorTopic, Replacement,
     RetiredSchemaId, SavedTail,
 };
 use trimaran_metadata::{MetadataImage, MetadataRecord, MirroredTopic, NO_FINGERPRINT, TopicImage};
@@ -87,11 +87,17 @@ pub(super) fn resume(
         .chain(ids.iter().copied())
         .collect();
     for (mirrored, topic) in selected(view, mirror, &ids) {
-        for (index, _) in topic.partitions() {
+        for (index, partition) in topic.partitions() {
             let mut state = mirrored.partition(index).clone();
             if let Some(stop) = state.stop.take() {
                 state.accepts_loss_at = (accept_loss && stop.is_skippable).then_some(stop.at);
                 state.skips_until = None;
+                if std::mem::take(&mut state.needs_new_copy) && has_version_2(view) {
+                    match state.accepts_loss_at {
+                        Some(_) => state.replaced_losses = partition.history.lost_offsets.to_vec(),
+                        None => state.replacement = Some(Replacement::Copying),
+                    }
+                }
                 records.push(partition_record(topic.topic_id, index, state));
             }
         }

@@ -50,6 +50,7 @@ static UNCHANGED: MirrorPartitionState = MirrorPartitionState {
     purged_records: None,
     saved_tail: None,
     replacement: None,
+    replaced_losses: Vec::new(),
 };
 
 impl MirroredTopic {
@@ -207,6 +208,7 @@ impl MirrorsImage {
                     MirrorPartitionState {
                         saved_tail: None,
                         replacement: None,
+                        replaced_losses: Vec::new(),
                         ..state
                     },
                 )

@@ -255,7 +255,9 @@ impl MetadataRecord {
                 2
             }
             Self::MirrorPartition(record)
-                if record.state.saved_tail.is_some() || record.state.replacement.is_some() =>
+                if record.state.saved_tail.is_some()
+                    || record.state.replacement.is_some()
+                    || !record.state.replaced_losses.is_empty() =>
             {
                 2
             }

@@ -1,10 +1,12 @@
 //! The records of mirrors, which copy topics from another cluster with their offsets (ADR 0057).
 //!
 //! A field that serialises only if it is set needs version 1 of its record, and `metadata.version` 11. The fields
-//! `source_history`, `diverged`, `replaces`, `has_rejoined`, `saved_tail` and `replacement` need version 2, and `metadata.version` 12.
+//! `source_history`, `diverged`, `replaces`, `has_rejoined`, `saved_tail`, `replacement` and `replaced_losses` need version 2, and
+//! `metadata.version` 12.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use trimaran_security::acl::{Acl, Operation};
@@ -261,7 +263,8 @@ pub struct MirrorPartitionState {
     pub reversed_from: Option<CopyEnd>,
     /// The latest truncation: by a reversal, for a second copy, or to a failover point.
     pub cut: Option<MirrorCut>,
-    /// Whether the reversal must discard the whole log, because only this cluster has compacted it.
+    /// Whether the reversal must discard the whole log, because only this cluster has compacted it. In a stopped partition,
+    /// whether the stop has interrupted a second copy.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_new_copy: bool,
     /// Whether the log has yet to be truncated to its failover point.
@@ -279,6 +282,9 @@ pub struct MirrorPartitionState {
     /// How far a second copy has come.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replacement: Option<Replacement>,
+    /// The offsets that salvages had lost when a second copy last replaced the log, or an operator did without one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced_losses: Vec<Range<Offset>>,
 }
 
 /// The stages in which a partition's log is replaced with a second copy. The cluster has a whole copy in both.

@@ -70,6 +70,21 @@ pub fn compare(
     result
 }
 
+/// Returns the first offset in `range` at which `other` lacks the record of `local`, or has another. Both lists must be
+/// complete within that range.
+pub fn first_missing(
+    local: &[RecordBatch],
+    other: &[RecordBatch],
+    range: Range<Offset>,
+) -> Option<Offset> {
+    let others = other.iter().filter_map(decode).flatten();
+    let others: BTreeMap<Offset, Record> = others.map(|it| (it.offset, it)).collect();
+    let mut records = local.iter().filter_map(decode).flatten();
+    records
+        .find(|it| range.contains(&it.offset) && others.get(&it.offset) != Some(it))
+        .map(|it| it.offset)
+}
+
 fn has_copy(batch: &RecordBatch, others: &[RecordBatch]) -> bool {
     let found =
         others.binary_search_by_key(&batch.header().base_offset, |it| it.header().base_offset);
@@ -91,6 +106,20 @@ mod tests {
 
     use super::*;
     use crate::rules::test_batches::batch;
+
+    #[test]
+    fn only_a_record_that_the_other_side_lacks_is_missing() {
+        let whole = [batch(0, &["a", "b"]), batch(2, &["c", "d"])];
+        let changed = [batch(0, &["a", "x"]), whole[1].clone()];
+        let all = || Offset(0)..Offset(4);
+        assert_eq!(first_missing(&whole, &whole[..1], all()), Some(Offset(2)));
+        assert_eq!(first_missing(&whole, &changed, all()), Some(Offset(1)));
+        assert_eq!(first_missing(&whole[1..], &whole, all()), None);
+        assert_eq!(
+            first_missing(&whole, &whole[1..], Offset(2)..Offset(4)),
+            None
+        );
+    }
 
     #[test]
     fn records_are_compared_whatever_their_batches() {

@@ -24,6 +24,33 @@ pub struct SourceCut {
     pub inconsistency: Option<String>,
     /// How long commits were held.
     pub held: Duration,
+    /// For each partition of `__consumer_offsets`, whether a salvage has lost some of its records.
+    #[serde(default)]
+    pub salvaged_coordinators: Vec<bool>,
+}
+
+impl SourceCut {
+    /// Gives a group its `earlier` positions in the partitions of `topic` in which it has none. Returns whether there were any.
+    pub fn add_missing_positions(&mut self, topic: TopicId, earlier: &GroupPoint) -> bool {
+        let Some(TopicCut { groups, .. }) = self.topics.get_mut(&topic) else {
+            return false;
+        };
+        let at = groups.partition_point(|group| group.id < earlier.id);
+        let Some(group) = groups.get_mut(at).filter(|group| group.id == earlier.id) else {
+            groups.insert(at, earlier.clone());
+            self.groups.entry(earlier.id.clone()).or_insert(false);
+            return true;
+        };
+        if group.is_queue != earlier.is_queue {
+            return false;
+        }
+        let count = group.positions.len();
+        // The sort is stable, so the current position comes first, and stays.
+        group.positions.extend_from_slice(&earlier.positions);
+        group.positions.sort_by_key(|(index, _)| *index);
+        group.positions.dedup_by_key(|(index, _)| *index);
+        group.positions.len() > count
+    }
 }
 
 /// One topic in a [`SourceCut`].
@@ -147,6 +174,27 @@ impl TopicCut {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_earlier_position_is_added_only_where_the_group_has_none() {
+        let group = |id: &str, positions: &[(u32, i64)]| GroupPoint {
+            id: id.to_owned(),
+            is_queue: false,
+            positions: positions
+                .iter()
+                .map(|it| (PartitionIndex(it.0), GroupPosition::at(Offset(it.1))))
+                .collect(),
+        };
+        let topic: TopicId = "AAAAAAAAAAAAAAAAAAAAAQ".parse().unwrap();
+        let mut cut = SourceCut::default();
+        assert!(!cut.add_missing_positions(topic, &group("a", &[(0, 1)])));
+        cut.topics.entry(topic).or_default().groups = vec![group("b", &[(1, 2)])];
+        assert!(!cut.add_missing_positions(topic, &group("b", &[(1, 7)])));
+        assert!(cut.add_missing_positions(topic, &group("b", &[(0, 5), (1, 7)])));
+        assert!(cut.add_missing_positions(topic, &group("a", &[(0, 1)])));
+        let expected = [group("a", &[(0, 1)]), group("b", &[(0, 5), (1, 2)])];
+        assert_eq!(cut.topics[&topic].groups, expected);
+    }
 
     #[test]
     fn a_cut_is_reached_only_by_a_confirmed_copy_without_a_later_gap() {

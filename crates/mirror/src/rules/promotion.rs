@@ -23,6 +23,8 @@ pub struct PromotionFacts {
     pub confirmed_end: Option<Offset>,
     /// The local high watermark.
     pub committed_end: Option<Offset>,
+    /// Whether a salvage has lost records of the copy.
+    pub has_hole: bool,
 }
 
 impl PromotionFacts {
@@ -36,6 +38,9 @@ impl PromotionFacts {
                 "the source has an open transaction at offset {stable}"
             )),
             None => Some("its leader in this cluster does not respond".to_owned()),
+            _ if self.has_hole => {
+                Some("a salvage has lost records here, which have not been copied again".to_owned())
+            }
             Some(copied) if copied != end => Some(format!(
                 "the copy ends at offset {copied}, and the source at {end}"
             )),
@@ -230,6 +235,7 @@ mod tests {
             source_stable: Some(Offset(stable)),
             confirmed_end: end,
             committed_end: end,
+            has_hole: false,
         };
         Event::Observed([("t-0".to_owned(), facts)].into())
     }
@@ -299,8 +305,17 @@ mod tests {
             source_stable: at(9),
             confirmed_end: at(9),
             committed_end: at(9),
+            has_hole: false,
         };
         assert_eq!(ready.obstacle(), None);
+        assert!(
+            PromotionFacts {
+                has_hole: true,
+                ..ready
+            }
+            .obstacle()
+            .is_some()
+        );
         for other in [None, at(8)] {
             for facts in [
                 PromotionFacts {

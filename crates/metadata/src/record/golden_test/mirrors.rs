@@ -139,7 +139,9 @@ pub(super) fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
                 partition.state.saved_tail = end.map(|end| SavedTail { end, last_crc: 7 });
                 samples.push(("standby-saved-tail", partition.clone().into()));
                 partition.state.replacement = Some(crate::record::Replacement::Filling(Offset(9)));
-                samples.push(("standby-replacement", partition.into()));
+                samples.push(("standby-replacement", partition.clone().into()));
+                partition.state.replaced_losses = vec![Offset(2)..Offset(3), Offset(5)..Offset(7)];
+                samples.push(("standby-replaced-losses", partition.into()));
             }
             _ => {}
         }

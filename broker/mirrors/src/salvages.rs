@@ -1,0 +1,147 @@
+//! What a mirror does about the holes that a salvage leaves in either cluster (ADR 0073). A hole is no evidence of a
+//! deletion, so the other cluster's records fill it, and it never replaces them.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use trimaran_broker_coordinators::runtime::partition_of_key;
+use trimaran_broker_ops::OpResult;
+use trimaran_metadata::record::{GroupPoint, Mirror};
+use trimaran_mirror::rules::compare::first_missing;
+use trimaran_mirror::rules::failover_points::SourceCut;
+use trimaran_records::RecordBatch;
+use trimaran_types::offset_ranges::covers;
+use trimaran_types::{Offset, TopicIdPartition};
+
+use super::leaders::{Duty, StepResult};
+use super::source_queries::{SourceQuery, SourceSummary};
+use super::status::StatusFacts;
+use super::{MirrorOps, conflict, source_of};
+
+/// The most groups that an omission names.
+const NAMES_MAX: usize = 10;
+
+impl StatusFacts {
+    /// Returns the first offsets that a salvage has lost in a copy, unless they are deleted or have been copied again.
+    pub(super) fn hole(&self, id: TopicIdPartition) -> Option<&Range<Offset>> {
+        let lost = &self.image.partition(id)?.history.lost_offsets;
+        let topic = self.image.mirrors.topic(id.topic_id);
+        let topic = topic.filter(|topic| !topic.link.phase.is_writable())?;
+        let replaced = &topic.partition(id.partition).replaced_losses;
+        let start = self.partitions.get(&id).and_then(|it| it.log_start);
+        lost.iter()
+            .find(|hole| Some(hole.end) > start && !covers(replaced, hole))
+    }
+}
+
+impl MirrorOps {
+    /// Has each partition copied again that has a hole.
+    pub(super) async fn fill_holes(&self, mirror: &Mirror) -> OpResult<()> {
+        let image = self.metadata.image();
+        let mut salvaged = Vec::new();
+        for (_, topic) in image.mirrored_topics(&mirror.name) {
+            let topic_id = topic.topic_id;
+            for (partition, state) in topic.partitions() {
+                if !state.history.lost_offsets.is_empty() {
+                    salvaged.push((
+                        &topic.name,
+                        TopicIdPartition {
+                            topic_id,
+                            partition,
+                        },
+                    ));
+                }
+            }
+        }
+        if salvaged.is_empty() {
+            return Ok(());
+        }
+        let facts = self.facts().await;
+        let mut holes = salvaged
+            .into_iter()
+            .filter_map(|(name, id)| Some((name, id, facts.hole(id)?)));
+        if !mirror.scope.keep_deleted_records {
+            let ids: Vec<TopicIdPartition> = holes.map(|(_, id, _)| id).collect();
+            return self.copy_again(mirror, &facts, &ids).await;
+        }
+        holes.next().map_or(Ok(()), |(name, id, hole)| {
+            Err(conflict(format!(
+                "a salvage has lost offsets {} to {} of {name}-{} here, and a second copy would lack the records that the source \
+                 has deleted; to copy it again nevertheless, delete the topic here",
+                hole.start,
+                hole.end.plus(-1),
+                id.partition
+            )))
+        })
+    }
+
+    /// Returns the first of a partition's `offsets` whose record its second `copy` lacks because the source has lost it.
+    pub(super) async fn first_lost_in_source(
+        &self,
+        duty: Duty<'_>,
+        copy: TopicIdPartition,
+        offsets: Range<Offset>,
+    ) -> StepResult<Option<Offset>> {
+        let link = &duty.topic.link;
+        let mut source = source_of(&*self.mirror(&link.mirror)?).await?;
+        let summary: Option<SourceSummary> = SourceQuery::Summary.try_send(&mut source).await?;
+        let origin = (link.source_topic_id, duty.id.partition);
+        let holes = summary
+            .into_iter()
+            .flat_map(|summary| summary.lost_offsets)
+            .find(|(id, _)| (Some(id.topic_id), id.partition) == origin)
+            .map_or_else(Vec::new, |(_, holes)| holes);
+        let end_of = |batches: &[RecordBatch]| batches.last().map(|it| it.header().next_offset());
+        for hole in holes {
+            let (mut from, end) = (hole.start.max(offsets.start), hole.end.min(offsets.end));
+            while from < end {
+                let first = self.read_batches(duty.id, from).await?;
+                let second = self.read_batches(copy, from).await?;
+                let until = end_of(&first).min(end_of(&second));
+                let until = until.ok_or("the records of its two copies cannot be read yet")?;
+                if let Some(offset) = first_missing(&first, &second, from..until.min(end)) {
+                    return Ok(Some(offset));
+                }
+                from = until;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Adds to a cut the positions of the failover points that the source may have lost, and describes them.
+    pub(super) async fn keep_lost_positions(
+        &self,
+        mirror: &Mirror,
+        cut: &mut SourceCut,
+    ) -> OpResult<Option<String>> {
+        let coordinators = cut.salvaged_coordinators.clone();
+        if !coordinators.contains(&true) {
+            return Ok(None);
+        }
+        let local = self.selected_local_groups(mirror).await?;
+        let local: BTreeSet<(&str, bool)> = local.iter().map(|it| (it.0.as_str(), it.1)).collect();
+        let may_be_lost = |group: &&GroupPoint| {
+            partition_of_key(&group.id, coordinators.len())
+                .is_some_and(|index| coordinators[index.0 as usize])
+                && local.contains(&(group.id.as_str(), group.is_queue))
+        };
+        let (image, mut kept) = (self.metadata.image(), BTreeSet::new());
+        for (topic, _) in image.mirrored_topics(&mirror.name) {
+            let Some((point, origin)) = topic.point.as_ref().zip(topic.link.source_topic_id) else {
+                continue;
+            };
+            for group in point.groups.iter().filter(may_be_lost) {
+                if cut.add_missing_positions(origin, group) {
+                    kept.insert(group.id.as_str());
+                }
+            }
+        }
+        let names: Vec<&str> = kept.into_iter().take(NAMES_MAX).collect();
+        Ok((!names.is_empty()).then(|| {
+            format!(
+                "the removal of positions that a salvage in the source may have lost; if these groups are obsolete, delete them here: {}",
+                names.join(", ")
+            )
+        }))
+    }
+}

@@ -1,0 +1,147 @@
+//! A salvage in either cluster never costs the other one its records or positions.
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::json;
+use trimaran_api::rest::mirrors::{FailoverVerdict, MirrorState, MirrorStatus};
+use trimaran_tests::cluster::{Cluster, NodeName};
+
+use super::mirrors::{
+    TIMEOUT, expect_offset, expect_records, identical, post, run, wait_for_status,
+    with_two_clusters,
+};
+use super::standbys::{create, reverse, wait_for_cut};
+
+const BROKER: NodeName = NodeName::Broker(1);
+/// The stored form of the base64 value `0001`.
+const SECOND_VALUE: &[u8] = &[0xd3, 0x4d, 0x35];
+
+/// Writes each value in a batch of its own, with a key of its own.
+async fn write(cluster: &Cluster, values: std::ops::Range<i64>) -> Result<()> {
+    for value in values {
+        let records = json!([{ "key": format!("k{value:03}"), "value": format!("{value:04}") }]);
+        let body = json!({ "records": records });
+        let response = post(cluster, "/topics/orders/partitions/0", body).await?;
+        ensure!(response.body["offsets"][0]["offset"].is_i64(), "{response}");
+    }
+    Ok(())
+}
+
+/// Damages the batches of a topic that contain `content`, and lets the broker salvage the rest.
+async fn salvage(cluster: &mut Cluster, topic: &str, content: &[u8]) -> Result<()> {
+    cluster.node_mut(BROKER)?.terminate(TIMEOUT).await?;
+    let mut has_damaged = false;
+    for dir in (0..).map_while(|index| cluster.replica_dir(BROKER, topic, index).ok()) {
+        let segment = dir.join("00000000000000000000.log");
+        let intact = std::fs::read(&segment).unwrap_or_default();
+        let mut bytes = intact.clone();
+        for at in (0..intact.len()).filter(|at| intact[*at..].starts_with(content)) {
+            bytes[at] ^= 1;
+        }
+        if bytes != intact {
+            std::fs::write(segment, bytes)?;
+            std::fs::write(dir.join("accept-data-loss"), "")?;
+            has_damaged = true;
+        }
+    }
+    ensure!(has_damaged);
+    cluster.restart(BROKER).await
+}
+
+fn is_ready(status: &MirrorStatus) -> bool {
+    status.failover.as_ref().map(|it| it.verdict) == Some(FailoverVerdict::Ready)
+}
+
+async fn start_standby(main: &Cluster, standby: &Cluster, topic: &str, mirror: &str) -> Result<()> {
+    run(main, &format!("topic create orders -p 1{topic}")).await?;
+    write(main, 0..4).await?;
+    run(main, "group seek billing --topic orders --to 3").await?;
+    create(main, standby, mirror).await?;
+    expect_records(standby, "orders", identical(0..4)).await?;
+    expect_offset(standby, 3).await
+}
+
+#[test]
+fn a_salvaged_copy_is_not_ready_until_it_has_been_copied_again() {
+    with_two_clusters((1, 1), async |main, standby| {
+        start_standby(main, standby, "", "--standby").await?;
+        run(standby, "mirror pause m").await?;
+        salvage(standby, "orders", SECOND_VALUE).await?;
+        expect_records(standby, "orders", [(0, 0), (2, 2), (3, 3)].into_iter()).await?;
+        wait_for_status(standby, |it| it.topics[0].partitions[0].is_copied_again).await?;
+        run(standby, "mirror resume m").await?;
+        wait_for_status(standby, is_ready).await?;
+        run(standby, "mirror failover m --yes").await?;
+        expect_records(standby, "orders", identical(0..4)).await
+    });
+}
+
+#[test]
+fn a_salvaged_copy_that_keeps_deleted_records_is_not_promoted() {
+    with_two_clusters((1, 1), async |main, standby| {
+        start_standby(main, standby, "", "--keep-deleted-records").await?;
+        salvage(standby, "orders", SECOND_VALUE).await?;
+        let cause = "a salvage has lost offsets 1 to 1 of orders-0";
+        wait_for_status(standby, |it| it.errors.iter().any(|it| it.contains(cause))).await?;
+        let request = json!({ "quiet_ms": 200, "timeout_ms": 1_000 });
+        let response = post(standby, "/v1/mirrors/m/promote", request).await?;
+        ensure!(
+            !response.is_success() && response.to_string().contains("a salvage"),
+            "{response}"
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_reversal_fills_the_holes_of_a_salvaged_main_cluster() {
+    with_two_clusters((1, 1), async |main, standby| {
+        start_standby(main, standby, "", "--standby").await?;
+        run(standby, "mirror failover m --yes").await?;
+        salvage(main, "orders", SECOND_VALUE).await?;
+        expect_records(main, "orders", [(0, 0), (2, 2), (3, 3)].into_iter()).await?;
+        reverse(main, standby).await?;
+        run(main, "mirror promote m --yes").await?;
+        expect_records(main, "orders", identical(0..4)).await
+    });
+}
+
+#[test]
+fn a_second_copy_does_not_replace_records_that_the_source_has_lost() {
+    with_two_clusters((1, 1), async |main, standby| {
+        start_standby(main, standby, " -c cleanup.policy=compact", "--standby").await?;
+        run(standby, "mirror failover m --yes").await?;
+        // A compacted partition that has diverged needs a second copy.
+        write(main, 9..10).await?;
+        salvage(standby, "orders", SECOND_VALUE).await?;
+        expect_records(standby, "orders", [(0, 0), (2, 2), (3, 3)].into_iter()).await?;
+        reverse(main, standby).await?;
+        for _ in 0..2 {
+            let status = wait_for_status(main, |it| it.state == MirrorState::Stopped).await?;
+            let problem = status.topics[0].partitions[0].problem.clone();
+            let problem = problem.context("the stop has no cause")?;
+            ensure!(problem.contains("the record at offset 1,"), "{problem}");
+            expect_records(main, "orders", identical(0..4)).await?;
+            run(main, "mirror resume m").await?;
+        }
+        wait_for_status(main, |it| it.state == MirrorState::Stopped).await?;
+        run(main, "mirror resume m --accept-loss").await?;
+        write(standby, 4..5).await?;
+        expect_records(main, "orders", identical(0..5)).await
+    });
+}
+
+#[test]
+fn a_standby_keeps_the_positions_that_a_salvage_of_the_source_has_lost() {
+    with_two_clusters((1, 1), async |main, standby| {
+        start_standby(main, standby, "", "--standby").await?;
+        wait_for_cut(standby).await?;
+        salvage(main, "__consumer_offsets", b"billing").await?;
+        let names_group = |it: &String| it.contains("a salvage") && it.ends_with("billing");
+        wait_for_status(standby, |it| it.omissions.iter().any(names_group)).await?;
+        wait_for_cut(standby).await?;
+        main.kill_all()?;
+        run(standby, "mirror failover m --consistent --yes").await?;
+        expect_offset(standby, 3).await?;
+        main.restart_all().await
+    });
+}
