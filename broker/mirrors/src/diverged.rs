@@ -60,20 +60,17 @@ async fn kept_part(
             offset: end,
             open_transactions: open.into_iter().collect(),
             start: None,
+            last_crc: None,
         },
         CommonPart::Intact,
     ))
 }
 
-async fn saved_tail(handle: &PartitionHandle, end: CopyEnd) -> StepResult<Option<SavedTail>> {
-    let (bytes, _) = handle
-        .read_whole(end.offset.plus(-1)..end.offset, READ_BYTES)
-        .await?;
+/// Returns the checksum of the batch that ends at `end`.
+pub(super) async fn last_crc(handle: &PartitionHandle, end: Offset) -> StepResult<Option<u32>> {
+    let (bytes, _) = handle.read_whole(end.plus(-1)..end, READ_BYTES).await?;
     let last = split(bytes).last().transpose()?;
-    Ok(last.map(|batch| SavedTail {
-        end,
-        last_crc: batch.header().crc,
-    }))
+    Ok(last.map(|batch| batch.header().crc))
 }
 
 impl MirrorOps {
@@ -109,13 +106,16 @@ impl MirrorOps {
                     let is_emptied =
                         copies_again && image.metadata_version() < MetadataVersion::V12;
                     let tail = match state.is_rewinding && records > 0 {
-                        true => saved_tail(&handle, own_end).await?,
+                        true => last_crc(&handle, own_end.offset).await?,
                         false => None,
                     };
                     return Ok(Some(MirrorEvent::Saved {
                         cut_at: if is_emptied { Offset::ZERO } else { offset },
                         records,
-                        tail,
+                        tail: tail.map(|last_crc| SavedTail {
+                            end: own_end,
+                            last_crc,
+                        }),
                         copies_again: copies_again && !is_emptied,
                     }));
                 }

@@ -14,7 +14,7 @@ use trimaran_broker_ops::fan_out::{join_bounded, join_changes};
 use trimaran_broker_ops::{OpResult, RequestContext};
 use trimaran_data_plane::partition::{AppendOrigin, PartitionHandle, PartitionRole};
 use trimaran_metadata::record::{Mirror, MirrorPhase, Replacement};
-use trimaran_metadata::{MetadataImage, MirroredTopic};
+use trimaran_metadata::{MetadataImage, MetadataVersion, MirroredTopic};
 use trimaran_mirror::fetcher::Progress;
 use trimaran_mirror::rules::copy::Remedy;
 use trimaran_mirror::rules::ending::{closing_markers, copy_end};
@@ -24,6 +24,7 @@ use trimaran_mirror::source::SourceGroup;
 use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{Backoff, LeaderEpoch, Offset, TopicIdPartition};
 
+use super::diverged::last_crc;
 use super::source_queries::SourceQuery;
 use super::{INTERNAL_TIMEOUT, MirrorOps, source_of};
 
@@ -185,7 +186,7 @@ impl MirrorOps {
             }
             MirrorPhase::Mirroring => self.resolve_stop(duty, progress, groups).await,
             _ if duty.saves() => self.save(image, duty).await,
-            _ => self.seal(image, duty).await.map(Some),
+            _ => self.seal(image, duty, progress).await.map(Some),
         }
     }
 
@@ -300,7 +301,12 @@ impl MirrorOps {
         Ok((handle, status.log_end))
     }
 
-    async fn seal(&self, image: &MetadataImage, duty: Duty<'_>) -> StepResult<MirrorEvent> {
+    async fn seal(
+        &self,
+        image: &MetadataImage,
+        duty: Duty<'_>,
+        progress: &Progress,
+    ) -> StepResult<MirrorEvent> {
         let (handle, log_end) = self.settled_log(duty).await?;
         let producers = handle.producers().await?;
         let mut end = copy_end(log_end, &producers);
@@ -312,6 +318,15 @@ impl MirrorOps {
             let status = handle.status();
             end.start = Some(status.log_start)
                 .filter(|start| *start > Offset::ZERO && !status.is_start_unknown);
+        }
+        if image.metadata_version() >= MetadataVersion::V12 && handle.status().local_start < log_end
+        {
+            end.last_crc = last_crc(&handle, log_end).await?;
+        }
+        // What the source itself has deleted must not return as diverged records if it comes back from a snapshot.
+        let source_start = progress.update(duty.id, |entry| entry.source_start);
+        if end.last_crc.is_some() {
+            end.start.take_if(|start| Some(*start) <= source_start);
         }
         let markers = closing_markers(
             log_end,

@@ -178,6 +178,13 @@ impl MirrorOps {
             }
             let image = self.metadata.image();
             let topics = select(&image, name, &request.topics)?;
+            let has_ended = !topics.is_empty() && topics.iter().all(|(it, _)| it.link.phase.is_writable());
+            if has_ended && !mirror.is_paused && !request.accept_history && !request.rejoin {
+                return Err(conflict(format!(
+                    "the selected topics are writable, so there is nothing to resume; to make them follow the source again after a \
+                     drill, run: trimaran mirror resume {name} --rejoin"
+                )));
+            }
             let stops: Vec<bool> = topics.iter()
                 .flat_map(|(mirrored, topic)| topic.partitions().map(|(index, _)| mirrored.partition(index)))
                 .filter_map(|state| Some(state.stop.as_ref()?.is_skippable))

@@ -66,7 +66,11 @@ pub(super) fn assess(
         .flat_map(|topic| &topic.partitions)
         .filter(|partition| !partition.state.is_writable() && is_known(partition))
         .collect();
-    let (verdict, causes) = judge(status, &partitions);
+    let all = status.topics.iter().flat_map(|topic| &topic.partitions);
+    let unfollowed = all
+        .filter(|partition| partition.state.is_writable() && partition.lag_records > Some(0))
+        .count();
+    let (verdict, causes) = judge(status, &partitions, unfollowed);
     let missing = partitions.iter().map(|partition| {
         Some(
             partition
@@ -77,6 +81,7 @@ pub(super) fn assess(
     });
     // Otherwise the source's ends are outdated, or a cut has left topics out.
     let is_whole = status.skipped_topics.is_empty()
+        && unfollowed == 0
         && partitions.iter().all(|partition| {
             !matches!(partition.state, MirrorState::Stopped | MirrorState::Paused)
         });
@@ -97,6 +102,7 @@ pub(super) fn assess(
 fn judge(
     status: &MirrorStatus,
     partitions: &[&MirroredPartitionStatus],
+    unfollowed: usize,
 ) -> (FailoverVerdict, Vec<String>) {
     let count = |is_affected: fn(&MirroredPartitionStatus) -> bool| {
         partitions
@@ -130,6 +136,10 @@ fn judge(
         (
             count(|partition| partition.lag_ms.is_none_or(|lag| lag > CURRENT_MS)),
             "partitions that may be more than a minute behind",
+        ),
+        (
+            unfollowed,
+            "partitions that are writable here, and lack newer records of the source",
         ),
         (
             status.skipped_topics.len(),

@@ -27,7 +27,7 @@ use trimaran_types::{
 use super::group_operations::Stage;
 use super::history::pinned_history;
 use super::manage::update_to;
-use super::reverse_probes::Probe;
+use super::reverse_probes::{Probe, intact_saved_tails};
 use super::source_queries::SourceQuery;
 use super::standby::SourceCatalog;
 use super::{MirrorOps, conflict, invalid, select, source_of, to_completion};
@@ -40,7 +40,10 @@ struct TopicReversal {
     source_id: TopicId,
     ends: Vec<CopyEnd>,
     saved_tails: Vec<Option<SavedTail>>,
+    /// The other cluster's topic that has those tails.
+    diverged_topic: Option<String>,
     source_epochs: Option<Vec<LeaderEpoch>>,
+    source_rejoins: Vec<Option<(LeaderEpoch, Offset)>>,
 }
 
 impl MirrorOps {
@@ -76,10 +79,25 @@ impl MirrorOps {
             dry_run,
         } = request;
         // The other cluster still copies these from here. They can be reversed later.
-        let originals = topics.extract_if(.., |topic| !topic.state.is_writable());
-        options
-            .exclude_topics
-            .extend(originals.map(|topic| topic.name.as_str().replace('.', r"\.")));
+        let originals: Vec<_> = topics
+            .extract_if(.., |it| !it.state.is_writable())
+            .collect();
+        let image = self.metadata.image();
+        // In turn, the other cluster's options exclude the topics that this one still copies.
+        if let Some(existing) = image.mirrors.get(name)
+            && image
+                .mirrored_topics(name)
+                .any(|(it, _)| !it.link.phase.is_writable())
+        {
+            options
+                .exclude_topics
+                .clone_from(&existing.scope.exclude_topics);
+        }
+        let pattern = |topic: &MirroredTopicStatus| topic.name.as_str().replace('.', r"\.");
+        let named: BTreeSet<String> = topics.iter().chain(&originals).map(pattern).collect();
+        options.exclude_topics.retain(|it| !named.contains(it));
+        options.exclude_topics.extend(originals.iter().map(pattern));
+        drop(image);
         let names: Vec<_> = topics.iter().map(|topic| &topic.name).collect();
         let details = json!({ "mirror": name, "source": source, "topics": names, "force": force, "dry_run": dry_run });
         self.administer(context, "reverse_mirror", details, async {
@@ -302,7 +320,9 @@ impl MirrorOps {
                 source_id,
                 saved_tails: vec![None; ends.len()],
                 ends,
+                diverged_topic: None,
                 source_epochs: None,
+                source_rejoins: Vec::new(),
             });
         }
         if reversals.is_empty() {
@@ -334,6 +354,15 @@ impl MirrorOps {
         let settings = source.settings(&names).await?;
         let mut probes = Vec::new();
         for topic in &mut reversals {
+            if topic.saved_tails.iter().any(Option::is_some) {
+                let intact = match &topic.diverged_topic {
+                    Some(name) => Box::pin(intact_saved_tails(source, name)).await?,
+                    None => Vec::new(),
+                };
+                for (index, tail) in topic.saved_tails.iter_mut().enumerate() {
+                    tail.take_if(|_| intact.get(index) != Some(&true));
+                }
+            }
             let (topic_id, source_topic) = (topic.topic_id, (&topic.name, topic.source_id));
             for ((common_end, saved_tail), index) in
                 topic.ends.iter_mut().zip(&mut topic.saved_tails).zip(0..)
@@ -363,9 +392,10 @@ impl MirrorOps {
                 topic_id: topic.topic_id,
                 source_topic_id: topic.source_id,
                 needs_new_copy: keeps_all && is_compacted(image, &topic.name),
-                ends: topic.ends,
+                ends: topic.ends.into_iter().map(|end| CopyEnd { last_crc: None, ..end }).collect(),
                 saved_tails: topic.saved_tails,
                 source_epochs: topic.source_epochs,
+                source_rejoins: topic.source_rejoins,
             }
         });
         Ok(changes.collect())
@@ -488,14 +518,15 @@ fn admit_all(
     topics.map(|topic| admit(image, source, topic)).collect()
 }
 
-fn copy_end(offset: Offset, open: &[OpenTransaction], start: Option<Offset>) -> CopyEnd {
+fn copy_end(offset: Offset, open: &[OpenTransaction]) -> CopyEnd {
     let open = open
         .iter()
         .map(|it| (ProducerId(it.producer_id), it.first_offset));
     CopyEnd {
         offset,
         open_transactions: open.collect(),
-        start,
+        start: None,
+        last_crc: None,
     }
 }
 
@@ -510,11 +541,11 @@ fn admit(
         let offset = partition
             .mirrored_end
             .filter(|end| end.0 >= 0 && partition.partition.0 == index)?;
-        Some(copy_end(
-            offset,
-            &partition.aborted_transactions,
-            partition.mirrored_start,
-        ))
+        Some(CopyEnd {
+            start: partition.mirrored_start,
+            last_crc: partition.mirrored_crc,
+            ..copy_end(offset, &partition.aborted_transactions)
+        })
     });
     let ends = ends
         .collect::<Option<Vec<_>>>()
@@ -546,9 +577,14 @@ fn admit(
         .map_err(|error| conflict(format!("topic {name} cannot be reversed: {error}")))?;
     let saved_tails = promoted.partitions.iter().map(|partition| {
         partition.saved_tail.as_ref().map(|tail| SavedTail {
-            end: copy_end(tail.end_offset, &tail.open_transactions, None),
+            end: copy_end(tail.end_offset, &tail.open_transactions),
             last_crc: tail.last_crc,
         })
+    });
+    let rejoins = promoted.partitions.iter().map(|partition| {
+        partition
+            .rejoin
+            .map(|it| (LeaderEpoch(it.leader_epoch), it.offset))
     });
     let leaders = source
         .topics
@@ -561,6 +597,8 @@ fn admit(
         source_id: promoted.topic_id,
         ends,
         saved_tails: saved_tails.collect(),
+        diverged_topic: promoted.diverged_topic.clone(),
+        source_rejoins: rejoins.collect(),
         source_epochs: Some(leaders.map(|(_, epoch)| LeaderEpoch(*epoch)).collect()),
     })
 }

@@ -8,7 +8,7 @@ use trimaran_broker_ops::OpResult;
 use trimaran_broker_ops::fan_out::join_bounded;
 use trimaran_metadata::record::{CopyEnd, Mirror, SavedTail};
 use trimaran_mirror::rules::compare::compare;
-use trimaran_mirror::source::{Source, SourceError};
+use trimaran_mirror::source::{Boundary, Source, SourceError};
 use trimaran_records::{RecordBatch, split};
 use trimaran_types::replica::{Isolation, ReadQuery};
 use trimaran_types::{KafkaError, Offset, TopicId, TopicIdPartition, TopicName};
@@ -32,6 +32,18 @@ pub(super) struct Probe<'a> {
     pub source_topic: (&'a TopicName, TopicId),
     pub common_end: &'a mut CopyEnd,
     pub saved_tail: &'a mut Option<SavedTail>,
+}
+
+/// Returns, for each partition of the other cluster's topic with diverged records, whether it still has them all.
+pub(super) async fn intact_saved_tails(source: &mut Source, topic: &str) -> OpResult<Vec<bool>> {
+    let cluster = source.describe(Some(&[topic])).await?;
+    let mut starts = source.offsets(&cluster, Boundary::Start).await;
+    let mut ends = source.offsets(&cluster, Boundary::End).await;
+    let (starts, ends) = (starts.remove(topic), ends.remove(topic));
+    let logs = starts.into_iter().flatten().zip(ends.into_iter().flatten());
+    Ok(logs
+        .map(|(start, end)| start == Some(Offset::ZERO) && end > start)
+        .collect())
 }
 
 impl MirrorOps {
@@ -87,6 +99,7 @@ impl MirrorOps {
                     offset: Offset::ZERO,
                     open_transactions: Vec::new(),
                     start: None,
+                    last_crc: None,
                 };
                 *probe.saved_tail = None;
             } else if !Box::pin(self.has_saved_tail(probe)).await? {
@@ -98,22 +111,31 @@ impl MirrorOps {
 
     /// Returns whether this cluster's log has the last batch that the other cluster has saved, and so the earlier ones.
     async fn has_saved_tail(&self, probe: &Probe<'_>) -> OpResult<bool> {
-        let Some(tail) = &*probe.saved_tail else {
-            return Ok(false);
-        };
-        let (offsets, last) = (
-            self.router.offsets(probe.id, None).await?,
-            tail.end.offset.plus(-1),
-        );
+        match &*probe.saved_tail {
+            Some(tail) => {
+                self.has_batch(probe.id, tail.end.offset, tail.last_crc)
+                    .await
+            }
+            None => Ok(false),
+        }
+    }
+
+    /// Returns whether one batch has the records on both sides of `offset`.
+    async fn is_within_batch(&self, id: TopicIdPartition, offset: Offset) -> OpResult<bool> {
+        let batches = self.read_batches(id, offset.plus(-1)).await?;
+        let header = batches.first().map(RecordBatch::header);
+        Ok(header.is_some_and(|it| it.base_offset < offset && offset < it.next_offset()))
+    }
+
+    /// Returns whether a partition has a batch with this checksum that ends at `end`.
+    async fn has_batch(&self, id: TopicIdPartition, end: Offset, crc: u32) -> OpResult<bool> {
+        let (offsets, last) = (self.router.offsets(id, None).await?, end.plus(-1));
         if !(offsets.log_start..offsets.high_watermark).contains(&last) {
             return Ok(false);
         }
-        let batches = self.read_batches(probe.id, last).await?;
+        let batches = self.read_batches(id, last).await?;
         let header = batches.first().map(RecordBatch::header);
-        Ok(
-            header
-                .is_some_and(|header| (header.last_offset(), header.crc) == (last, tail.last_crc)),
-        )
+        Ok(header.is_some_and(|header| (header.last_offset(), header.crc) == (last, crc)))
     }
 
     /// Returns whether this cluster's log differs from the other's before their common end, as after a restore or an unclean election.
@@ -139,7 +161,14 @@ impl MirrorOps {
                 Err(SourceError::Client(error))
                     if error.kafka_error() == Some(KafkaError::OffsetOutOfRange) =>
                 {
-                    break;
+                    // The other cluster has deleted these records, so only the checksum of its last one is left.
+                    return match probe.common_end.last_crc {
+                        Some(crc) => Ok(!self.has_batch(id, probe.common_end.offset, crc).await?),
+                        None => {
+                            Ok(end < probe.common_end.offset
+                                || self.is_within_batch(id, end).await?)
+                        }
+                    };
                 }
                 read => read?.batches,
             };

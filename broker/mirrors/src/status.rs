@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{
     MirrorList, MirrorState, MirrorStatus, MirroredPartitionStatus, MirroredTopicStatus,
-    OffsetConflict, OpenTransaction, SavedTailStatus, SkippedTopic,
+    OffsetConflict, OpenTransaction, RejoinStatus, SavedTailStatus, SkippedTopic,
 };
 use trimaran_broker_ops::security::{AuthorizerMode, is_topic_visible};
 use trimaran_broker_ops::{OpResult, RequestContext};
@@ -565,6 +565,15 @@ impl StatusFacts {
         }
     }
 
+    fn rejoin(&self, id: TopicIdPartition) -> Option<RejoinStatus> {
+        let origin = self.image.topics.get(id.topic_id)?.origin.as_ref()?;
+        let (epoch, offset) = origin.partitions.get(id.partition.0 as usize)?.own_rejoin?;
+        Some(RejoinStatus {
+            leader_epoch: epoch.0,
+            offset,
+        })
+    }
+
     fn partition_status(
         &self,
         mirror: &Mirror,
@@ -628,6 +637,8 @@ impl StatusFacts {
             state,
             mirrored_end,
             mirrored_start: stored.end.as_ref().and_then(|end| end.start),
+            mirrored_crc: stored.end.as_ref().and_then(|end| end.last_crc),
+            rejoin: self.rejoin(id),
             purged_records: stored.purged_records.unwrap_or(0),
             source_end: source_end.map(|(end, _)| end),
             source_seen_at: source_end.map(|(_, at)| at),

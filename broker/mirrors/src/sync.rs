@@ -420,6 +420,16 @@ impl MirrorOps {
         if !state.catalog.is_of_pinned_log {
             return followed;
         }
+        // A topic that has been reversed gets its newer records from here.
+        let is_reversed = |id| latest.cut.topics.get(&id).is_some_and(|it| it.is_mirrored);
+        let image = self.metadata.image();
+        report.source_ends.retain(|name, _| {
+            let link = link_of(&image, mirror, name);
+            !link
+                .and_then(|it| it.link.source_topic_id)
+                .is_some_and(is_reversed)
+        });
+        drop(image);
         let kept = Box::pin(self.keep_lost_positions(mirror, &mut latest.cut)).await?;
         report.topic_omissions.extend(kept);
         let groups = SourceGroups::of_cut(&latest.cut, cluster, mirror)?;

@@ -214,7 +214,12 @@ fn mirror_bytes_max(mirror: &Mirror) -> usize {
 
 fn origin_bytes_max(origin: &trimaran_metadata::record::TopicOrigin) -> usize {
     const PARTITION_BYTES_MAX: usize = 40;
-    origin.cluster_id.len() + origin.partitions.len() * PARTITION_BYTES_MAX
+    const REJOIN_BYTES_MAX: usize = 32;
+    let partitions = origin.partitions.iter();
+    let rejoins = partitions.flat_map(|it| it.own_rejoin.iter().chain(&it.origin_rejoin));
+    origin.cluster_id.len()
+        + origin.partitions.len() * PARTITION_BYTES_MAX
+        + rejoins.count() * REJOIN_BYTES_MAX
 }
 
 fn link_bytes_max(link: &MirrorTopic) -> usize {
@@ -238,11 +243,14 @@ fn point_bytes_max(point: &FailoverPoint) -> usize {
 fn state_bytes_max(state: &MirrorPartitionState) -> usize {
     /// A range of offsets, with the name of its list.
     const RANGE_BYTES_MAX: usize = 48;
+    /// A checksum, with its name.
+    const CRC_BYTES_MAX: usize = 14;
     let tail = state.saved_tail.as_ref().map(|tail| &tail.end);
     let ends = state.end.iter().chain(&state.reversed_from).chain(tail);
     let transactions: usize = ends.map(|end| end.open_transactions.len()).sum();
     tail.map_or(0, |_| FIXED_BYTES_MAX / 2)
         + transactions * TRANSACTION_BYTES_MAX
+        + state.end.iter().filter_map(|end| end.last_crc).count() * CRC_BYTES_MAX
         + state.replaced_losses.len() * RANGE_BYTES_MAX
         + state.stop.as_ref().map_or(0, |it| it.cause.len())
 }

@@ -80,6 +80,7 @@ mod self_healing;
 mod sick_disks;
 mod slow_disk;
 mod stale_leader;
+mod standby_reversals;
 mod standby_roles;
 mod standby_salvages;
 mod standbys;

@@ -180,7 +180,7 @@ fn a_rejoin_removes_the_fence_copies_a_deleted_topic_and_keeps_a_local_group() {
     });
 }
 
-fn copy_directory(from: &Path, to: &Path) -> Result<()> {
+pub(super) fn copy_directory(from: &Path, to: &Path) -> Result<()> {
     ensure!(
         Command::new("cp")
             .arg("-aT")

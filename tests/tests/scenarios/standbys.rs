@@ -422,7 +422,7 @@ fn a_stopped_partition_does_not_hold_back_the_cuts_of_other_topics() {
 }
 
 /// Waits until the topics of diverged records have exactly these values.
-async fn expect_diverged(cluster: &Cluster, expected: &[&str]) -> Result<()> {
+pub(super) async fn expect_diverged(cluster: &Cluster, expected: &[&str]) -> Result<()> {
     let rest = cluster.clients()?.0;
     until("the diverged records", TIMEOUT, async || {
         let topics: Vec<String> = rest.get("/topics").await?.success()?;
@@ -457,7 +457,7 @@ async fn poll(cluster: &Cluster) -> Result<Value> {
 }
 
 /// Gives a new standby the offsets 0 and 1 before its last cut, and the offsets 2 and 3 after it.
-async fn copy_beyond_the_cut(main: &mut Cluster, standby: &Cluster) -> Result<()> {
+pub(super) async fn copy_beyond_the_cut(main: &mut Cluster, standby: &Cluster) -> Result<()> {
     let admin = main.clients()?.1;
     for (topic, broker) in [("orders", 1), ("offline", 2)] {
         admin.create_topic(topic, 1, 1, &[]).await?;

@@ -119,6 +119,7 @@ fn end_at(offset: i64) -> CopyEnd {
         offset: Offset(offset),
         open_transactions: Vec::new(),
         start: None,
+        last_crc: None,
     }
 }
 
@@ -215,6 +216,7 @@ fn a_reversal_truncates_each_partition_once_in_a_new_leader_epoch() {
         needs_new_copy: false,
         saved_tails: Vec::new(),
         source_epochs: Some(Vec::new()),
+        source_rejoins: Vec::new(),
     };
     commit(&mut cluster, reversal.clone());
     assert_eq!(
@@ -535,6 +537,7 @@ fn diverged_records_never_go_to_a_topic_that_existed_before() {
         needs_new_copy: false,
         saved_tails: Vec::new(),
         source_epochs: None,
+        source_rejoins: Vec::new(),
     };
     commit(&mut cluster, reversal);
     let topic = CreateTopicRequest {

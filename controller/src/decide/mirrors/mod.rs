@@ -141,6 +141,7 @@ fn change_existing(
             needs_new_copy,
             saved_tails,
             source_epochs,
+            ..
         } => {
             let ids = (*topic_id, *source_topic_id);
             topics::reverse(

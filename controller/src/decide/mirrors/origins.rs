@@ -3,7 +3,7 @@
 use trimaran_api::controller::MirrorChange;
 use trimaran_metadata::record::{Divergence, MirrorPhase};
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
-use trimaran_types::{LeaderEpoch, TopicId};
+use trimaran_types::{LeaderEpoch, Offset, TopicId};
 
 /// Returns the new origins of the topics that `records` make writable or reverse. `after` includes those records.
 pub(super) fn changed_origins(
@@ -40,7 +40,7 @@ fn origin_record(
         .origin
         .as_ref()
         .filter(|known| known.origin_id == origin.origin_id);
-    for ((index, _), divergence) in topic.partitions().zip(&mut origin.partitions) {
+    for ((index, state), divergence) in topic.partitions().zip(&mut origin.partitions) {
         let position = index.0 as usize;
         let before = known
             .and_then(|known| known.partitions.get(position))
@@ -58,18 +58,26 @@ fn origin_record(
                     source_epochs: None,
                     ..
                 },
-                _,
-            ) => Divergence {
-                end: None,
-                ..before
-            },
+                end,
+            ) => before.rejoined(
+                end.unwrap_or(Offset::ZERO),
+                LeaderEpoch(state.leader_epoch.0.saturating_add(1)),
+            ),
             (
                 MirrorChange::Reverse {
                     source_epochs: Some(epochs),
+                    source_rejoins,
                     ..
                 },
                 Some(end),
-            ) => before.reversed(end, epochs.get(position).copied().unwrap_or(LeaderEpoch(0))),
+            ) => Divergence {
+                origin_rejoin: source_rejoins
+                    .get(position)
+                    .copied()
+                    .flatten()
+                    .or(before.origin_rejoin),
+                ..before.reversed(end, epochs.get(position).copied().unwrap_or(LeaderEpoch(0)))
+            },
             // The reversal predates the records of origins.
             (_, Some(_)) if known.is_none() => return None,
             _ => Divergence {

@@ -138,6 +138,7 @@ fn state_after(
                 offset: *offset,
                 open_transactions: Vec::new(),
                 start: None,
+                last_crc: None,
             });
         }
         MirrorEvent::Replaceable(end)

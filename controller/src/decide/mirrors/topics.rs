@@ -212,6 +212,7 @@ pub(super) fn reverse(
             offset: Offset::ZERO,
             open_transactions: Vec::new(),
             start: None,
+            last_crc: None,
         });
         let state = MirrorPartitionState {
             reversed_from: Some(end),

@@ -102,6 +102,9 @@ pub enum MirrorChange {
         /// The leader epoch of each partition there, unless that cluster has never followed this one's topic.
         #[serde(default)]
         source_epochs: Option<Vec<LeaderEpoch>>,
+        /// The epoch and the offset at which each partition there has rejoined after a drill.
+        #[serde(default)]
+        source_rejoins: Vec<Option<(LeaderEpoch, Offset)>>,
     },
     /// Ends the copying of topics, which become writable once their leaders have sealed them.
     End {

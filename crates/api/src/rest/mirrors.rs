@@ -408,6 +408,12 @@ pub struct MirroredPartitionStatus {
     pub mirrored_end: Option<Offset>,
     /// The log start offset of the copy at its failover.
     pub mirrored_start: Option<Offset>,
+    /// The checksum of the last copied batch, once the copy has ended. A reversal recognises its own log by it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirrored_crc: Option<u32>,
+    /// Where this partition has followed its source again after a drill.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejoin: Option<RejoinStatus>,
     /// The number of offsets that were skipped, because the source purged them after all its groups had read them.
     #[serde(default)]
     pub purged_records: u64,
@@ -430,6 +436,16 @@ pub struct MirroredPartitionStatus {
     /// What a consistent failover has saved, so that a reversal does not save it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved_tail: Option<SavedTailStatus>,
+}
+
+/// The records of drills that a partition has removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RejoinStatus {
+    /// The first leader epoch after the latest drill.
+    pub leader_epoch: i32,
+    /// The lowest offset at which a drill began.
+    pub offset: Offset,
 }
 
 /// The log of a copy before a consistent failover truncated it.

@@ -12,7 +12,7 @@ use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
 
 use super::{MetadataImage, TopicImage};
 use crate::record::{
-    FailoverPoint, Mirror, MirrorAcl, MirrorPartition, MirrorPartitionState, MirrorPhase,
+    CopyEnd, FailoverPoint, Mirror, MirrorAcl, MirrorPartition, MirrorPartitionState, MirrorPhase,
     MirrorTopic, PartitionPoint, RemoveMirror, Replacement, SourceCredentials, TopicOrigin,
 };
 use crate::{InvalidRecord, MetadataRecord};
@@ -209,6 +209,10 @@ impl MirrorsImage {
                         saved_tail: None,
                         replacement: None,
                         replaced_losses: Vec::new(),
+                        end: state.end.map(|end| CopyEnd {
+                            last_crc: None,
+                            ..end
+                        }),
                         ..state
                     },
                 )
@@ -354,8 +358,8 @@ impl MetadataImage {
         let partitions = topic
             .partitions()
             .map(|(index, _)| crate::record::Divergence {
-                earlier: None,
                 end: mirrored.partition(index).end.as_ref().map(|end| end.offset),
+                ..Default::default()
             });
         Some(TopicOrigin {
             topic_id: topic.topic_id,

@@ -257,7 +257,8 @@ impl MetadataRecord {
             Self::MirrorPartition(record)
                 if record.state.saved_tail.is_some()
                     || record.state.replacement.is_some()
-                    || !record.state.replaced_losses.is_empty() =>
+                    || !record.state.replaced_losses.is_empty()
+                    || record.state.end.iter().any(|end| end.last_crc.is_some()) =>
             {
                 2
             }

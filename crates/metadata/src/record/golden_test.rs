@@ -781,7 +781,10 @@ fn mirrors_require_metadata_version_10_and_standbys_11() {
             | "standby-saved-tail"
             | "standby-side-topics"
             | "standby-replacement"
-            | "topic-origin" => MetadataVersion::V12,
+            | "standby-replaced-losses"
+            | "standby-end-checksum"
+            | "topic-origin"
+            | "topic-origin-rejoins" => MetadataVersion::V12,
             _ => MetadataVersion::V11,
         };
         assert_eq!(record.metadata_version(), level, "{name}");

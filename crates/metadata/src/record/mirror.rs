@@ -1,8 +1,8 @@
 //! The records of mirrors, which copy topics from another cluster with their offsets (ADR 0057).
 //!
 //! A field that serialises only if it is set needs version 1 of its record, and `metadata.version` 11. The fields
-//! `source_history`, `diverged`, `replaces`, `has_rejoined`, `saved_tail`, `replacement` and `replaced_losses` need version 2, and
-//! `metadata.version` 12.
+//! `source_history`, `diverged`, `replaces`, `has_rejoined`, `saved_tail`, `replacement`, `replaced_losses` and the `last_crc` of an end
+//! need version 2, and `metadata.version` 12.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -311,7 +311,11 @@ impl MirrorPartitionState {
     /// Returns the part that version 0 of the record can store.
     #[must_use]
     pub fn to_version_0(&self) -> Self {
-        let without_start = |end: CopyEnd| CopyEnd { start: None, ..end };
+        let without_start = |end: CopyEnd| CopyEnd {
+            start: None,
+            last_crc: None,
+            ..end
+        };
         Self {
             stop: self.stop.clone(),
             accepts_loss_at: self.accepts_loss_at.filter(|_| self.skips_until.is_none()),
@@ -335,6 +339,9 @@ pub struct CopyEnd {
     /// The log start offset of a copy that failed over. The source may have the only copy of earlier records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<Offset>,
+    /// The checksum of the last batch, by which the source recognises its own log after the copy has deleted that batch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_crc: Option<u32>,
 }
 
 /// A truncation that every replica applies to its own log.

@@ -27,6 +27,12 @@ pub struct Divergence {
     pub earlier: Option<(LeaderEpoch, Offset)>,
     /// The end of the copy, unless it still follows the origin.
     pub end: Option<Offset>,
+    /// Before this leader epoch, the partition itself may have served a drill's records from this offset on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_rejoin: Option<(LeaderEpoch, Offset)>,
+    /// The origin's `own_rejoin`, as of the latest reversal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin_rejoin: Option<(LeaderEpoch, Offset)>,
 }
 
 impl Divergence {
@@ -41,6 +47,20 @@ impl Divergence {
         Self {
             earlier: Some((epoch, ends.fold(common_end, Offset::min))),
             end: None,
+            ..self
+        }
+    }
+
+    /// Returns the state after a rejoin, which keeps the records before `common_end`, and begins `epoch` here.
+    #[must_use]
+    pub fn rejoined(self, common_end: Offset, epoch: LeaderEpoch) -> Self {
+        let start = self
+            .own_rejoin
+            .map_or(common_end, |(_, earlier)| earlier.min(common_end));
+        Self {
+            end: None,
+            own_rejoin: Some((epoch, start)),
+            ..self
         }
     }
 }
@@ -62,10 +82,13 @@ impl TopicOrigin {
                 Offset::ZERO
             };
         };
-        let earlier = divergence.earlier.filter(|(until, _)| epoch < Some(*until));
-        let ends = earlier
-            .map(|(_, end)| end)
+        let earlier = divergence
+            .earlier
             .into_iter()
+            .chain(divergence.origin_rejoin);
+        let ends = earlier
+            .filter(|(until, _)| epoch < Some(*until))
+            .map(|(_, end)| end)
             .chain(divergence.end);
         ends.fold(offset, Offset::min)
     }
@@ -78,15 +101,25 @@ mod tests {
     #[test]
     fn position_in_the_origin_counts_only_up_to_a_divergence_that_it_may_have_missed() {
         let failed_over = Divergence {
-            earlier: None,
             end: Some(Offset(10)),
+            ..Divergence::default()
         };
         let reversed = failed_over.reversed(Offset(40), LeaderEpoch(3));
         let promoted = Divergence {
             end: Some(Offset(50)),
             ..reversed
         };
+        let drills = Divergence::default()
+            .rejoined(Offset(5), LeaderEpoch(1))
+            .rejoined(Offset(8), LeaderEpoch(2));
+        let rehearsed = Divergence {
+            origin_rejoin: drills.own_rejoin,
+            ..reversed
+        };
         for (divergence, offset, epoch, expected) in [
+            (Some(drills), 20, Some(0), 20),
+            (Some(rehearsed), 20, Some(1), 5),
+            (Some(rehearsed), 20, Some(2), 10),
             (Some(Divergence::default()), 20, None, 20),
             (Some(failed_over), 10, Some(9), 10),
             (Some(failed_over), 11, Some(9), 10),

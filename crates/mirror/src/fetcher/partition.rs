@@ -202,11 +202,12 @@ impl CopiedPartition {
         };
         self.backoff.reset();
         let status = handle.status();
+        let source_start = Offset(response.log_start_offset);
         let limit = shared.progress.update(self.work.id, |progress| {
+            progress.source_start = source_start;
             progress.observe(source_end, status.high_watermark, shared.now());
             progress.start_limit
         });
-        let source_start = Offset(response.log_start_offset);
         let start = match limit {
             Some(limit) if self.work.follows_start => {
                 limit.map_or(source_start, |limit| limit.min(source_start))

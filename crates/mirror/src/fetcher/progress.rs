@@ -28,6 +28,8 @@ pub struct PartitionProgress {
     duty: Option<(MirrorPhase, bool)>,
     /// The source's high watermark, and when it was seen. The source's log continued the copy then.
     pub source_end: Option<(Offset, Timestamp)>,
+    /// The source's log start offset when it was last seen.
+    pub source_start: Offset,
     /// When the copy was last complete.
     pub clock: LagClock,
     /// The largest timestamp in the last batch that was copied.
@@ -78,6 +80,7 @@ impl PartitionProgress {
             active_at: now,
             duty: None,
             source_end: None,
+            source_start: Offset::ZERO,
             clock: LagClock::default(),
             last_timestamp: None,
             restarted_at: None,

@@ -7,7 +7,8 @@ use trimaran_metadata::record::{
     Schema, SubjectVersion, UserScramCredential,
 };
 use trimaran_metadata::{
-    MetadataImage, MetadataRecord, SchemasImage, VersionEntry, catalog_records,
+    MetadataImage, MetadataRecord, MetadataVersion, SchemasImage, StoredSchema, VersionEntry,
+    catalog_records,
 };
 use trimaran_security::acl::{Acl, Permission, ResourceType};
 use trimaran_types::DIVERGED_SCHEMA_PREFIX;
@@ -206,7 +207,8 @@ impl Planner<'_> {
         }
     }
 
-    /// A schema that the source has never had moves to a subject of its own, because diverged records may use its id.
+    /// A schema that the source has never had moves to a subject of its own, because diverged records may use its id. So
+    /// does a version to which such a schema refers.
     fn remove_version(&mut self, subject: &SubjectName, own: VersionEntry) {
         let context = subject.context();
         let definitions = [&self.image, self.source]
@@ -215,17 +217,28 @@ impl Planner<'_> {
         if matches!(definitions, [Some(own), Some(original)] if own != original) {
             return;
         }
+        let referrers = self.image.schemas.referenced_by(subject, own.version);
+        let referrers: Vec<_> = referrers
+            .filter(|schema| !knows_id(&self.source.schemas, &schema.context, schema.id))
+            .collect();
         let mut records = Vec::new();
-        if !knows_id(&self.source.schemas, &context, own.id)
+        if (!knows_id(&self.source.schemas, &context, own.id) || !referrers.is_empty())
             && let Some(diverged) = self.diverged_subject(subject, own.id)
         {
             if diverged == *subject {
                 return;
             }
+            if !referrers.is_empty() && self.image.metadata_version() < MetadataVersion::V12 {
+                let cause = "a diverged schema refers to it; run `trimaran features upgrade`";
+                self.plan
+                    .conflicts
+                    .push((version_text(subject, own), cause.to_owned()));
+                return;
+            }
             if self.image.schemas.subject(diverged.as_str()).is_none() {
                 records.push(
                     SubjectVersion {
-                        subject: diverged,
+                        subject: diverged.clone(),
                         version: SchemaVersion(1),
                         id: own.id,
                         deleted: false,
@@ -233,6 +246,8 @@ impl Planner<'_> {
                     .into(),
                 );
             }
+            let redirect = |schema| redirected(schema, (subject, own.version), &diverged);
+            records.extend(referrers.iter().map(|schema| &***schema).map(redirect));
         }
         records.extend((!own.deleted).then(|| deletion(subject, own, false)));
         records.push(deletion(subject, own, true));
@@ -368,6 +383,31 @@ fn setting_of(record: &MetadataRecord) -> Option<(String, MetadataRecord)> {
         _ => return None,
     };
     Some((subject, removal))
+}
+
+/// Returns the record that makes `schema` refer to the only version of the subject `to`, instead of to `from`.
+fn redirected(
+    schema: &StoredSchema,
+    from: (&SubjectName, SchemaVersion),
+    to: &SubjectName,
+) -> MetadataRecord {
+    let mut definition = schema.definition.clone();
+    for reference in &mut definition.references {
+        if (
+            &reference.subject.within(&schema.context),
+            reference.version,
+        ) == from
+        {
+            (reference.subject, reference.version) = (to.clone(), SchemaVersion(1));
+        }
+    }
+    Schema {
+        context: schema.context.clone(),
+        id: schema.id,
+        guid: schema.guid,
+        definition,
+    }
+    .into()
 }
 
 fn knows_id(schemas: &SchemasImage, context: &ContextName, id: SchemaId) -> bool {

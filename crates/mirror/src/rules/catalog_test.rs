@@ -10,8 +10,8 @@ use trimaran_metadata::{
 use trimaran_security::acl::{Acl, Operation, ResourceType};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
 use trimaran_types::schemas::{
-    CompatibilityLevel, ContextName, SchemaDefinition, SchemaId, SchemaType, SchemaVersion,
-    SubjectName,
+    CompatibilityLevel, ContextName, SchemaDefinition, SchemaId, SchemaReference, SchemaType,
+    SchemaVersion, SubjectName,
 };
 
 use super::catalog::{CatalogPlan, Deviation, Exceptions};
@@ -199,6 +199,37 @@ fn a_diverged_schema_keeps_its_id_and_a_taken_id_is_a_conflict() {
         &Exceptions::default(),
     );
     assert_eq!((plan.changes.len(), plan.conflicts.len()), (0, 1));
+}
+
+#[test]
+fn a_diverged_schema_refers_to_the_same_schema_after_its_version_has_moved() {
+    let mut referrer = version(2, 2, "b");
+    let MetadataRecord::Schema(schema) = &mut referrer[0] else {
+        unreachable!()
+    };
+    schema.definition.references.push(SchemaReference {
+        name: "a".to_owned(),
+        subject: subject(),
+        version: SchemaVersion(1),
+    });
+    let upgrade = vec![MetadataRecord::from(FeatureLevel {
+        level_12_at: None,
+        name: MetadataVersion::FEATURE.to_owned(),
+        level: MetadataVersion::V12.0,
+        origin: None,
+    })];
+    let local = [version(1, 1, "a"), referrer, upgrade];
+    let replaced = image(&[version(1, 200_001, "c")]);
+    let deleted = image(&[version(1, 1, "a"), deletion(false), deletion(true)]);
+    for source in [replaced, deleted] {
+        let result = follow(&image(&local), &source, &Exceptions::default()).schemas;
+        let referrer = result.schema(&ContextName::DEFAULT, SchemaId(2)).unwrap();
+        let reference = &referrer.definition.references[0];
+        let target = result.version(reference.subject.as_str(), reference.version);
+        assert_eq!(target.map(|it| it.id), Some(SchemaId(1)));
+        let plan = CatalogPlan::new(&image(&local[..2]), &source, &Exceptions::default());
+        assert!(plan.conflicts[0].1.contains("features upgrade"), "{plan:?}");
+    }
 }
 
 #[test]

@@ -33,6 +33,7 @@ pub fn copy_end(log_end: Offset, producers: &[SnapshotProducer]) -> CopyEnd {
         offset: log_end,
         open_transactions: open.collect(),
         start: None,
+        last_crc: None,
     }
 }
 
@@ -259,6 +260,7 @@ mod tests {
             offset: Offset(4),
             open_transactions: vec![(ProducerId(1), Offset(2))],
             start: None,
+            last_crc: None,
         };
         let aborted = [AbortedRange {
             producer: ProducerId(2),
@@ -298,6 +300,7 @@ mod tests {
             offset: Offset(7),
             open_transactions: Vec::new(),
             start: Some(Offset(6)),
+            last_crc: None,
         };
         let prefix = diverged_records(&log, Offset(3), &trimmed, &aborted, &[])
             .unwrap()

@@ -197,6 +197,7 @@ mod tests {
             offset: Offset(end),
             open_transactions: Vec::new(),
             start: Some(Offset(start)),
+            last_crc: None,
         }
     }
 

@@ -54,12 +54,33 @@ impl<T: Clone> Setting<T> {
     }
 }
 
+/// Returns whether `record` differs from a stored schema only in where its references point. A standby redirects them
+/// when it moves the versions that a diverged schema needs (ADR 0065).
+fn moves_references(old: &StoredSchema, record: &Schema) -> bool {
+    let mut moved = old.definition.clone();
+    for (own, new) in moved
+        .references
+        .iter_mut()
+        .zip(&record.definition.references)
+    {
+        (own.subject, own.version) = (new.subject.clone(), new.version);
+    }
+    old.guid == record.guid && moved == record.definition && moved != old.definition
+}
+
 impl SchemasImage {
     pub(crate) fn add_schema(&mut self, record: &Schema) -> Result<(), InvalidRecord> {
         let (id, guid, definition) = (record.id, record.guid, record.definition.clone());
         let fingerprint = schema_fingerprint(&definition);
         let (context, key) = (record.context.clone(), (record.context.clone(), id));
         let retired = self.retired_fingerprint(&context, id);
+        if self
+            .schemas
+            .get(&key)
+            .is_some_and(|old| moves_references(old, record))
+        {
+            self.retire_schema(key.clone());
+        }
         if self.schemas.contains_key(&key) || retired.is_some_and(|other| other != fingerprint) {
             return Err(InvalidRecord::SchemaIdTaken { id });
         }

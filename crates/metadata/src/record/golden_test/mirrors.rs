@@ -6,6 +6,7 @@ fn mirror_partition_state() -> MirrorPartitionState {
     let end = CopyEnd {
         offset: Offset(8),
         start: None,
+        last_crc: None,
         open_transactions: vec![(ProducerId(3), Offset(6))],
     };
     MirrorPartitionState {
@@ -127,6 +128,7 @@ pub(super) fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
                         offset: Offset(9),
                         open_transactions: Vec::new(),
                         start: Some(Offset(2)),
+                        last_crc: None,
                     }),
                     needs_new_copy: true,
                     is_rewinding: true,
@@ -136,6 +138,12 @@ pub(super) fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
                 };
                 samples.push(("standby-partition", partition.clone().into()));
                 let end = partition.state.end.clone();
+                let mut sealed = partition.clone();
+                sealed.state.end = end.clone().map(|end| CopyEnd {
+                    last_crc: Some(7),
+                    ..end
+                });
+                samples.push(("standby-end-checksum", sealed.into()));
                 partition.state.saved_tail = end.map(|end| SavedTail { end, last_crc: 7 });
                 samples.push(("standby-saved-tail", partition.clone().into()));
                 partition.state.replacement = Some(crate::record::Replacement::Filling(Offset(9)));
@@ -148,7 +156,11 @@ pub(super) fn standby_samples() -> Vec<(&'static str, MetadataRecord)> {
     }
     samples.extend([
         ("failover-point", failover_point()),
-        ("topic-origin", topic_origin()),
+        ("topic-origin", topic_origin(None)),
+        (
+            "topic-origin-rejoins",
+            topic_origin(Some((trimaran_types::LeaderEpoch(1), Offset(2)))),
+        ),
     ]);
     samples
 }
@@ -182,7 +194,7 @@ fn failover_point() -> MetadataRecord {
     point.into()
 }
 
-fn topic_origin() -> MetadataRecord {
+fn topic_origin(rejoin: Option<(trimaran_types::LeaderEpoch, Offset)>) -> MetadataRecord {
     MetadataRecord::from(TopicOrigin {
         topic_id: topic_id(),
         cluster_id: IDS[1].to_owned(),
@@ -191,6 +203,8 @@ fn topic_origin() -> MetadataRecord {
         partitions: vec![Divergence {
             earlier: Some((trimaran_types::LeaderEpoch(2), Offset(3))),
             end: Some(Offset(9)),
+            own_rejoin: rejoin,
+            origin_rejoin: rejoin,
         }],
     })
 }
