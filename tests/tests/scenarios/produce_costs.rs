@@ -1,6 +1,7 @@
 //! What a lone record with `acks=all` costs its leader, in allocations and system calls.
 //!
-//! Each figure is the median of many records, so neither background work nor a busy machine raises it.
+//! Each figure is the lower quartile of many records. A regression adds to the cost of every record, whereas timers and
+//! heartbeats add only to the slow ones, which can be the majority on a busy machine.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -76,7 +77,7 @@ async fn count_allocations(leader: &mut KafkaConnection, config: &Path) -> Resul
         counts.write_u8(0).await?;
         totals.push(counts.read_u64().await?);
     }
-    median_step(&totals)
+    lower_quartile_step(&totals)
 }
 
 /// Returns `None` if strace cannot attach.
@@ -113,10 +114,10 @@ async fn count_system_calls(
             totals.push(calls);
         }
     }
-    median_step(&totals).map(Some)
+    lower_quartile_step(&totals).map(Some)
 }
 
-fn median_step(totals: &[u64]) -> Result<u64> {
+fn lower_quartile_step(totals: &[u64]) -> Result<u64> {
     let mut steps: Vec<u64> = totals.windows(2).map(|it| it[1] - it[0]).collect();
     ensure!(
         steps.len() == RECORDS,
@@ -124,5 +125,5 @@ fn median_step(totals: &[u64]) -> Result<u64> {
         steps.len()
     );
     steps.sort_unstable();
-    Ok(steps[RECORDS / 2])
+    Ok(steps[RECORDS / 4])
 }
