@@ -1,7 +1,6 @@
 //! What a lone record with `acks=all` costs its leader, in allocations and system calls.
 //!
-//! Each figure is the lower quartile of many records. A regression adds to the cost of every record, whereas timers and
-//! heartbeats add only to the slow ones, which can be the majority on a busy machine.
+//! Each figure is the median of many records, so occasional background work does not raise it.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -89,7 +88,7 @@ async fn count_allocations(leader: &mut KafkaConnection, counts: &mut UnixStream
         counts.write_u8(0).await?;
         totals.push(counts.read_u64().await?);
     }
-    lower_quartile_step(&totals)
+    median_step(&totals)
 }
 
 /// Returns `None` if strace cannot attach.
@@ -126,10 +125,10 @@ async fn count_system_calls(
             totals.push(calls);
         }
     }
-    lower_quartile_step(&totals).map(Some)
+    median_step(&totals).map(Some)
 }
 
-fn lower_quartile_step(totals: &[u64]) -> Result<u64> {
+fn median_step(totals: &[u64]) -> Result<u64> {
     let mut steps: Vec<u64> = totals.windows(2).map(|it| it[1] - it[0]).collect();
     ensure!(
         steps.len() == RECORDS,
@@ -137,5 +136,5 @@ fn lower_quartile_step(totals: &[u64]) -> Result<u64> {
         steps.len()
     );
     steps.sort_unstable();
-    Ok(steps[RECORDS / 4])
+    Ok(steps[RECORDS / 2])
 }
