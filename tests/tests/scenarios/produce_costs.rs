@@ -17,8 +17,6 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 
 const TOPIC: &str = "counted-topic";
 const RECORDS: usize = 201;
-/// A count that exceeds its bound is repeated, because all records are slow while the broker is starved.
-const ROUNDS_MAX: usize = 6;
 const VALUE: [u8; 1024] = [b'x'; 1024];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -37,22 +35,11 @@ fn check_costs(threads: u32, allocations_max: u64, calls_max: u64) {
     scenario(&spec, async |cluster| {
         let (leader, mut connection) = start_counted_leader(cluster).await?;
         let node = cluster.node(leader)?;
-        let mut counts = UnixStream::connect(node.config_path().with_extension("counts")).await?;
-        let mut allocations = u64::MAX;
-        for _ in 0..ROUNDS_MAX {
-            if allocations > allocations_max {
-                allocations = count_allocations(&mut connection, &mut counts).await?;
-            }
-        }
+        let allocations = count_allocations(&mut connection, node.config_path()).await?;
         ensure!(allocations <= allocations_max, "{allocations} allocations");
         let process = node.process_id().context("the leader is down")?;
         let trace = node.config_path().with_extension("trace");
-        let mut calls = Some(u64::MAX);
-        for _ in 0..ROUNDS_MAX {
-            if calls > Some(calls_max) {
-                calls = count_system_calls(&mut connection, process, &trace).await?;
-            }
-        }
+        let calls = count_system_calls(&mut connection, process, &trace).await?;
         println!("{threads} threads: {allocations} allocations, {calls:?} system calls");
         ensure!(calls <= Some(calls_max), "{calls:?} system calls");
         Ok(())
@@ -81,7 +68,8 @@ async fn start_counted_leader(cluster: &mut Cluster) -> Result<(NodeName, KafkaC
     .await
 }
 
-async fn count_allocations(leader: &mut KafkaConnection, counts: &mut UnixStream) -> Result<u64> {
+async fn count_allocations(leader: &mut KafkaConnection, config: &Path) -> Result<u64> {
+    let mut counts = UnixStream::connect(config.with_extension("counts")).await?;
     let mut totals = Vec::new();
     for _ in 0..=RECORDS {
         leader.produce(TOPIC, &VALUE).await?;
