@@ -1,4 +1,4 @@
-"""Follows the two guides: from PostgreSQL into a topic with Debezium, and from there into an Iceberg table."""
+"""Follows the two examples: from PostgreSQL into a topic with Debezium, and from there into an Iceberg table."""
 
 import contextlib
 import json
@@ -12,7 +12,8 @@ from frameworks.faults import Load, committed_values, kill_each_broker, wait_for
 from frameworks.postgres import run_postgres
 from launcher import CommandError, PortBlock, Process
 
-DATABASE, TABLE = Page("../build/database-to-topic.md"), Page("../build/topic-to-iceberg.md")
+DATABASE = Page("../../examples/database-to-topic/README.md")
+TABLE = Page("../../examples/topic-to-iceberg/README.md")
 TOPIC = "shop.public.orders"
 
 

@@ -1,17 +1,17 @@
-//! Runs the commands of the README and of each page of the manual, each page beside a `trimaran dev`
-//! cluster of its own. Commands that only print their help share one cluster.
+//! Follows the manual as a reader does: runs the commands of the README, and then those of each page
+//! in the order of the contents, all on one `trimaran dev` cluster.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use trimaran_tests::cluster::{Dev, has_kcat};
+
+/// The folders of `docs` whose commands are meant for users.
+const FOLDERS: &[&str] = &["start", "build", "operate", "reference"];
 
 /// The pages whose commands need other services or clusters. The comments name the tests that run them.
 const RUN_ELSEWHERE: &[&str] = &[
-    // tests/frameworks
-    "build/database-to-topic.md",
-    "build/topic-to-iceberg.md",
     // tests/deploy
     "build/testing.md",
     // tests/tiering
@@ -33,77 +33,78 @@ const NOTHING_TO_DO: &[(&str, &str)] = &[
 ];
 
 #[tokio::test]
-async fn commands_of_the_readme_succeed() -> Result<()> {
-    let readme = std::fs::read_to_string("../README.md")?;
-    // That section builds the program, and runs these tests.
-    let (before, rest) = readme
-        .split_once("## Run and test")
-        .context("the README has no section on building")?;
-    let (_, after) = rest
-        .split_once("\n## ")
-        .context("no other section follows")?;
-    let failures = run_commands(&commands(&format!("{before}{after}"))).await?;
-    ensure!(failures.is_empty(), "{}", failures.join("\n"));
-    Ok(())
-}
+async fn commands_of_the_manual_succeed_in_order_on_one_cluster() -> Result<()> {
+    let mut pages = vec!["../README.md".to_owned()];
+    pages.extend(pages_in_contents()?);
+    pages.retain(|page| !RUN_ELSEWHERE.contains(&page.as_str()));
 
-#[tokio::test]
-async fn commands_of_the_first_steps_and_the_reference_succeed() -> Result<()> {
-    run_folder("start").await?;
-    run_folder("reference").await
-}
-
-#[tokio::test]
-async fn commands_of_the_application_guides_succeed() -> Result<()> {
-    run_folder("build").await
-}
-
-#[tokio::test]
-async fn commands_of_the_operation_guides_succeed() -> Result<()> {
-    run_folder("operate").await
-}
-
-async fn run_folder(folder: &str) -> Result<()> {
-    let mut failures = Vec::new();
-    let mut command_count = 0;
+    let dev = Dev::start(3, 3, &[]).await?;
     let mut help_commands = BTreeSet::new();
-    for entry in std::fs::read_dir(Path::new("../docs").join(folder))? {
-        let path = entry?.path();
-        let is_page = path.extension().is_some_and(|extension| extension == "md");
-        if !is_page || RUN_ELSEWHERE.iter().any(|page| path.ends_with(page)) {
-            continue;
-        }
-        let mut commands = commands(&std::fs::read_to_string(&path)?);
-        command_count += commands.len();
+    for page in &pages {
+        let mut commands = commands(&read_page(page)?);
         help_commands.extend(commands.extract_if(.., |command| prints_only_help(command)));
-        for failure in run_commands(&commands).await? {
-            failures.push(format!("{}: {failure}", path.display()));
+        if !commands.is_empty() {
+            // A page that stops a node must start it again, because the next page expects it.
+            commands.push("trimaran health --wait 80s".to_owned());
+            run_commands(&dev, page, &commands)?;
         }
     }
-    failures.extend(run_commands(&Vec::from_iter(help_commands)).await?);
-    ensure!(command_count > 10, "{folder} has {command_count} commands");
-    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    run_commands(&dev, "the help", &Vec::from_iter(help_commands))
+}
+
+#[test]
+fn contents_list_every_page_that_has_commands() -> Result<()> {
+    let listed = pages_in_contents()?;
+    for folder in FOLDERS {
+        let mut command_count = 0;
+        for entry in std::fs::read_dir(Path::new("../docs").join(folder))? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|extension| extension == "md") {
+                let count = commands(&std::fs::read_to_string(&path)?).len();
+                ensure!(
+                    count == 0 || listed.iter().any(|page| path.ends_with(page)),
+                    "{} has commands, but docs/README.md does not list it",
+                    path.display()
+                );
+                command_count += count;
+            }
+        }
+        ensure!(command_count > 10, "{folder} has {command_count} commands");
+    }
     Ok(())
+}
+
+/// Reads a page by its path relative to `docs`.
+fn read_page(page: &str) -> std::io::Result<String> {
+    std::fs::read_to_string(Path::new("../docs").join(page))
+}
+
+/// Returns the pages of [`FOLDERS`] in the order in which the contents list them.
+fn pages_in_contents() -> Result<Vec<String>> {
+    let contents = read_page("README.md")?;
+    let pages = contents
+        .lines()
+        .filter(|line| line.starts_with("- ["))
+        .filter_map(|line| line.split("](").nth(1)?.split(')').next())
+        .filter(|page| FOLDERS.iter().any(|dir| Path::new(page).starts_with(dir)));
+    Ok(pages.map(str::to_owned).collect())
 }
 
 fn prints_only_help(command: &str) -> bool {
     command.ends_with(" --help") && !command.contains(['\n', '|', ';', '&'])
 }
 
-/// Runs commands beside a new cluster, and describes those that fail.
-async fn run_commands(commands: &[String]) -> Result<Vec<String>> {
+/// Runs all `commands` of `source`, and reports those that fail.
+fn run_commands(dev: &Dev, source: &str, commands: &[String]) -> Result<()> {
     let mut failures = Vec::new();
-    if commands.is_empty() {
-        return Ok(failures);
-    }
-    let dev = Dev::start(3, 3, &[]).await?;
     for command in commands {
-        println!("$ {command}");
-        if let Err(error) = run(&dev, command) {
-            failures.push(format!("{error:#}"));
+        println!("{source}: $ {command}");
+        if let Err(error) = run(dev, command) {
+            failures.push(format!("{source}: {error:#}"));
         }
     }
-    Ok(failures)
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
 }
 
 /// Returns the shell blocks of a page, followed by its inline commands.
