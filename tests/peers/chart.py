@@ -51,17 +51,17 @@ class Comparison:
         return self.unit.endswith("/s")
 
 
-DEFAULTS, SYNCED, CLOUD = "Default settings", "Equal durability", "Cloud disks"
+TOOLS, CLOUD = "Kafka's performance tools", "Cloud disks"
 COMPARISONS = (
-    Comparison("Writing records of 100 bytes", "Only Trimaran syncs", "records/s", DEFAULTS, "Writing 100 bytes"),
-    Comparison("Writing records of 1 KiB", "Only Trimaran syncs", "MB/s", DEFAULTS, "Writing 1 KiB"),
-    Comparison("Reading those records", "Trimaran verifies every batch", "MB/s", DEFAULTS, "Reading those: MB/s"),
-    Comparison("CPU time for a record, at 10,000 a second", "Only Trimaran syncs", "µs", DEFAULTS, "10,000 records/s: CPU"),
-    Comparison("A write at 1,000 records/s, median", "Only Trimaran syncs", "ms", DEFAULTS, "1,000 records/s: p50"),
-    Comparison("Writing records of 1 KiB, synced", "Both systems sync", "MB/s", SYNCED, "Writing 1 KiB"),
+    Comparison("Writing records of 100 bytes", "Only Trimaran syncs", "records/s", TOOLS, "Writing 100 bytes"),
+    Comparison("Writing records of 1 KiB", "Only Trimaran syncs", "MB/s", TOOLS, "Writing 1 KiB"),
+    Comparison("Reading those records", "Trimaran verifies every batch", "MB/s", TOOLS, "Reading those: MB/s"),
+    Comparison("CPU time for a record, at 10,000 a second", "Only Trimaran syncs", "µs", TOOLS, "10,000 records/s: CPU"),
+    Comparison("A write at 1,000 records/s, median", "Only Trimaran syncs", "ms", TOOLS, "1,000 records/s: p50"),
+    Comparison("Writing records of 1 KiB, synced", "Both systems sync", "MB/s", TOOLS, "Both systems sync, writing"),
     Comparison("A lone write on cloud disks, median", "Only Trimaran waits for a sync of 2 ms", "ms", CLOUD, "50 records/s"),
     Comparison("A write after kill -9 of its leader", "With default timeouts", "ms", CLOUD, "A write after `kill -9`"),
-    Comparison("Memory of all three nodes", "Kafka has heaps of 1 GiB", "MiB", DEFAULTS, "Resident memory"),
+    Comparison("Memory of all three nodes", "Kafka has heaps of 1 GiB", "MiB", TOOLS, "Resident memory"),
 )
 
 
