@@ -152,8 +152,8 @@ def killed(cluster: DevCluster, broker: str) -> Iterator[None]:
 
 
 def test_live_page_shows_each_record_once_while_brokers_are_killed(cluster: DevCluster, site: Site, tmp_path: Path) -> None:
-    topic = Topic(cluster, "orders")
-    token = cluster.cli("token", "create", "--topic=orders", "--read").strip()
+    topic = Topic(cluster, "parcels")
+    token = cluster.cli("token", "create", "--topic=parcels", "--read").strip()
     options = ["--headless", "--no-sandbox", "--disable-gpu", "--ignore-certificate-errors", "--enable-logging=stderr"]
     offline = ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
     # Without a debugging port, some versions of headless Chromium exit once the page has loaded.
