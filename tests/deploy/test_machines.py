@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from launcher import bin_directory
-from launcher.manual import code_blocks, read_page
+from launcher.manual import code_blocks, read_page, sections
 from support.machines import PROGRAM, Machine
 from support.network import Network
 from support.programs import REPOSITORY, run
@@ -60,6 +60,13 @@ def follow_page(machines: dict[str, list[Machine]]) -> str:
     return output
 
 
+def add_application(workstation: Machine) -> str:
+    """Follows the page's link to the security guide, with a broker's name for `localhost`, and returns all output."""
+    guide = sections(read_page("docs/operate/security.md"))
+    blocks = code_blocks(guide["Give an application access"] + guide["Connect a client"], "sh")
+    return workstation.shell("".join(blocks).replace("localhost", "broker-1.example.com"))
+
+
 def test_page_leads_from_the_archive_to_a_secured_cluster(tmp_path: Path) -> None:
     with Network(tmp_path) as network, contextlib.ExitStack() as services:
         machines = {
@@ -73,9 +80,11 @@ def test_page_leads_from_the_archive_to_a_secured_cluster(tmp_path: Path) -> Non
 
         output = follow_page(machines)
 
-        for expected in ["3 of 3 voters reachable", "3 brokers in service", "zone-3", '"value":{"what":"a boat"}']:
+        for expected in ["3 of 3 voters reachable", "3 brokers in service", "zone-3"]:
             assert expected in output
-        assert output.endswith('{"what":"a boat"}\n')
+        assert output.endswith('{"text":"hello"}\n')
+        assert '"value":"a boat"' in add_application(workstation)
+        assert workstation.shell("kcat -F shop.conf -C -t orders -e -q").endswith("a boat\n")
         request = "curl -s -o /dev/null -w '%{http_code}' --cacert certs/ca.pem https://broker-3.example.com:8082/v1/whoami"
         assert workstation.shell(request) == "401"
         assert workstation.shell(request.replace("v1/whoami", "metrics") + ' -u "shop:$(cat shop.password)"') == "403"
