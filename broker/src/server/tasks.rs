@@ -65,10 +65,9 @@ impl Tasks {
     ) {
         let token = stop.clone();
         self.run(task, stop, async move {
-            tokio::select! {
-                () = token.cancelled() => Ok(()),
-                () = future => Err(Fatal::TaskEnded { task }),
-            }
+            // The shutdown may also end the future, by closing its channels. `run` judges the exit.
+            token.run_until_cancelled(future).await;
+            Ok::<(), Fatal>(())
         });
     }
 
@@ -102,5 +101,35 @@ mod tests {
         stop.cancel();
         tasks.wait_for_all().await;
         assert!(receiver.try_recv().is_err());
+    }
+
+    #[tokio::test]
+    async fn endless_task_that_ends_before_the_stop_is_a_failure() {
+        let (tasks, mut receiver) = Tasks::new();
+        tasks.run_forever("endless", &CancellationToken::new(), async {});
+        assert!(matches!(
+            receiver.recv().await,
+            Some(Fatal::TaskEnded { task: "endless" })
+        ));
+    }
+
+    /// A busy thread may poll a task only after the shutdown has also closed the task's channel.
+    #[tokio::test]
+    async fn endless_task_that_the_shutdown_ends_is_no_failure() {
+        let (tasks, mut receiver) = Tasks::new();
+        let stop = CancellationToken::new();
+        let (sender, images) = tokio::sync::watch::channel(());
+        for _ in 0..64 {
+            let mut images = images.clone();
+            tasks.run_forever("endless", &stop, async move {
+                while images.changed().await.is_ok() {}
+            });
+        }
+        tokio::task::yield_now().await;
+        stop.cancel();
+        drop(sender);
+        tasks.wait_for_all().await;
+        let failure = receiver.try_recv();
+        assert!(failure.is_err(), "{failure:?}");
     }
 }
