@@ -213,14 +213,16 @@ async fn clone_of_the_quorum_does_not_contact_the_originals() {
     drop(listeners);
     let _clone = Controller::start_on(config(leader, &addresses, &clone, ""), listener);
     let _clone = _clone.await.unwrap();
+    let url = format!("http://{}/v1/quorum", addresses[leader]);
     // Nothing signals a search that finds nothing, so observe several of them.
     for _ in 0..30 {
         tokio::time::sleep(Duration::from_millis(100)).await;
-        let url = format!("http://{}/v1/quorum", addresses[leader]);
-        let (status, quorum) = send_request(http().get(url)).await;
-        if status == 200 {
-            let address = &quorum["voters"][active]["address"];
-            assert_eq!(address, &json!(addresses[active]), "{quorum}");
-        }
+        let quorum = eventually("the clone has read its voters", || async {
+            let (status, quorum) = send_request(http().get(&url)).await;
+            (status == 200 && quorum["voters"] != json!([])).then_some(quorum)
+        })
+        .await;
+        let address = &quorum["voters"][active]["address"];
+        assert_eq!(address, &json!(addresses[active]), "{quorum}");
     }
 }
