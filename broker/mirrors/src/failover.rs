@@ -105,7 +105,7 @@ impl MirrorOps {
         };
         let mut topics = before.topics.clone();
         topics.retain(|topic| selected.contains(&topic.topic_id));
-        warnings.extend(abandoned_copies(&topics));
+        warnings.extend(abandoned_copies(&facts.image, &topics));
         if request.dry_run {
             if let Some(link) = pending
                 .iter()
@@ -345,19 +345,28 @@ fn check_rewind(
     }
 }
 
-/// Describes the partitions whose second copies may not be complete.
-fn abandoned_copies(topics: &[MirroredTopicStatus]) -> Vec<String> {
-    let warnings = topics.iter().filter_map(|topic| {
-        let count = topic.partitions.iter().filter(|it| it.is_copied_again).count();
-        (count > 0).then(|| {
-            format!(
-                "{count} partitions of {} were being copied again; one whose second copy is incomplete keeps its old records, \
-                 so it may lack keys or old records of the source, or have keys that the source has deleted",
-                topic.name
-            )
-        })
-    });
-    warnings.collect()
+/// Describes the partitions whose second copies may not be complete, and where their newer records stay.
+fn abandoned_copies(image: &MetadataImage, topics: &[MirroredTopicStatus]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for topic in topics {
+        let name = &topic.name;
+        let partitions = topic.partitions.iter();
+        let count = partitions.filter(|it| it.is_copied_again).count();
+        if count > 0 {
+            warnings.push(format!(
+                "{count} partitions of {name} were being copied again; one whose second copy is incomplete keeps its old records, \
+                 so it may lack keys or old records of the source, or have keys that the source has deleted"
+            ));
+        }
+        if let Some((_, side)) = image.second_copy_of(topic.topic_id) {
+            warnings.push(format!(
+                "if the second copy of {name} is incomplete, it stays in the topic {}, because it may have records that {name} \
+                 lacks; delete that topic when you no longer need it",
+                side.name
+            ));
+        }
+    }
+    warnings
 }
 
 /// Fails if the copies `ids` have records from long after their cut.

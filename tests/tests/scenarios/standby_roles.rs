@@ -74,12 +74,38 @@ fn a_partition_keeps_its_records_if_its_source_is_lost_during_a_second_copy() {
             it.state == MirrorState::Mirroring && is_copied_again(it)
         })
         .await?;
+        let (side, copied) = until("a record in the second copy", TIMEOUT, async || {
+            let topics = run(main, "topic list").await?;
+            let mut words = topics.split_whitespace();
+            let Some(side) = words.find(|it| it.starts_with("orders.replacement-")) else {
+                return Ok(None);
+            };
+            let copied = run(main, &format!("consume {side} --from earliest")).await?;
+            Ok((!copied.is_empty()).then(|| (side.to_owned(), copied)))
+        })
+        .await?;
         standby.kill_all()?;
         let output = run(main, "mirror failover m --yes").await?;
         ensure!(output.contains("were being copied again"), "{output}");
+        ensure!(output.contains(&side), "{output}");
         ensure!(count_records(main).await? == 20);
-        ensure!(!run(main, "topic list").await?.contains(".replacement-"));
-        standby.restart_all().await
+        let kept = run(main, &format!("consume {side} --from earliest")).await?;
+        ensure!(kept.starts_with(&copied));
+
+        // The kept topic takes no part in the next change of roles, and its owner can delete it.
+        standby.restart_all().await?;
+        run(main, "mirror update m --throttle 100MiB").await?;
+        reverse(standby, main).await?;
+        wait_for_cut(standby).await?;
+        ensure!(!run(standby, "topic list").await?.contains(&side));
+        run(
+            main,
+            &format!("topic alter {side} -c deletion.protection.enable=false"),
+        )
+        .await?;
+        run(main, &format!("topic delete {side} --yes"))
+            .await
+            .map(drop)
     });
 }
 

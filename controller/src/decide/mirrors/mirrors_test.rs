@@ -491,8 +491,71 @@ fn empty_for_second_copy(cluster: &mut TestCluster) {
     );
 }
 
+fn side_phase(cluster: &TestCluster) -> Option<MirrorPhase> {
+    let side = cluster.image.mirrors.second_copies().next()?;
+    let is_live = cluster.image.topics.get(side.link.topic_id).is_some();
+    is_live.then_some(side.link.phase)
+}
+
+fn seal_side_topic(cluster: &mut TestCluster) {
+    for partition in 0..2 {
+        assert_eq!(side_phase(cluster), Some(MirrorPhase::FailingOver));
+        let sealed = MirrorLeaderReport {
+            partition: cluster.partition_id(SECOND_COPY, partition),
+            leader_epoch: LeaderEpoch(0),
+            event: MirrorEvent::Sealed(end_at(9)),
+        };
+        commit(cluster, MirrorChange::Report(vec![sealed]));
+    }
+    assert_eq!(side_phase(cluster), Some(MirrorPhase::FailedOver));
+}
+
 #[test]
-fn a_failover_abandons_an_incomplete_second_copy_and_waits_for_a_complete_one() {
+fn a_second_copy_is_removed_when_it_has_replaced_the_first() {
+    let mut cluster = with_topic();
+    empty_for_second_copy(&mut cluster);
+    report(&mut cluster, 0, 1, MirrorEvent::Replaced);
+    assert_eq!(side_phase(&cluster), None);
+}
+
+#[test]
+fn the_second_copy_of_a_stopped_partition_stays_until_the_operator_decides() {
+    let end = |phase| MirrorChange::End {
+        topics: vec![id(900)],
+        phase,
+        is_final: true,
+    };
+    let resume = MirrorChange::Resume {
+        topics: vec![id(900)],
+        accept_loss: false,
+    };
+    let failover = MirrorPhase::FailingOver;
+    for (change, expected) in [
+        (resume, None),
+        (end(MirrorPhase::Promoting), None),
+        (end(failover), Some(failover)),
+    ] {
+        let mut cluster = with_topic();
+        report(&mut cluster, 0, 0, MirrorEvent::CopyAgain);
+        add_side_topic(&mut cluster, SideTopic::Replacement, SECOND_COPY);
+        let stop = MirrorStop {
+            at: Offset(4),
+            is_skippable: false,
+            cause: "the source's log has been rewritten".to_owned(),
+        };
+        report(&mut cluster, 0, 0, MirrorEvent::Stopped(stop));
+        assert_eq!(side_phase(&cluster), Some(MirrorPhase::Mirroring));
+        commit(&mut cluster, change);
+        assert_eq!(side_phase(&cluster), expected);
+        if expected.is_some() {
+            seal_side_topic(&mut cluster);
+            assert!(cluster.image.second_copy_of(id(900)).is_none());
+        }
+    }
+}
+
+#[test]
+fn a_failover_keeps_an_incomplete_second_copy_and_waits_for_a_complete_one() {
     let mut cluster = with_topic();
     empty_for_second_copy(&mut cluster);
     report(&mut cluster, 1, 0, MirrorEvent::CopyAgain);
@@ -516,7 +579,9 @@ fn a_failover_abandons_an_incomplete_second_copy_and_waits_for_a_complete_one() 
         (phase, 2)
     );
     report(&mut cluster, 0, 1, MirrorEvent::Replaced);
-    assert_eq!(cluster.image.topics.iter().count(), 1);
+    assert_eq!(side_phase(&cluster), Some(phase));
+    assert!(check_no_second_copies(&cluster.image).is_err());
+    seal_side_topic(&mut cluster);
     report(&mut cluster, 0, 1, MirrorEvent::Sealed(end_at(9)));
     assert_eq!(phase_and_state(&cluster, 0).0, MirrorPhase::FailedOver);
     assert_eq!(phase_and_state(&cluster, 0).1.end, Some(end_at(9)));

@@ -71,7 +71,7 @@ pub(crate) fn change_mirror(
     }
     let after = view_with(view, &records)?;
     records.extend(origins::changed_origins(&after, &records, &request.change));
-    records.extend(side_topics::remove_unused(view, &after));
+    records.extend(side_topics::end_unused(view, &after));
     let mut budget = RecordBudget::full_entry();
     if !records.iter().all(|record| budget.try_reserve(record)) {
         let message = "the change does not fit into one metadata log entry; select fewer topics";

@@ -16,6 +16,7 @@ pub(super) fn changed_origins(
     }
     let is_reversal = matches!(change, MirrorChange::Reverse { .. });
     let changed = records.iter().filter_map(|record| match record {
+        MetadataRecord::MirrorTopic(link) if link.replaces.is_some() => None,
         MetadataRecord::MirrorTopic(link) if link.phase.is_writable() => Some(link.topic_id),
         MetadataRecord::MirrorTopic(link)
             if is_reversal && link.phase == MirrorPhase::Reversing =>

@@ -217,7 +217,7 @@ pub(super) fn advance(view: &MetadataImage, id: TopicId) -> Option<MetadataRecor
         _ => return None,
     };
     let mirror = view.mirrors.get(&mirrored.link.mirror)?;
-    if mirror.is_temporary() {
+    if mirror.is_temporary() && mirrored.link.replaces.is_none() {
         let name = mirror.name.clone();
         return Some(RemoveMirror { name }.into());
     }

@@ -1,11 +1,13 @@
-//! Creates and removes the topics that a mirror keeps beside its own: for diverged records, and for second copies.
+//! Creates and ends the topics that a mirror keeps beside its own: for diverged records, and for second copies.
 
 use trimaran_api::controller::{CreateTopicRequest, SideTopic};
-use trimaran_metadata::record::{Mirror, MirrorPhase, MirrorTopic, RemoveTopic, Replacement};
+use trimaran_metadata::record::{
+    Mirror, MirrorPartitionState, MirrorPhase, MirrorTopic, RemoveTopic, Replacement,
+};
 use trimaran_metadata::{MetadataImage, MetadataRecord, MirroredTopic};
 use trimaran_types::{TopicId, TopicIdPartition, TopicName};
 
-use super::topics::selected;
+use super::topics::{partition_record, phase_record, selected};
 use super::{MirrorInputs, Records, conflict};
 use crate::decide::topics::create_topic;
 
@@ -80,33 +82,76 @@ fn free_name(view: &MetadataImage, name: &str) -> Option<TopicName> {
     names.find(|name| view.topics.colliding_name(name).is_none())
 }
 
-/// Removes the second copies of `view` that no partition needs `after` a change.
-pub(super) fn remove_unused(view: &MetadataImage, after: &MetadataImage) -> Vec<MetadataRecord> {
-    let is_needed = |side: &MirroredTopic| {
-        let live = side
-            .link
-            .replaces
-            .filter(|id| after.topics.get(*id).is_some());
-        let original = live.and_then(|id| after.mirrors.topic(id));
-        original.is_some_and(|original| {
-            original.replacements().any(|(partition, _)| {
-                let topic_id = original.link.topic_id;
-                let copy = after.second_copy_partition(TopicIdPartition {
-                    topic_id,
-                    partition,
-                });
-                copy.is_some_and(|(_, id)| id.topic_id == side.link.topic_id)
-            })
-        })
+/// What becomes of a second copy.
+enum Fate {
+    Continue,
+    Remove,
+    /// It may have the last copy of records that the source has received since the first copy ended.
+    Keep,
+}
+
+/// Ends the second copies of `view` that no partition needs `after` a change.
+pub(super) fn end_unused(view: &MetadataImage, after: &MetadataImage) -> Vec<MetadataRecord> {
+    let sides = view.mirrors.second_copies();
+    let mut records = Vec::new();
+    for side in sides.filter(|side| side.link.phase == MirrorPhase::Mirroring) {
+        let topic_id = side.link.topic_id;
+        match fate(after, side) {
+            Fate::Continue => {}
+            Fate::Remove => records.push(RemoveTopic { topic_id }.into()),
+            Fate::Keep => records.extend(fail_over(after, topic_id)),
+        }
+    }
+    records
+}
+
+fn fate(after: &MetadataImage, side: &MirroredTopic) -> Fate {
+    let original = side
+        .link
+        .replaces
+        .and_then(|id| after.mirrors.topic(id).zip(after.topics.get(id)));
+    let Some((original, topic)) = original else {
+        return Fate::Remove;
     };
-    let unused = view.mirrors.second_copies().filter(|side| !is_needed(side));
-    unused
-        .map(|side| {
-            RemoveTopic {
-                topic_id: side.link.topic_id,
-            }
-            .into()
-        })
+    let is_used = original.replacements().any(|(partition, _)| {
+        let copy = after.second_copy_partition(TopicIdPartition {
+            topic_id: topic.topic_id,
+            partition,
+        });
+        copy.is_some_and(|(_, id)| id.topic_id == side.link.topic_id)
+    });
+    let is_unfinished = after.topics.get(side.link.topic_id).is_some()
+        && topic.partitions().any(|(index, _)| {
+            let state = original.partition(index);
+            state.replacement == Some(Replacement::Copying)
+                || (state.stop.is_some() && state.needs_new_copy)
+        });
+    match original.link.phase {
+        _ if is_used => Fate::Continue,
+        MirrorPhase::FailingOver | MirrorPhase::FailedOver if is_unfinished => Fate::Keep,
+        // The operator decides about a stopped partition, unless another one needs a new side topic.
+        MirrorPhase::Mirroring if is_unfinished && original.replacements().next().is_none() => {
+            Fate::Continue
+        }
+        _ => Fate::Remove,
+    }
+}
+
+/// Makes a side topic an ordinary topic, once its leaders have aborted its open transactions.
+fn fail_over(after: &MetadataImage, id: TopicId) -> Vec<MetadataRecord> {
+    let Some((side, topic)) = after.mirrors.topic(id).zip(after.topics.get(id)) else {
+        return Vec::new();
+    };
+    let partitions = topic.partitions().map(|(index, _)| {
+        let unsealed = MirrorPartitionState {
+            end: None,
+            is_sealed: false,
+            ..side.partition(index).clone()
+        };
+        partition_record(id, index, unsealed)
+    });
+    std::iter::once(phase_record(side, MirrorPhase::FailingOver))
+        .chain(partitions)
         .collect()
 }
 
@@ -118,7 +163,11 @@ pub(in crate::decide) fn check_no_second_copies(view: &MetadataImage) -> Result<
         .flat_map(|mirror| view.mirrors.topics_of(&mirror.name));
     let mut replaced = topics
         .filter(|topic| topic.replacements().next().is_some())
-        .chain(view.mirrors.second_copies());
+        .chain(
+            view.mirrors
+                .second_copies()
+                .filter(|side| !side.link.phase.is_writable()),
+        );
     replaced
         .next()
         .map_or(Ok(()), |MirroredTopic { link, .. }| {

@@ -105,7 +105,8 @@ impl MirrorsImage {
         topics.filter(move |topic| topic.link.mirror == mirror && topic.link.replaces.is_none())
     }
 
-    /// Iterates over the side topics that receive the second copies of all mirrors, including deleted ones.
+    /// Iterates over the side topics that receive the second copies of all mirrors, including deleted ones and those that a
+    /// failover has kept.
     pub fn second_copies(&self) -> impl Iterator<Item = &MirroredTopic> {
         self.topics
             .values()
@@ -199,6 +200,10 @@ impl MirrorsImage {
             self.by_name.insert(name, Arc::new(mirror));
         }
         for (id, topic) in self.topics.clone() {
+            if topic.link.replaces.is_some() {
+                self.topics.remove(&id);
+                continue;
+            }
             let mut topic = Arc::unwrap_or_clone(topic);
             (topic.link.diverged, topic.link.has_rejoined) = (None, false);
             let states = topic.partitions.into_iter();
@@ -379,7 +384,7 @@ impl MetadataImage {
         let mut copies = self
             .mirrors
             .second_copies()
-            .filter(|it| it.link.replaces == Some(id));
+            .filter(|it| it.link.replaces == Some(id) && it.link.phase == MirrorPhase::Mirroring);
         copies.find_map(|it| Some((it, self.topics.get(it.link.topic_id)?)))
     }
 

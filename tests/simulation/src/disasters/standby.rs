@@ -20,6 +20,7 @@ use tokio::time::sleep;
 use trimaran_api::paths;
 use trimaran_api::rest::mirrors::{FailoverVerdict, MirrorState, MirrorStatus};
 use trimaran_tests::history::Recorder;
+use trimaran_types::REPLACEMENT_INFIX;
 
 use super::copies::{CopyIndex, FileKind, RecordCopy};
 use super::ledger::{Ledger, Step};
@@ -374,20 +375,32 @@ impl Standby {
         Ok(())
     }
 
-    /// Succeeds if each retained record that the standby has is in its topic, or among the diverged records.
+    async fn read_ids(&self, topic: &str) -> Result<BTreeSet<RecordId>, String> {
+        let read = Box::pin(NumberedClient::new(&self.workloads, topic).read_all()).await;
+        let read = read.map_err(|error| format!("{topic}: {error:#}"))?;
+        Ok(read.into_values().collect())
+    }
+
+    /// Succeeds if each retained record that the standby has is in its topic, or among the diverged records. A record that only an
+    /// incomplete second copy has must be readable there.
     async fn check_readable(&self, search: &Search<'_>, topic: &Topic) -> Result<(), String> {
-        let read = Box::pin(NumberedClient::new(&self.workloads, &topic.name).read_all()).await;
-        let read: BTreeSet<RecordId> = read
-            .map_err(|error| format!("{error:#}"))?
-            .into_values()
-            .collect();
+        let read = self.read_ids(&topic.name).await?;
+        let prefix = format!("{}{REPLACEMENT_INFIX}", topic.name);
+        let image = self.cluster.metadata.image();
+        let names = image.topics.iter().map(|it| it.name.to_string());
+        let second_copies: Vec<String> = names.filter(|it| it.starts_with(&prefix)).collect();
+        let mut kept = BTreeSet::new();
+        for name in second_copies {
+            kept.extend(self.read_ids(&name).await?);
+        }
         let (ledger, index) = (search.ledger.borrow(), self.index.borrow());
         let mut hidden = ledger
             .records_of(topic)
             .filter(|it| it.is_retained() && !read.contains(&it.id));
         let hidden = hidden.find(|record| {
             let mut files = index.copies_of(record.id).iter().map(|it| &it.file);
-            files.clone().any(|it| it.kind == FileKind::Log)
+            let mut logs = files.clone().filter(|it| it.kind == FileKind::Log);
+            logs.any(|it| !(it.path.contains(&prefix) && kept.contains(&record.id)))
                 && !files.any(|it| it.path.contains(".diverged-"))
         });
         hidden.map_or(Ok(()), |it| {
