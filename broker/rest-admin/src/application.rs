@@ -8,7 +8,7 @@ use trimaran_api::rest::groups::{
 use trimaran_api::rest::topics::{ApiIndex, IndexedRoute, TopicBody, TopicChangeBody};
 use trimaran_api::{ApiError, paths};
 use trimaran_broker_ops::topics::is_internal_topic;
-use trimaran_broker_rest_common::json::{json_response, json_with_status};
+use trimaran_broker_rest_common::json::json_line;
 use trimaran_broker_rest_common::params::{PathParams, bad_request, group_id, topic_name};
 use trimaran_broker_rest_common::strict_body::{OptionalStrictBody, StrictBody};
 use trimaran_broker_rest_common::{Caller, DocumentedRoutes, HttpResult};
@@ -79,7 +79,7 @@ async fn index() -> HttpResult {
         path: path.to_owned(),
         summary: summary.to_owned(),
     });
-    json_response(&ApiIndex {
+    json_line(&ApiIndex {
         routes: routes.into(),
     })
 }
@@ -122,14 +122,11 @@ async fn declare_topic(
         .settings
         .declare_topic(&context, &topic_name(&path.topic)?, body)
         .await?;
-    Ok(json_with_status(
-        if is_new {
-            StatusCode::CREATED
-        } else {
-            StatusCode::OK
-        },
-        &outline,
-    )?)
+    let status = match is_new {
+        true => StatusCode::CREATED,
+        false => StatusCode::OK,
+    };
+    Ok((status, json_line(&outline)?).into_response())
 }
 
 async fn change_topic(
@@ -140,7 +137,7 @@ async fn change_topic(
     StrictBody(body): StrictBody<TopicChangeBody>,
 ) -> HttpResult {
     reject_modifiers(&uri, &headers)?;
-    json_response(
+    json_line(
         &ops.settings
             .change_topic(&context, &topic_name(&path.topic)?, body)
             .await?,
@@ -175,7 +172,7 @@ async fn list_groups(Caller { ops, context, .. }: Caller, uri: Uri) -> HttpResul
         })
         .collect();
     groups.sort_by(|left, right| left.group.cmp(&right.group));
-    json_response(&GroupList { groups })
+    json_line(&GroupList { groups })
 }
 
 async fn describe_group(
@@ -203,7 +200,7 @@ async fn describe_group(
             .as_ref()
             .map(|consumer| consumer.member_id.clone()),
     });
-    json_response(&GroupStatus {
+    json_line(&GroupStatus {
         group: group.to_string(),
         members: members.collect(),
         partitions: partitions.collect(),
@@ -238,7 +235,7 @@ async fn seek_group(
     StrictBody(body): StrictBody<GroupSeekBody>,
 ) -> HttpResult {
     reject_modifiers(&uri, &headers)?;
-    json_response(
+    json_line(
         &ops.consumers
             .seek_group(&context, &ops.groups, &group_id(&path.group)?, body)
             .await?,

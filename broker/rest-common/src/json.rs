@@ -26,3 +26,10 @@ pub fn json_with_status<T: Serialize>(status: StatusCode, value: &T) -> Result<R
 pub fn json_response<T: Serialize>(value: &T) -> HttpResult {
     Ok(json_with_status(StatusCode::OK, value)?)
 }
+
+/// Returns `value` as a JSON response with status 200 and a final line feed, as terminals expect.
+pub fn json_line<T: Serialize>(value: &T) -> HttpResult {
+    let mut line = json_bytes(value)?;
+    line.push(b'\n');
+    Ok(([(CONTENT_TYPE, "application/json")], line).into_response())
+}

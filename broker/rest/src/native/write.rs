@@ -7,7 +7,6 @@ use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::IntoResponse as _;
-use serde::Serialize;
 use serde_json::json;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::WriteOutcome;
@@ -15,7 +14,7 @@ use trimaran_api::rest::native::{StoredPlace, StoredRecords};
 use trimaran_api::{ApiError, with_outcome};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::records::produce::{PostOutcome, RecordResult, are_all_duplicates};
-use trimaran_broker_rest_common::json::json_bytes;
+use trimaran_broker_rest_common::json::json_line;
 use trimaran_broker_rest_common::params::{
     PathParams, bad_request, idempotency_key, replayed_header, topic_name,
 };
@@ -177,19 +176,6 @@ pub(super) async fn validate_webhook(
         ("webhook-allowed-rate", HeaderValue::from_static("*")),
     ];
     Ok((methods, consent, ()).into_response())
-}
-
-/// Returns JSON that ends with a line feed, as terminals expect.
-fn json_line(value: &impl Serialize) -> HttpResult {
-    let line = [&json_bytes(value)?[..], b"\n"].concat();
-    Ok((
-        [(
-            header::CONTENT_TYPE,
-            HeaderValue::from_static("application/json"),
-        )],
-        line,
-    )
-        .into_response())
 }
 
 fn stored_place(result: &RecordResult) -> Option<StoredPlace> {
