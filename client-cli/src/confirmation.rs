@@ -7,8 +7,8 @@ use clap::ArgMatches;
 use crate::failure::{Failure, Result};
 use crate::output::notice;
 
-/// The commands that can destroy records, progress or access.
-const DESTRUCTIVE_COMMANDS: [&str; 31] = [
+/// The commands that can destroy records, progress or access in the cluster that they connect to.
+const DESTRUCTIVE_COMMANDS: [&str; 30] = [
     "acl remove",
     "backup purge",
     "broker remove",
@@ -26,7 +26,6 @@ const DESTRUCTIVE_COMMANDS: [&str; 31] = [
     "queue delete",
     "queue purge",
     "queue seek",
-    "quorum recover",
     "quorum remove",
     "quota remove",
     "restore",
@@ -97,6 +96,8 @@ mod tests {
         for (line, expected) in [
             ("trimaran topic rm t", true),
             ("trimaran topic list", false),
+            // It changes a directory, which may belong to another cluster than the profile's.
+            ("trimaran quorum recover dir", false),
         ] {
             assert_eq!(
                 is_destructive(&command_line().get_matches_from(line.split(' '))),
