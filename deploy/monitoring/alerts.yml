@@ -299,7 +299,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A failover of the standby {{ $labels.mirror }} is blocked, or would lose more than the latest seconds."
+          summary: "A failover of the standby {{ $labels.mirror }} is blocked, or would lose more than the last minute."
           runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operate/monitoring.md#alert-standby-not-ready'
 
   - name: trimaran-tiered-storage

@@ -259,7 +259,7 @@ FAULTS = [
     ),
     Fault(
         "StandbyNotReady", "warning", 5, BROKER, STANDBY_READY, 0,
-        "A failover of the standby recovery is blocked, or would lose more than the latest seconds.", {"mirror": "recovery"},
+        "A failover of the standby recovery is blocked, or would lose more than the last minute.", {"mirror": "recovery"},
     ),
     Fault("BucketUnusable", "critical", 5, BROKER, STORE_USABLE, 0, "a-broker-1 cannot use its bucket.", TARGET),
     Fault(

@@ -18,6 +18,8 @@ fn pages() -> Vec<Page> {
         "",
         "deploy",
         "examples",
+        "examples/database-to-topic",
+        "examples/topic-to-iceberg",
         "tests",
         "docs",
         "docs/start",
