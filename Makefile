@@ -8,6 +8,7 @@
 # test-clients   run Kafka clients against a real cluster: docs/reference/tested.md
 # test-console   lint and type-check the web console, and drive it in a browser; ARGS go to Playwright
 # test-deploy    test the image, Compose files, Helm chart, monitoring, workflows, proxies, examples and generated clients, as root; ARGS go to pytest
+# test-manual    install the wheel of `make dist`, or WHEEL=FILE, and run the manual's commands with it, in order, on one cluster
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
 # test-kafka     run Apache Kafka's own integration tests against trimaran-server; ARGS=--short runs CI's subset
 # test-migration move applications from real Kafka with mirrors, and upgrade a cluster under load; ARGS go to pytest
@@ -22,7 +23,7 @@
 # docs           build the manual as a site with search, check its links, and print the path of its first page
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
 # dist           build that archive, a Python wheel and an npm package, with checksums
-# release        build those packages, check the dependencies, and test the packages and the image, as root; publishes nothing
+# release        build those packages, check the dependencies, and test the packages, the image and the manual, as root; publishes nothing
 # image          build the container image with docker, podman or buildah; deploy/image/build lists its variables
 # fuzz           fuzz every decoder and recovery for SECONDS=60 each, and print executions per second
 # clean          remove the build directory and the development cluster's data
@@ -42,7 +43,7 @@ profile_dir = $(CARGO_TARGET_DIR)/$(patsubst dev,debug,$(1))
 # $(call cargo,COMMAND,PROFILE) compiles only the crates whose contents differ from those in the build directory.
 cargo = .ci/cached-build "$(call profile_dir,$(2))" cargo $(1) --locked --profile $(2)
 
-.PHONY: run test test-all test-clients test-console test-deploy test-frameworks test-kafka test-migration test-tiering conformance sim sim-bugs chaos soak verify fix \
+.PHONY: run test test-all test-clients test-console test-deploy test-frameworks test-kafka test-manual test-migration test-tiering conformance sim sim-bugs chaos soak verify fix \
 	bench bench-peers docs package dist release image fuzz clean tools build build-programs build-tests
 
 tools:
@@ -153,6 +154,14 @@ release: TRIMARAN_BIN_DIR = $(RELEASE_DIR)
 release: dist
 	.ci/check-dependencies
 	TRIMARAN_PACKAGES="$(abspath $(CARGO_TARGET_DIR))/dist" tests/deploy/check --short test_packages.py containers/test_image.py
+	$(MAKE) test-manual
+
+WHEEL ?= $(wildcard $(CARGO_TARGET_DIR)/dist/trimaran-*.whl)
+test-manual:
+	$(if $(WHEEL),,$(error There is no wheel; run `make dist`, or set WHEEL=FILE))
+	python3 -m venv --clear "$(CARGO_TARGET_DIR)/wheel"
+	"$(CARGO_TARGET_DIR)/wheel/bin/pip" install --quiet --no-index "$(WHEEL)"
+	$(MAKE) test ONLY=documented_commands TRIMARAN_BIN_DIR="$(abspath $(CARGO_TARGET_DIR))/wheel/bin"
 
 image:
 	@deploy/image/build
