@@ -91,6 +91,10 @@ fn a_partition_keeps_its_records_if_its_source_is_lost_during_a_second_copy() {
         ensure!(count_records(main).await? == 20);
         let kept = run(main, &format!("consume {side} --from earliest")).await?;
         ensure!(kept.starts_with(&copied));
+        until("the kept topic to fail over", TIMEOUT, async || {
+            write(main, &side, 0..1).await.map(Some)
+        })
+        .await?;
 
         // The kept topic takes no part in the next change of roles, and its owner can delete it.
         standby.restart_all().await?;
