@@ -116,8 +116,10 @@ impl ImageDelta {
         for item in old.mirrors.topics_map().diff(new.mirrors.topics_map()) {
             let (id, before, after) = into_key_old_new(item);
             if old.mirrors.read_only_phase(id) != new.mirrors.read_only_phase(id) {
-                let name = after.or(before).map(|topic| topic.link.name.clone());
-                delta.topic_configs.extend(name);
+                // The link of a second copy has the name of its original.
+                let own = new.topics.get(id).map(|topic| topic.name.clone());
+                let linked = after.or(before).map(|topic| topic.link.name.clone());
+                delta.topic_configs.extend(own.or(linked));
             }
         }
         for mirror in new.mirrors.iter() {
