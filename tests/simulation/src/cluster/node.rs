@@ -88,6 +88,11 @@ impl Node {
         copy
     }
 
+    /// Returns whether a controller has left the address that the other nodes' files name.
+    pub(crate) fn has_moved(&self) -> bool {
+        self.port.get() != CONTROLLER_PORT
+    }
+
     /// Gives a stopped controller another port, which only its own file has.
     pub(crate) fn change_address(&self) {
         let old = self.http_address();

@@ -120,8 +120,11 @@ impl Search<'_> {
     /// Starts a copy of a node of the healthy cluster, and again while its original is down.
     pub(super) async fn copy_node(&self, round: u32) -> Outcome {
         let cluster = &self.cluster;
-        // The copy of an only controller contacts no other node.
-        let is_visible = |it: &&Rc<Node>| it.is_broker() || cluster.controllers.len() > 1;
+        // The copy of a controller contacts only the others' addresses in its file, so it is isolated if none of those is current.
+        let is_visible = |it: &&Rc<Node>| {
+            let mut others = cluster.controllers.iter().filter(|other| other.id != it.id);
+            it.is_broker() || others.any(|other| !other.has_moved())
+        };
         let original = random::pick(&cluster.nodes().filter(is_visible).collect::<Vec<_>>());
         let copy = original.copy(&format!("copy-{round}"), &cluster.settings);
         self.record(Disaster::CopiedNode, original.name());
