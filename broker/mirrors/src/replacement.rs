@@ -128,12 +128,16 @@ impl MirrorOps {
                 ));
             }
         }
-        if let Some(offset) = Box::pin(self.first_lost_in_source(duty, copy, start..end)).await? {
+        let (old, second) = (
+            handle.status().log_start..end,
+            new.log_start..new.high_watermark,
+        );
+        if let Some(offset) = Box::pin(self.first_lost_in_source(duty, copy, old, second)).await? {
             return Ok(stop(
                 true,
                 format!(
                     "it may lack records or deletions, but a second copy would remove the record at offset {offset}, which the source \
-                 has lost in a salvage"
+                 has lost"
                 ),
             ));
         }

@@ -75,15 +75,27 @@ impl MirrorOps {
         })
     }
 
-    /// Returns the first of a partition's `offsets` whose record its second `copy` lacks because the source has lost it.
+    /// Returns the first offset of the `old` log whose record its second `copy`, with the offsets `new`, lacks because the source has lost it.
     pub(super) async fn first_lost_in_source(
         &self,
         duty: Duty<'_>,
         copy: TopicIdPartition,
-        offsets: Range<Offset>,
+        old: Range<Offset>,
+        new: Range<Offset>,
     ) -> StepResult<Option<Offset>> {
         let link = &duty.topic.link;
         let mut source = source_of(&*self.mirror(&link.mirror)?).await?;
+        if old.start < new.start {
+            let topic = (link.name.as_str(), link.source_topic_id);
+            let deleted_before = source
+                .deleted_before(topic, duty.id.partition.0, new.end)
+                .await?;
+            let first_kept = deleted_before.max(old.start);
+            if first_kept < new.start.min(old.end) {
+                return Ok(Some(first_kept));
+            }
+        }
+        let offsets = old.start.max(new.start)..old.end;
         let summary: Option<SourceSummary> = SourceQuery::Summary.try_send(&mut source).await?;
         let origin = (link.source_topic_id, duty.id.partition);
         let holes = summary

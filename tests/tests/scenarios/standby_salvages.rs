@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 use trimaran_api::rest::mirrors::{FailoverVerdict, MirrorState, MirrorStatus};
 use trimaran_tests::cluster::{Cluster, NodeName};
+use trimaran_tests::until;
 
 use super::mirrors::{
     TIMEOUT, expect_offset, expect_records, identical, post, run, wait_for_status,
@@ -28,10 +29,19 @@ async fn write(cluster: &Cluster, values: std::ops::Range<i64>) -> Result<()> {
 
 /// Damages the batches of a topic that contain `content`, and lets the broker salvage the rest.
 async fn salvage(cluster: &mut Cluster, topic: &str, content: &[u8]) -> Result<()> {
+    salvage_segment(cluster, topic, 0, content).await
+}
+
+async fn salvage_segment(
+    cluster: &mut Cluster,
+    topic: &str,
+    base: i64,
+    content: &[u8],
+) -> Result<()> {
     cluster.node_mut(BROKER)?.terminate(TIMEOUT).await?;
     let mut has_damaged = false;
     for dir in (0..).map_while(|index| cluster.replica_dir(BROKER, topic, index).ok()) {
-        let segment = dir.join("00000000000000000000.log");
+        let segment = dir.join(format!("{base:020}.log"));
         let intact = std::fs::read(&segment).unwrap_or_default();
         let mut bytes = intact.clone();
         for at in (0..intact.len()).filter(|at| intact[*at..].starts_with(content)) {
@@ -127,6 +137,77 @@ fn a_second_copy_does_not_replace_records_that_the_source_has_lost() {
         run(main, "mirror resume m --accept-loss").await?;
         write(standby, 4..5).await?;
         expect_records(main, "orders", identical(0..5)).await
+    });
+}
+
+/// Writes four records in a segment each, and waits until the standby has them.
+async fn copy_four_segments(main: &Cluster, standby: &Cluster, mirror: &str) -> Result<()> {
+    run(main, "topic create orders -p 1 -c segment.ms=1").await?;
+    write(main, 0..1).await?;
+    create(main, standby, mirror).await?;
+    for next in 1..4 {
+        expect_offsets(standby, 0..next).await?;
+        write(main, next..next + 1).await?;
+    }
+    expect_offsets(standby, 0..4).await
+}
+
+/// Waits until the topic has exactly these offsets. Unlike one HTTP request, the command reads across segments.
+async fn expect_offsets(cluster: &Cluster, offsets: impl IntoIterator<Item = i64>) -> Result<()> {
+    let expected: Vec<String> = offsets.into_iter().map(|it| it.to_string()).collect();
+    until(&format!("the offsets {expected:?}"), TIMEOUT, async || {
+        let read = run(cluster, "consume orders --from earliest --template %o,").await?;
+        ensure!(read.split_terminator(',').eq(&expected), "{read}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Removes the segments before offset 2 from the only replica.
+async fn lose_oldest_segments(cluster: &mut Cluster) -> Result<()> {
+    cluster.node_mut(BROKER)?.terminate(TIMEOUT).await?;
+    let dir = cluster.replica_dir(BROKER, "orders", 0)?;
+    for offset in 0..2 {
+        std::fs::remove_file(dir.join(format!("{offset:020}.log")))?;
+    }
+    cluster.restart(BROKER).await
+}
+
+#[test]
+fn a_copy_keeps_the_oldest_segments_that_its_source_has_lost() {
+    for mirror in ["--topics orders", "--standby"] {
+        with_two_clusters((1, 1), async |main, standby| {
+            copy_four_segments(main, standby, mirror).await?;
+            lose_oldest_segments(main).await?;
+            expect_offsets(main, 2..4).await?;
+            // The copy adopts its source's start after each fetch, up to the start of the last cut.
+            for next in 4..6 {
+                write(main, next..next + 1).await?;
+                expect_offsets(standby, 0..=next).await?;
+                if mirror == "--standby" {
+                    wait_for_cut(standby).await?;
+                }
+            }
+            write(main, 6..7).await?;
+            expect_offsets(standby, 0..7).await
+        });
+    }
+}
+
+#[test]
+fn a_second_copy_does_not_replace_the_oldest_segments_that_the_source_has_lost() {
+    with_two_clusters((1, 1), async |main, standby| {
+        copy_four_segments(main, standby, "--standby").await?;
+        run(standby, "mirror pause m").await?;
+        lose_oldest_segments(main).await?;
+        // The stored form of the value `0002`. Its hole makes the standby copy the partition again.
+        salvage_segment(standby, "orders", 2, &[0xd3, 0x4d, 0x36]).await?;
+        run(standby, "mirror resume m").await?;
+        let status = wait_for_status(standby, |it| it.state == MirrorState::Stopped).await?;
+        let problem = status.topics[0].partitions[0].problem.clone();
+        let problem = problem.context("the stop has no cause")?;
+        ensure!(problem.contains("the record at offset 0,"), "{problem}");
+        expect_offsets(standby, [0, 1, 3]).await
     });
 }
 

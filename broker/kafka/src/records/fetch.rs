@@ -233,11 +233,13 @@ fn encode_partition(
                 None => fetched.batches.into(),
             };
             file_ranges.extend(fetched.file_range.map(|range| *range));
+            // A mirror deletes its copies of the records before this offset, so lost records must not raise it.
+            let deleted_before = fetched.bounds.lost_from.unwrap_or(fetched.bounds.log_start);
             ResponsePartition {
                 partition_index,
                 high_watermark: fetched.bounds.high_watermark.0,
                 last_stable_offset: fetched.bounds.last_stable.0,
-                log_start_offset: fetched.bounds.log_start.0,
+                log_start_offset: deleted_before.0,
                 aborted_transactions: lists_aborted.then(|| aborted.collect()),
                 preferred_read_replica: partition.preferred_replica.map_or(-1, wire_broker_id),
                 records,

@@ -64,6 +64,8 @@ pub struct PartitionRecords {
     pub aborted: Vec<AbortedRange>,
     /// The log start offset.
     pub log_start: Offset,
+    /// The offset from which this broker's replica has lost the records before `log_start`, although nothing has deleted them.
+    pub lost_from: Option<Offset>,
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
 }
@@ -94,6 +96,7 @@ impl PartitionRecords {
             last_stable: status.end_for(Isolation::ReadCommitted),
             aborted: Vec::new(),
             log_start: status.log_start,
+            lost_from: status.lost_from.filter(|_| status.lacks_start()),
             leader_epoch,
         }
     }

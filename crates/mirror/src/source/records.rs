@@ -135,6 +135,21 @@ impl Source {
         ))
     }
 
+    /// Returns the offset before which the source has deleted a partition's records. It lies below the log start offset if a Trimaran
+    /// source has lost its oldest segments. `readable` is any offset of the log.
+    ///
+    /// # Errors
+    /// Fails as [`Self::read`] does.
+    pub async fn deleted_before(
+        &mut self,
+        topic: (&str, Option<TopicId>),
+        partition: u32,
+        readable: Offset,
+    ) -> Result<Offset, SourceError> {
+        let response = self.fetch(topic, partition, readable, 1, false).await?;
+        Ok(Offset(response.log_start_offset))
+    }
+
     async fn fetch(
         &mut self,
         (topic, topic_id): (&str, Option<TopicId>),

@@ -118,6 +118,7 @@ impl Remote {
                     last_stable: bounds.last_stable,
                     aborted,
                     log_start: bounds.log_start,
+                    lost_from: None,
                     leader_epoch: bounds.leader_epoch,
                 }),
                 Some(_) => Err(callee.mismatched_response()),
@@ -161,6 +162,7 @@ impl Remote {
             high_watermark,
             last_stable: last_stable.unwrap_or(high_watermark),
             log_start,
+            lost_from: None,
             leader_epoch,
         })
     }

@@ -43,6 +43,7 @@ impl FetchedPartition {
         last_stable: Offset::ZERO,
         aborted: Vec::new(),
         log_start: Offset::ZERO,
+        lost_from: None,
         leader_epoch: LeaderEpoch(0),
     });
 
@@ -113,10 +114,12 @@ impl FetchedPartition {
         id: TopicIdPartition,
     ) -> Result<Self, PartitionError> {
         let offsets = ops.replicas.replica_state(id)?.offsets;
+        let incomplete = offsets.lacks_start.then(|| ops.replicas.get(id)).flatten();
         Ok(Self::without_records(PartitionRecords {
             high_watermark: offsets.high_watermark,
             last_stable: offsets.end_for(Isolation::ReadCommitted),
             log_start: offsets.log_start,
+            lost_from: incomplete.and_then(|handle| handle.status().lost_from),
             leader_epoch: offsets.leader_epoch,
             ..Self::EMPTY.bounds
         }))

@@ -23,6 +23,7 @@ fn records(values: &[Option<&[u8]>]) -> PartitionRecords {
         last_stable: Offset(10 + values.len() as i64),
         aborted: Vec::new(),
         log_start: Offset(0),
+        lost_from: None,
         leader_epoch: LeaderEpoch(0),
     }
 }

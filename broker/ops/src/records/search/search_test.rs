@@ -137,6 +137,7 @@ impl Log {
             last_stable: Offset(self.end),
             aborted: self.aborted.clone(),
             log_start: Offset(self.start),
+            lost_from: None,
             leader_epoch: LeaderEpoch(0),
         };
         ReadOutcome::Scanned(scan(query, window, &records, None))

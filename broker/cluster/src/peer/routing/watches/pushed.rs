@@ -78,6 +78,7 @@ impl PushedCache {
                 Isolation::ReadUncommitted => Vec::new(),
             },
             log_start: bounds.log_start,
+            lost_from: None,
             leader_epoch: bounds.leader_epoch,
         })
     }
