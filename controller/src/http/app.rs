@@ -37,6 +37,8 @@ pub(crate) struct App {
     access: AccessControl,
     node: OnceLock<Arc<Node>>,
     started: Notify,
+    /// The reason why the node has stopped, if its log has diverged from the leader's.
+    divergence: OnceLock<String>,
     catch_up: Arc<CatchUp>,
     feed_pages: PageCache,
     /// Held during a stop probe, which needs no credentials but causes requests to every node.
@@ -53,6 +55,7 @@ impl App {
             access,
             node: OnceLock::new(),
             started: Notify::new(),
+            divergence: OnceLock::new(),
             catch_up: Arc::default(),
             feed_pages: PageCache::default(),
             stop_probe: tokio::sync::Mutex::default(),
@@ -91,11 +94,25 @@ impl App {
         self.started.notify_waiters();
     }
 
+    /// Withdraws the node from the handlers, because its log has diverged from the leader's.
+    pub(crate) fn set_divergence(&self, cause: &str) {
+        self.divergence.get_or_init(|| cause.to_owned());
+    }
+
+    /// Returns the withdrawn node and the cause, if its log has diverged.
+    pub(super) fn divergence(&self) -> Option<(&Node, &str)> {
+        Some((self.node.get()?, self.divergence.get()?))
+    }
+
     /// Returns the running node.
     ///
     /// # Errors
-    /// Returns a retriable 503 with the reason while the node is starting.
+    /// Returns a retriable 503 with the reason while the node is starting, and after its log has diverged.
     pub(crate) fn node(&self) -> Result<Arc<Node>, ApiError> {
+        if self.divergence.get().is_some() {
+            let message = format!("{} has stopped: its metadata log has diverged", self.name);
+            return Err(ApiError::new(503, message).retriable());
+        }
         self.node.get().cloned().ok_or_else(|| {
             let message = format!(
                 "{} is starting: {}",

@@ -46,6 +46,10 @@ type C = TypeConfig;
 
 /// Returns the Raft node after checking that the request is addressed to it.
 async fn checked_node(app: &App, headers: &HeaderMap) -> Result<Arc<RaftNode>, HttpError> {
+    if let Some((node, cause)) = app.divergence() {
+        node.raft.identity().check(headers)?;
+        return Err(raft_stopped_error(cause));
+    }
     let node = Arc::clone(&app.wait_for_node().await?.raft);
     node.identity().check(headers)?;
     if node.stopping().is_cancelled() {

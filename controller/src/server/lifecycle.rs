@@ -7,6 +7,7 @@
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use axum::http::{Method, Uri};
 use futures_util::future::BoxFuture;
@@ -30,6 +31,10 @@ use crate::http::{AccessControl, App, readiness_reasons, router, stop_reasons};
 use crate::kafka;
 use crate::raft::DiskTimes;
 use crate::recovery::restore_staged;
+
+/// How long a controller whose log has diverged keeps reporting that to the leader. The request that revealed it may have
+/// timed out, and the leader retries every half second.
+const DIVERGENCE_REPORT_TIME: Duration = Duration::from_secs(3);
 
 /// The kind of shutdown that was requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -386,6 +391,11 @@ async fn run_controller(
                 running.abandon();
                 if let (Fatal::Copy(message, _), true) = (&fatal, level >= MetadataVersion::V12) {
                     storage.replace_file(&directory, COPY_FILE, message.clone())?;
+                }
+                if let Fatal::Diverged(cause) = &fatal {
+                    app.set_divergence(cause);
+                    let stopped = wait_for_stop_request(&mut stop);
+                    drop(tokio::time::timeout(DIVERGENCE_REPORT_TIME, stopped).await);
                 }
                 Err(fatal)
             }
