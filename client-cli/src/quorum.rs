@@ -61,7 +61,7 @@ struct RecoverArguments {
     /// The metadata.log.dir of a stopped controller on this machine. With --image, it may be empty.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// The log directory of a stopped broker, or a file from 'trimaran metadata save'. May be
+    /// The directory of a stopped broker or of another controller, or a file from 'trimaran metadata save'. May be
     /// repeated; the most recent metadata is used.
     #[arg(long = "image", value_name = "LOG_DIR")]
     images: Vec<PathBuf>,

@@ -166,10 +166,13 @@ impl Summary {
                 "not written: {rejected} of {}{rest}",
                 self.sent
             ))
-            .try_next(format!(
-                "trimaran topic describe {0}   (or: trimaran topic create {0})",
-                self.topic
-            ))),
+            .try_next(match self.acknowledged {
+                0 => format!(
+                    "trimaran topic describe {0}   (if it does not exist: trimaran topic create {0})",
+                    self.topic
+                ),
+                _ => format!("trimaran topic describe {}", self.topic),
+            })),
             (_, unknown) => Err(Failure::failed(format!(
                 "no response was received for {unknown} records, so it is unknown whether they \
                  were written: sending them again may write them twice{rest}"
