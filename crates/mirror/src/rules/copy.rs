@@ -219,14 +219,25 @@ impl PartitionCopy {
             }
         } else if content.old_format_end.is_none() || self.accepted_loss.is_none() {
             let range = last.header().base_offset..self.log_end;
+            let is_in_range = |it: &&RecordBatch| it.header().base_offset < range.end;
+            let mut counterparts = content.batches.iter().filter(is_in_range);
+            // A salvage leaves a hole, and never gives its offsets to other records.
+            let is_hole = counterparts.all(|it| it.header().record_count == 0);
             let comparison = compare(
                 std::slice::from_ref(last),
                 &content.batches,
                 range,
                 self.is_compacted,
             );
-            if let Some((offset, cause)) = comparison.difference {
-                return Some(self.diverged(offset, cause));
+            match comparison.difference {
+                Some((offset, cause)) if !is_hole => return Some(self.diverged(offset, cause)),
+                Some((offset, _)) if self.accepted_loss.is_none() => {
+                    let cause = format!(
+                        "the source has lost the record at offset {offset}, which the copy keeps"
+                    );
+                    return Some(self.stop(true, cause));
+                }
+                _ => {}
             }
         }
         self.unconfirmed = None;

@@ -1,6 +1,6 @@
 //! Tests the copy of one partition against the responses of a source.
 
-use trimaran_records::RecordBatch;
+use trimaran_records::{RecordBatch, fillers};
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::batches::SourceBatches;
@@ -114,14 +114,29 @@ fn a_new_copy_begins_at_the_start_of_the_source_however_large() {
 #[test]
 fn a_rewritten_source_stops_the_copy() {
     let last = batch(4, &["a", "b"]);
-    for source in [
-        batch(4, &["a", "x"]),
-        batch(5, &["b", "c"]),
-        batch(6, &["c"]),
-    ] {
+    for source in [batch(4, &["a", "x"]), batch(5, &["b", "c"])] {
         let mut copy = PartitionCopy::new(after(&last));
         let (is_skippable, cause) = stopped(respond(&mut copy, encode(&[source]), 7, false));
         assert!(!is_skippable && cause.contains("rewritten"), "{cause}");
+    }
+}
+
+#[test]
+fn a_hole_at_the_last_copied_batch_stops_the_copy_until_the_loss_is_accepted() {
+    let (last, next) = (batch(4, &["a", "b"]), batch(6, &["c"]));
+    let filled = Vec::from_iter(fillers(Offset(4), Offset(6)).chain([next.clone()]));
+    for source in [encode(&filled), encode(&[next])] {
+        let mut copy = PartitionCopy::new(after(&last));
+        let (is_skippable, cause) = stopped(respond(&mut copy, source.clone(), 7, false));
+        assert!(
+            is_skippable && cause.contains("lost the record at offset 4"),
+            "{cause}"
+        );
+        let mut copy = PartitionCopy::new(CopyStart {
+            accepted_loss: Some(Vec::new()),
+            ..after(&last)
+        });
+        assert_eq!(appended(respond(&mut copy, source, 7, false)), [(6, 7, 1)]);
     }
 }
 
