@@ -17,6 +17,7 @@ use super::transition::{
     empty_registration_change, enter_service, leave_service, leave_urgent_partitions,
 };
 use crate::decide::budget::RecordBudget;
+use crate::decide::mirrors::reopen_holes;
 use crate::decide::partitions::{
     Connectivity, FullReplicas, changes_for_isolation, full_disk_changes, replica_report_changes,
 };
@@ -130,6 +131,9 @@ fn report_records(
     context: &HeartbeatContext,
     mut budget: RecordBudget,
 ) -> Vec<MetadataRecord> {
+    if let Some(record) = reopen_holes(view, request) {
+        return vec![record];
+    }
     let mut changes = replica_report_changes(view, request, &mut budget);
     if changes.is_empty() {
         changes = handovers(view, request, context, &mut budget);

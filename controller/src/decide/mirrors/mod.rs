@@ -22,6 +22,7 @@ use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_security::acl::Acl;
 use trimaran_types::{KafkaError, Timestamp, TopicId};
 
+pub(super) use self::reports::reopen_holes;
 pub(super) use self::side_topics::check_no_second_copies;
 use super::budget::RecordBudget;
 use super::features::require_level;

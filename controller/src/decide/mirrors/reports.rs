@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use trimaran_api::controller::{MirrorEvent, MirrorLeaderReport};
+use trimaran_api::controller::{HeartbeatRequest, MirrorEvent, MirrorLeaderReport};
 use trimaran_metadata::record::{
     CopyEnd, FailoverPoint, MirrorCut, MirrorPartitionState, MirrorPhase, PartitionChange,
     RemotePartition, RemoteState, RemoveMirror, Replacement,
 };
 use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord, MirroredTopic};
+use trimaran_types::limits::SALVAGES_REPORTED_MAX;
 use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicIdPartition};
 
 use super::topics::{partition_record, phase_record};
@@ -52,6 +53,26 @@ pub(super) fn record_reports(view: &MetadataImage, reports: &[MirrorLeaderReport
         .collect();
     records.extend(ids.into_iter().filter_map(|id| advance(&after, id)));
     Ok(records)
+}
+
+/// Returns the record for the first partition in which a salvage has lost offsets that a second copy had restored.
+pub(in crate::decide) fn reopen_holes(
+    view: &MetadataImage,
+    request: &HeartbeatRequest,
+) -> Option<MetadataRecord> {
+    let mut salvages = request.salvaged_replicas.iter().take(SALVAGES_REPORTED_MAX);
+    salvages.find_map(|salvage| {
+        let id = salvage.partition;
+        view.partition(id)
+            .filter(|it| it.replicas.contains(&request.broker_id))?;
+        let old = view.mirrors.topic(id.topic_id)?.partition(id.partition);
+        let mut state = old.clone();
+        state.replaced_losses.retain(|replaced| {
+            let mut lost = salvage.lost_offsets.iter();
+            lost.all(|it| it.end <= replaced.start || replaced.end <= it.start)
+        });
+        (state != *old).then(|| partition_record(id.topic_id, id.partition, state))
+    })
 }
 
 fn record_report(view: &MetadataImage, report: &MirrorLeaderReport) -> Option<Vec<MetadataRecord>> {

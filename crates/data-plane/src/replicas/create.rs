@@ -446,6 +446,7 @@ impl Replicas {
             opened => opened,
         };
         if matches!(origin, LogOrigin::LossAccepted(_)) {
+            self.remember_salvage(id);
             self.dirs.count_damaged();
         }
         let (log, _) = opened?;

@@ -40,7 +40,7 @@ mod straggler_watch;
 mod table;
 mod timestamp_search;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -96,6 +96,8 @@ pub struct Replicas {
     closed_high_watermarks: Mutex<BTreeMap<TopicIdPartition, Offset>>,
     /// The in-sync replicas for which the disks had no log when this process started.
     uncreated_at_startup: Mutex<Vec<TopicPartition>>,
+    /// The replicas that this process has salvaged, until the metadata reflects their losses.
+    new_salvages: Mutex<BTreeSet<TopicIdPartition>>,
     saved_tails: saved_tails::SavedTails,
     moves: dir_moves::DirMoves,
     admission: admission::Admission,
@@ -130,6 +132,7 @@ impl Replicas {
             marker_writer: OnceLock::new(),
             closed_high_watermarks: Mutex::default(),
             uncreated_at_startup: Mutex::default(),
+            new_salvages: Mutex::default(),
             saved_tails: Mutex::default(),
             moves: dir_moves::DirMoves::default(),
             admission: admission::Admission::default(),

@@ -15,7 +15,7 @@ use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::replica::ReplicaEnd;
 use trimaran_types::{DirectoryId, TopicId, TopicPartition};
 
-use super::create::{lacks_space, open_log};
+use super::create::{LogOrigin, lacks_space, open_log};
 use super::damage::Damage;
 use super::lost_start::describe_incomplete;
 use super::moved_logs::LogsByDirectory;
@@ -389,6 +389,9 @@ impl Replicas {
             origin,
         } = to_open;
         let opened = patched.and_then(|()| open_log(&log_dir.dir, &topic, id, &settings, origin));
+        if matches!(origin, LogOrigin::LossAccepted(_)) {
+            self.remember_salvage(id);
+        }
         let damage = match &opened {
             Err(CreateError::Open { cause, .. }) => {
                 damage_of(cause).map(|damage_cause| (damage_cause, cause))

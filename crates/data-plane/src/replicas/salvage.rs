@@ -108,11 +108,19 @@ impl Replicas {
         Ok((manifest.cluster == *storage.bucket.cluster()).then_some((storage, manifest)))
     }
 
-    /// Returns the salvaged replicas whose lost offsets `image` lacks.
+    /// Records that this process has salvaged a replica. Blocks.
+    pub(super) fn remember_salvage(&self, id: TopicIdPartition) {
+        // A report that finds no remains forgets the salvage, so they must be listed first.
+        self.dirs.list_set_aside();
+        self.new_salvages.lock().insert(id);
+    }
+
+    /// Returns the salvaged replicas whose lost offsets `image` lacks, or takes for copied again although they are newly lost.
     pub(super) fn unrecorded_salvages(&self, image: &MetadataImage) -> Vec<SalvagedReplica> {
         if image.metadata_version() < MetadataVersion::V12 {
             return Vec::new();
         }
+        let mut new_salvages = self.new_salvages.lock();
         let mut unrecorded: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for dir in self.dirs.set_aside_dirs().iter() {
             // A log that was salvaged below `metadata.version` 12 would look like the others.
@@ -129,12 +137,20 @@ impl Replicas {
             else {
                 continue;
             };
+            let mirrored = image.mirrors.topic(topic_id);
+            let mirrored = mirrored.filter(|_| new_salvages.contains(&id));
+            let replaced =
+                mirrored.map_or(&[][..], |it| &it.partition(id.partition).replaced_losses);
             for offsets in loss.unreadable() {
-                if !covers(&state.history.lost_offsets, &offsets) {
+                let is_lost_again = replaced
+                    .iter()
+                    .any(|it| it.start < offsets.end && offsets.start < it.end);
+                if is_lost_again || !covers(&state.history.lost_offsets, &offsets) {
                     unrecorded.entry(id).or_default().push(offsets);
                 }
             }
         }
+        new_salvages.retain(|id| unrecorded.contains_key(id));
         let replicas = unrecorded
             .into_iter()
             .map(|(partition, lost)| SalvagedReplica {
