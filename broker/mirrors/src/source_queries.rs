@@ -238,7 +238,9 @@ impl MirrorOps {
             .filter(|topic| topic.name.as_str() == OFFSETS_TOPIC);
         cut.salvaged_coordinators = coordinators
             .flat_map(TopicImage::partitions)
-            .map(|(_, state)| !state.history.lost_offsets.is_empty())
+            .map(|(_, state)| {
+                state.history.may_lack_commits || !state.history.lost_offsets.is_empty()
+            })
             .collect();
         Ok(cut)
     }

@@ -59,6 +59,10 @@ pub struct ReplicaHistory {
     /// `metadata.version` 12.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub lost_offsets: Box<[Range<Offset>]>,
+    /// Whether this partition of `__consumer_offsets` has ever had an unclean election. A standby then keeps the offsets
+    /// that it lacks. From `metadata.version` 12.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_lack_commits: bool,
     /// Present in the last of the partitions that were added to the topic together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub growth: Option<Box<TopicGrowth>>,
@@ -110,5 +114,6 @@ impl ReplicaHistory {
             || self.empty_isr_epoch.is_some()
             || self.holders.is_some()
             || !self.lost_offsets.is_empty()
+            || self.may_lack_commits
     }
 }

@@ -94,6 +94,7 @@ pub(super) fn after_change(
         history.holders = holders_after(image, &history, old, change, leader_epoch);
         let lost = old.history.lost_offsets.iter().chain(&change.lost_offsets);
         history.lost_offsets = merged(lost.cloned(), LOST_RANGES_MAX).into();
+        history.may_lack_commits = old.history.may_lack_commits || gives_up_commits(image, change);
     }
     history.removed.shrink_to_fit();
     history
@@ -257,6 +258,12 @@ fn has_manifest(image: &MetadataImage, change: &PartitionChange) -> bool {
     topic.is_some_and(|topic| topic.remote_state(change.partition).is_some())
 }
 
+fn gives_up_commits(image: &MetadataImage, change: &PartitionChange) -> bool {
+    let topic = image.topics.get(change.topic_id);
+    change.reason == ChangeReason::ElectedUncleanly
+        && topic.is_some_and(|topic| topic.name.as_str() == "__consumer_offsets")
+}
+
 fn acks_survive_crash(image: &MetadataImage, change: &PartitionChange) -> bool {
     let topic = image.topics.get(change.topic_id);
     topic.is_some_and(|topic| image.acks_survive_crash(&topic.name))
@@ -320,6 +327,7 @@ fn remove_version_12(image: &mut MetadataImage) {
                 state.history.restarted.clear();
                 state.history.holders = None;
                 state.history.lost_offsets = Box::default();
+                state.history.may_lack_commits = false;
                 state.history.empty_isr_epoch = None;
                 if has_new_reason {
                     state.last_change.reason = ChangeReason::IsrConfirmed;

@@ -24,7 +24,7 @@ pub struct SourceCut {
     pub inconsistency: Option<String>,
     /// How long commits were held.
     pub held: Duration,
-    /// For each partition of `__consumer_offsets`, whether a salvage has lost some of its records.
+    /// For each partition of `__consumer_offsets`, whether a salvage or an unclean election may have lost some of its records.
     #[serde(default)]
     pub salvaged_coordinators: Vec<bool>,
 }
