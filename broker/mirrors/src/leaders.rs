@@ -238,7 +238,9 @@ impl MirrorOps {
                 Err(_) => positions.push(None),
             }
         }
-        Ok(Some(match are_consumed(&positions, until) {
+        let is_purged = are_consumed(&positions, until)
+            && !Box::pin(self.has_source_lost_start(duty, until)).await?;
+        Ok(Some(match is_purged {
             true => MirrorEvent::Purged {
                 from: stop.at,
                 until,

@@ -185,12 +185,15 @@ impl MirrorOps {
                      drill, run: trimaran mirror resume {name} --rejoin"
                 )));
             }
-            let stops: Vec<bool> = topics.iter()
-                .flat_map(|(mirrored, topic)| topic.partitions().map(|(index, _)| mirrored.partition(index)))
-                .filter_map(|state| Some(state.stop.as_ref()?.is_skippable))
-                .collect();
+            let states = topics.iter()
+                .flat_map(|(mirrored, topic)| topic.partitions().map(|(index, _)| mirrored.partition(index)));
+            let states = Vec::from_iter(states);
+            let stops: Vec<bool> = states.iter().filter_map(|state| Some(state.stop.as_ref()?.is_skippable)).collect();
             if request.accept_loss && !stops.is_empty() && !stops.contains(&true) {
                 return Err(conflict("no stopped partition can continue by skipping records; `trimaran mirror status` shows the remedies"));
+            }
+            if request.accept_loss && states.iter().any(|it| it.stop.is_some() && it.needs_new_copy) {
+                Box::pin(require_source_for_discard(&mirror)).await?;
             }
             let change = MirrorChange::Resume {
                 topics: topics.iter().map(|(_, topic)| topic.topic_id).collect(),
@@ -213,6 +216,19 @@ impl MirrorOps {
         })
         .await
     }
+}
+
+/// Fails unless the source responds. Without it, a second copy may have the last copy of the newest records.
+async fn require_source_for_discard(mirror: &Mirror) -> OpResult<()> {
+    let described: OpResult<SourceCluster> =
+        async { Ok(source_of(mirror).await?.describe(Some(&[])).await?) }.await;
+    described.map(drop).map_err(|error| {
+        conflict(format!(
+            "accepting the loss would delete a second copy, whose newest records only the source could replace, and the source \
+             does not respond ({error}); if it is lost, keep both copies with: trimaran mirror failover {}",
+            mirror.name
+        ))
+    })
 }
 
 /// Returns the change that gives an existing mirror the connection and the options of `mirror`.

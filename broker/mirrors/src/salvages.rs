@@ -9,6 +9,7 @@ use trimaran_broker_ops::OpResult;
 use trimaran_metadata::record::{GroupPoint, Mirror};
 use trimaran_mirror::rules::compare::first_missing;
 use trimaran_mirror::rules::failover_points::SourceCut;
+use trimaran_mirror::source::Boundary;
 use trimaran_records::RecordBatch;
 use trimaran_types::offset_ranges::covers;
 use trimaran_types::{Offset, TopicIdPartition};
@@ -75,6 +76,22 @@ impl MirrorOps {
         })
     }
 
+    /// Returns whether the source's log begins at `start` because it has lost segments, which an operator may put back.
+    pub(super) async fn has_source_lost_start(
+        &self,
+        duty: Duty<'_>,
+        start: Offset,
+    ) -> StepResult<bool> {
+        let link = &duty.topic.link;
+        let mut source = source_of(&*self.mirror(&link.mirror)?).await?;
+        let topic = (link.name.as_str(), link.source_topic_id);
+        // The fetch also fails if the source has deleted further records, and with them the lost ones.
+        let deleted_before = source
+            .deleted_before(topic, duty.id.partition.0, start)
+            .await;
+        Ok(deleted_before.is_ok_and(|it| it < start))
+    }
+
     /// Returns the first offset of the `old` log whose record its second `copy`, with the offsets `new`, lacks because the source has lost it.
     pub(super) async fn first_lost_in_source(
         &self,
@@ -85,10 +102,19 @@ impl MirrorOps {
     ) -> StepResult<Option<Offset>> {
         let link = &duty.topic.link;
         let mut source = source_of(&*self.mirror(&link.mirror)?).await?;
+        let name = link.name.as_str();
+        // A second copy that was interrupted early begins with empty batches, below the source's start.
+        let cluster = Box::pin(source.describe(Some(&[name]))).await?;
+        let starts = Box::pin(source.offsets(&cluster, Boundary::Start)).await;
+        let index = duty.id.partition.0 as usize;
+        let source_start = starts.get(name).and_then(|it| *it.get(index)?);
+        let source_start =
+            source_start.ok_or("the source has not reported its log start offset")?;
+        let new = new.start.max(source_start)..new.end;
         if old.start < new.start {
-            let topic = (link.name.as_str(), link.source_topic_id);
+            let topic = (name, link.source_topic_id);
             let deleted_before = source
-                .deleted_before(topic, duty.id.partition.0, new.end)
+                .deleted_before(topic, duty.id.partition.0, new.end.max(new.start))
                 .await?;
             let first_kept = deleted_before.max(old.start);
             if first_kept < new.start.min(old.end) {
@@ -151,7 +177,7 @@ impl MirrorOps {
         let names: Vec<&str> = kept.into_iter().take(NAMES_MAX).collect();
         Ok((!names.is_empty()).then(|| {
             format!(
-                "the removal of positions that a salvage in the source may have lost; if these groups are obsolete, delete them here: {}",
+                "the removal of positions that a salvage or an unclean election in the source may have lost; if these groups are obsolete, delete them here: {}",
                 names.join(", ")
             )
         }))

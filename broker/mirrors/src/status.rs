@@ -711,13 +711,15 @@ pub(super) fn explain_stop(link: &MirrorTopic, stop: &MirrorStop) -> String {
     let selection = format!("{} --topics {}", link.mirror, link.name);
     let remedy = match stop.is_skippable {
         true => format!(
-            "to continue without those records, run `trimaran mirror resume {selection} --accept-loss`"
+            "to accept that and continue, run `trimaran mirror resume {selection} --accept-loss`"
         ),
         false => format!(
             "to keep the records that only this cluster may have, run `trimaran mirror failover {selection}`"
         ),
     };
-    format!("{cause}; {remedy}; to copy the topic again, delete it here")
+    format!(
+        "{cause}; {remedy}; to give up the records here and copy the topic again, delete it here"
+    )
 }
 
 /// Returns the largest value, or `None` if one is unknown.

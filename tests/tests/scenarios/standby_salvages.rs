@@ -74,12 +74,15 @@ async fn start_standby(main: &Cluster, standby: &Cluster, topic: &str, mirror: &
 fn a_salvaged_copy_is_not_ready_until_it_has_been_copied_again() {
     with_two_clusters((1, 1), async |main, standby| {
         start_standby(main, standby, "", "--standby").await?;
-        run(standby, "mirror pause m").await?;
-        salvage(standby, "orders", SECOND_VALUE).await?;
-        expect_records(standby, "orders", [(0, 0), (2, 2), (3, 3)].into_iter()).await?;
-        wait_for_status(standby, |it| it.topics[0].partitions[0].is_copied_again).await?;
-        run(standby, "mirror resume m").await?;
-        wait_for_status(standby, is_ready).await?;
+        // The second salvage loses an offset that the metadata already lists.
+        for _ in 0..2 {
+            run(standby, "mirror pause m").await?;
+            salvage(standby, "orders", SECOND_VALUE).await?;
+            expect_records(standby, "orders", [(0, 0), (2, 2), (3, 3)].into_iter()).await?;
+            wait_for_status(standby, |it| it.topics[0].partitions[0].is_copied_again).await?;
+            run(standby, "mirror resume m").await?;
+            wait_for_status(standby, is_ready).await?;
+        }
         run(standby, "mirror failover m --yes").await?;
         expect_records(standby, "orders", identical(0..4)).await
     });
@@ -140,6 +143,25 @@ fn a_second_copy_does_not_replace_records_that_the_source_has_lost() {
     });
 }
 
+#[test]
+fn a_copy_continues_with_its_last_batch_although_the_source_has_lost_that() {
+    with_two_clusters((1, 1), async |main, standby| {
+        start_standby(main, standby, "", "--standby").await?;
+        // The stored form of the value `0003`.
+        salvage(main, "orders", &[0xd3, 0x4d, 0x37]).await?;
+        let status = wait_for_status(standby, |it| it.state == MirrorState::Stopped).await?;
+        let problem = status.topics[0].partitions[0].problem.clone();
+        let problem = problem.context("the stop has no cause")?;
+        ensure!(
+            problem.contains("lost the record at offset 3,"),
+            "{problem}"
+        );
+        run(standby, "mirror resume m --accept-loss").await?;
+        write(main, 4..5).await?;
+        expect_records(standby, "orders", identical(0..5)).await
+    });
+}
+
 /// Writes four records in a segment each, and waits until the standby has them.
 async fn copy_four_segments(main: &Cluster, standby: &Cluster, mirror: &str) -> Result<()> {
     run(main, "topic create orders -p 1 -c segment.ms=1").await?;
@@ -160,6 +182,19 @@ async fn expect_offsets(cluster: &Cluster, offsets: impl IntoIterator<Item = i64
         ensure!(read.split_terminator(',').eq(&expected), "{read}");
         Ok(Some(()))
     })
+    .await
+}
+
+/// Returns the offsets of the second copy, each followed by a comma.
+async fn read_second_copy(cluster: &Cluster) -> Result<String> {
+    let topics = run(cluster, "topic list").await?;
+    let mut names = topics.split_whitespace();
+    let name = names.find(|it| it.contains(".replacement-"));
+    let name = name.context("there is no second copy")?;
+    run(
+        cluster,
+        &format!("consume {name} --from earliest --template %o,"),
+    )
     .await
 }
 
@@ -195,6 +230,40 @@ fn a_copy_keeps_the_oldest_segments_that_its_source_has_lost() {
 }
 
 #[test]
+fn an_interrupted_second_copy_does_not_replace_the_segments_that_the_source_has_lost() {
+    with_two_clusters((1, 1), async |main, standby| {
+        run(main, "topic create orders -p 1 -c segment.ms=1").await?;
+        let padding = "AAAA".repeat(50_000);
+        for value in 0..8 {
+            let records = json!([{ "value": format!("{value:04}{padding}") }]);
+            post(
+                main,
+                "/topics/orders/partitions/0",
+                json!({ "records": records }),
+            )
+            .await?;
+            expect_offsets(main, 0..=value).await?;
+        }
+        create(main, standby, "--standby").await?;
+        expect_offsets(standby, 0..8).await?;
+        run(standby, "mirror pause m").await?;
+        lose_oldest_segments(main).await?;
+        salvage_segment(standby, "orders", 2, &[0xd3, 0x4d, 0x36]).await?;
+        // The throttle delays the fetch after which the second copy would adopt its source's start.
+        run(standby, "mirror update m --throttle 20KiB").await?;
+        run(standby, "mirror resume m").await?;
+        until("a record in the second copy", TIMEOUT, async || {
+            let offsets = read_second_copy(standby).await?;
+            Ok(offsets.starts_with("2,").then_some(()))
+        })
+        .await?;
+        run(standby, "mirror update m --throttle 100MiB").await?;
+        wait_for_status(standby, |it| it.state == MirrorState::Stopped).await?;
+        expect_offsets(standby, [0, 1, 3, 4, 5, 6, 7]).await
+    });
+}
+
+#[test]
 fn a_second_copy_does_not_replace_the_oldest_segments_that_the_source_has_lost() {
     with_two_clusters((1, 1), async |main, standby| {
         copy_four_segments(main, standby, "--standby").await?;
@@ -207,8 +276,65 @@ fn a_second_copy_does_not_replace_the_oldest_segments_that_the_source_has_lost()
         let problem = status.topics[0].partitions[0].problem.clone();
         let problem = problem.context("the stop has no cause")?;
         ensure!(problem.contains("the record at offset 0,"), "{problem}");
-        expect_offsets(standby, [0, 1, 3]).await
+        expect_offsets(standby, [0, 1, 3]).await?;
+
+        // Now only the second copy has offset 2.
+        main.kill_all()?;
+        let request = json!({ "accept_loss": true });
+        let response = post(standby, "/v1/mirrors/m/resume", request).await?;
+        ensure!(
+            response.to_string().contains("would delete a second copy"),
+            "{response}"
+        );
+        run(standby, "mirror failover m --yes").await?;
+        ensure!(read_second_copy(standby).await? == "2,3,");
+        main.restart_all().await
     });
+}
+
+#[test]
+fn a_copy_that_is_behind_waits_for_the_segments_that_its_source_has_lost() {
+    with_two_clusters((1, 1), async |main, standby| {
+        run(main, "topic create orders -p 1 -c segment.ms=1").await?;
+        write(main, 0..1).await?;
+        create(main, standby, "--standby").await?;
+        expect_offsets(standby, 0..1).await?;
+        run(standby, "mirror pause m").await?;
+        for next in 1..4 {
+            write(main, next..next + 1).await?;
+            expect_offsets(main, 0..=next).await?;
+        }
+        // The mirror would skip deleted records, because the only group has read them.
+        run(main, "group seek billing --topic orders --to 4").await?;
+        let dir = main.replica_dir(BROKER, "orders", 0)?;
+        let paths = [0, 1].map(|offset| dir.join(format!("{offset:020}.log")));
+        let contents = [std::fs::read(&paths[0])?, std::fs::read(&paths[1])?];
+        lose_oldest_segments(main).await?;
+        run(standby, "mirror resume m").await?;
+        wait_for_status(standby, |it| it.state == MirrorState::Stopped).await?;
+
+        main.node_mut(BROKER)?.terminate(TIMEOUT).await?;
+        for (path, content) in paths.iter().zip(contents) {
+            std::fs::write(path, content)?;
+        }
+        main.restart(BROKER).await?;
+        expect_offsets(main, 0..4).await?;
+        run(standby, "mirror resume m").await?;
+        expect_offsets(standby, 0..4).await
+    });
+}
+
+/// Fails over, and checks that the standby still has the position that its source has lost.
+async fn expect_kept_position(main: &mut Cluster, standby: &Cluster, options: &str) -> Result<()> {
+    main.kill_all()?;
+    run(standby, &format!("mirror failover m --yes{options}")).await?;
+    expect_offset(standby, 3).await?;
+    main.restart_all().await
+}
+
+fn names_kept_group(status: &MirrorStatus) -> bool {
+    let mut omissions = status.omissions.iter();
+    omissions.any(|it| it.contains("may have lost") && it.ends_with("billing"))
 }
 
 #[test]
@@ -217,12 +343,28 @@ fn a_standby_keeps_the_positions_that_a_salvage_of_the_source_has_lost() {
         start_standby(main, standby, "", "--standby").await?;
         wait_for_cut(standby).await?;
         salvage(main, "__consumer_offsets", b"billing").await?;
-        let names_group = |it: &String| it.contains("a salvage") && it.ends_with("billing");
-        wait_for_status(standby, |it| it.omissions.iter().any(names_group)).await?;
+        wait_for_status(standby, names_kept_group).await?;
         wait_for_cut(standby).await?;
-        main.kill_all()?;
-        run(standby, "mirror failover m --consistent --yes").await?;
-        expect_offset(standby, 3).await?;
-        main.restart_all().await
+        expect_kept_position(main, standby, " --consistent").await
+    });
+}
+
+#[test]
+fn a_standby_keeps_the_positions_that_an_unclean_election_in_the_source_has_lost() {
+    with_two_clusters((1, 1), async |main, standby| {
+        start_standby(main, standby, "", "--standby").await?;
+        wait_for_cut(standby).await?;
+        main.node_mut(BROKER)?.terminate(TIMEOUT).await?;
+        main.node_mut(BROKER)?.wipe()?;
+        main.restart(BROKER).await?;
+        for partition in ["orders-0", "__consumer_offsets-0"] {
+            let elect = format!("elect {partition} --unclean");
+            until("an unclean election", TIMEOUT, async || {
+                run(main, &elect).await.map(Some)
+            })
+            .await?;
+        }
+        wait_for_status(standby, names_kept_group).await?;
+        expect_kept_position(main, standby, "").await
     });
 }
