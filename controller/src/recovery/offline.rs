@@ -624,7 +624,8 @@ impl RecoveryReport {
              {last_index} of term {last_term}{when}; {topics} topics, {partitions} partitions, \
              {brokers} brokers.{own_changes}\n\nLater changes that only the other controllers had will be \
              LOST: changes to topics, settings, brokers and partition leaders. If a partition's \
-             leader has changed since, acknowledged records can be lost too.\nEach broker may have \
+             leader has changed since, acknowledged records can be lost too. If a retention was \
+             raised since, the earlier one will delete records.\nEach broker may have \
              newer metadata: stop it, and make sure that an --image names its log directory.\n\nNever restart \
              the other controllers with their old directories: they would continue the old \
              quorum."
