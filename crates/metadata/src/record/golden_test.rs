@@ -126,6 +126,7 @@ fn partition_with_holders() -> MetadataRecord {
             former: brokers(&[2]),
         })),
         lost_offsets: Box::new([Offset(5)..Offset(6), Offset(8)..Offset(9)]),
+        may_lack_commits: true,
         ..ReplicaHistory::default()
     };
     let created = Partition::created(
