@@ -10,8 +10,13 @@ mod server;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use trimaran_config::Resources;
+
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Below this much memory, saving it matters more than saving page faults.
+const SMALL_MEMORY_BYTES: u64 = 1 << 30;
 
 type EntryPoint = fn() -> ExitCode;
 
@@ -22,6 +27,7 @@ const NODE_PROGRAMS: [(&str, EntryPoint); 3] = [
 ];
 
 fn main() -> ExitCode {
+    release_memory_early_if_scarce();
     let called_as = PathBuf::from(std::env::args_os().next().unwrap_or_default());
     let name = called_as.file_name().unwrap_or_default().to_string_lossy();
     // Operators keep copies with a suffix, such as a version.
@@ -35,6 +41,16 @@ fn main() -> ExitCode {
     // mimalloc requests huge pages, most of which would stay resident after a brief allocation peak.
     trimaran_platform::disable_huge_pages();
     run_node()
+}
+
+/// Makes the allocator return free pages at once on a small machine. By default it reuses them for a while, so each thread's
+/// partly filled pages gradually become fully resident. That costs several megabytes for each thread.
+fn release_memory_early_if_scarce() {
+    let memory = Resources::detect().memory_bytes;
+    let is_scarce = memory.is_some_and(|bytes| bytes < SMALL_MEMORY_BYTES);
+    if is_scarce && std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {
+        mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
+    }
 }
 
 /// Parses the value of `--set`.
