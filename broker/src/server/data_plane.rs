@@ -90,7 +90,7 @@ pub(super) async fn open(
     tasks.run_forever("producer budget", &stop, budget);
     replicas.set_min_free_percent(config.logs.min_free_percent);
     let tiering = config.remote.as_ref().zip(store).map(|(remote, store)| {
-        let config = tiering_config(remote, store);
+        let config = tiering_config(remote, store, config.logs.remote_retention_delay());
         let tiering = LogTiering::new(Arc::clone(&replicas), config, network);
         let run = Arc::clone(&tiering).run(member.cluster_id);
         tasks.run_forever("tiered storage", &stop, run);
@@ -150,7 +150,11 @@ fn start_directories(LogDirs { dirs, unusable, .. }: LogDirs) -> Result<DataDirs
     })
 }
 
-fn tiering_config(remote: &RemoteConfig, store: Arc<dyn Store>) -> TieringConfig {
+fn tiering_config(
+    remote: &RemoteConfig,
+    store: Arc<dyn Store>,
+    retention_delay: Duration,
+) -> TieringConfig {
     TieringConfig {
         store,
         location: remote.url.clone(),
@@ -159,6 +163,7 @@ fn tiering_config(remote: &RemoteConfig, store: Arc<dyn Store>) -> TieringConfig
         fetch_rate: remote.fetch_rate,
         task_interval: remote.task_interval,
         upload_interval: remote.upload_interval,
+        retention_delay,
         cache_bytes: remote.cache_bytes,
         uploads_max: remote.uploads_max,
     }

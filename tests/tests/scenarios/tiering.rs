@@ -202,6 +202,29 @@ fn remote_records_outlive_a_leader_and_end_with_their_retention() {
 }
 
 #[test]
+fn a_long_initial_delay_postpones_the_retention_in_the_bucket() {
+    with_bucket(1, async |cluster, _| {
+        let (broker, key) = (NodeName::Broker(1), "log.initial.task.delay.ms");
+        fill_bucket(cluster, 1).await?;
+        cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+        cluster.node(broker)?.set(key, 3_600_000)?;
+        cluster.restart(broker).await?;
+        run(cluster, "topic alter events --set retention.bytes=0").await?;
+        // The leader applies the retention before each upload.
+        for end in [110, 120] {
+            write(cluster, TOPIC, end - 10..end).await?;
+            expect_offset(cluster, LATEST_TIERED, end - 1).await?;
+        }
+        expect_offset(cluster, EARLIEST, 0).await?;
+
+        cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+        cluster.node(broker)?.unset(key)?;
+        cluster.restart(broker).await?;
+        expect_offset(cluster, EARLIEST, 120).await
+    });
+}
+
+#[test]
 fn new_replica_copies_only_the_tail_and_knows_the_earlier_producers() {
     with_bucket(2, async |cluster, _| {
         fill_bucket(cluster, 1).await?;

@@ -16,6 +16,8 @@ use trimaran_metadata::settings::CLEANER_RATE;
 use super::topic_defaults;
 use super::{DAY_MS, MIB, NEVER_MS, duration_setting};
 
+const INITIAL_TASK_DELAY_MS: u64 = 30_000;
+
 /// The log directories and their maintenance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogsConfig {
@@ -50,6 +52,14 @@ pub struct LogsConfig {
 }
 
 impl LogsConfig {
+    /// Returns how long retention in the bucket waits after the start: only for a delay that an operator has raised.
+    pub(crate) fn remote_retention_delay(&self) -> Duration {
+        match self.initial_task_delay > Duration::from_millis(INITIAL_TASK_DELAY_MS) {
+            true => self.initial_task_delay,
+            false => Duration::ZERO,
+        }
+    }
+
     /// Returns the log configuration of a topic without overrides.
     pub fn log_defaults(&self) -> LogConfig {
         let expiration_ms = self.producer_id_expiration.as_millis();
@@ -98,7 +108,7 @@ impl LogsConfig {
             initial_task_delay: duration_setting(
                 settings,
                 "log.initial.task.delay.ms",
-                30_000,
+                INITIAL_TASK_DELAY_MS,
                 0,
                 NEVER_MS,
             )?,

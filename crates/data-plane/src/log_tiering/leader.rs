@@ -482,9 +482,10 @@ impl LeaderTask {
             let link = self.handle().remote().state.lock();
             link.deletions.iter().map(|it| it.before).max()
         };
+        let is_delayed = self.tiering.started_at.elapsed() < self.tiering.config.retention_delay;
         let retained = match manifest.kind {
             ManifestKind::Copy => self.handle().held_reader().log_start(),
-            ManifestKind::Tiered if status.is_restoring => manifest.start,
+            ManifestKind::Tiered if status.is_restoring || is_delayed => manifest.start,
             ManifestKind::Tiered => {
                 let segments = self.handle().reader().segment_sizes().into_iter();
                 let pending = segments.filter(|(base, _)| *base >= manifest.end);

@@ -70,6 +70,8 @@ pub struct TieringConfig {
     pub task_interval: Duration,
     /// `remote.log.upload.interval.ms`.
     pub upload_interval: Duration,
+    /// The time after the start in which retention deletes nothing from the bucket.
+    pub retention_delay: Duration,
     /// `remote.log.cache.bytes`.
     pub cache_bytes: u64,
     /// The most segments that the broker holds in memory for uploads.
@@ -164,6 +166,7 @@ struct Leadership {
 pub struct LogTiering {
     replicas: Arc<Replicas>,
     config: TieringConfig,
+    started_at: Instant,
     registrar: Arc<dyn Registrar>,
     /// The prefix's owner, while that is this cluster according to the latest response.
     owner: watch::Sender<Option<Owner>>,
@@ -190,6 +193,7 @@ impl LogTiering {
             replicas,
             uploads: Arc::new(Semaphore::new(config.uploads_max)),
             config,
+            started_at: Instant::now(),
             registrar,
             owner: watch::Sender::new(None),
             store_failure: Mutex::default(),
