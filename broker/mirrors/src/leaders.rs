@@ -197,12 +197,15 @@ impl MirrorOps {
         progress: &Progress,
         groups: &LazyGroups,
     ) -> StepResult<Option<MirrorEvent>> {
-        let Some((Some(stop), remedy)) =
-            progress.update(duty.id, |entry| (entry.stop.clone(), entry.remedy))
-        else {
+        let stopped = progress.update(duty.id, |it| (it.stop.clone(), it.remedy, it.accepted_loss));
+        let Some((Some(stop), remedy, accepted_loss)) = stopped else {
             return Ok(None);
         };
         let state = duty.topic.partition(duty.id.partition);
+        if accepted_loss != (state.accepts_loss_at, state.skips_until) {
+            // The fetcher has yet to notice that the loss was accepted.
+            return Ok(None);
+        }
         let until = match remedy {
             None => return Ok(Some(MirrorEvent::Stopped(stop))),
             // The fetcher has yet to notice that the remedy was applied.

@@ -192,7 +192,7 @@ impl MirrorOps {
             if request.accept_loss && !stops.is_empty() && !stops.contains(&true) {
                 return Err(conflict("no stopped partition can continue by skipping records; `trimaran mirror status` shows the remedies"));
             }
-            if request.accept_loss && states.iter().any(|it| it.stop.is_some() && it.needs_new_copy) {
+            if states.iter().any(|it| it.stop.is_some() && it.needs_new_copy) {
                 Box::pin(require_source_for_discard(&mirror)).await?;
             }
             let change = MirrorChange::Resume {
@@ -224,7 +224,7 @@ async fn require_source_for_discard(mirror: &Mirror) -> OpResult<()> {
         async { Ok(source_of(mirror).await?.describe(Some(&[])).await?) }.await;
     described.map(drop).map_err(|error| {
         conflict(format!(
-            "accepting the loss would delete a second copy, whose newest records only the source could replace, and the source \
+            "resuming would delete a second copy, whose newest records only the source could replace, and the source \
              does not respond ({error}); if it is lost, keep both copies with: trimaran mirror failover {}",
             mirror.name
         ))

@@ -19,6 +19,9 @@ use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartitio
 use super::{MirrorInputs, Records, conflict, edit, has_version_1, has_version_2};
 use crate::decide::topics::{create_topic, extend_topic};
 
+/// The end of the cause with which a copy stops if its source has lost the last copied batch.
+const KEPT_RECORD_CAUSE: &str = "which the copy keeps";
+
 /// Creates a topic that is read-only from its first moment.
 pub(super) fn add(
     view: &MetadataImage,
@@ -91,7 +94,9 @@ pub(super) fn resume(
             let mut state = mirrored.partition(index).clone();
             if let Some(stop) = state.stop.take() {
                 state.accepts_loss_at = (accept_loss && stop.is_skippable).then_some(stop.at);
-                state.skips_until = None;
+                // Such a stop skips no record, so accepting it must not cover the next deletion in the source.
+                let keeps_records = state.needs_new_copy || stop.cause.ends_with(KEPT_RECORD_CAUSE);
+                state.skips_until = state.accepts_loss_at.filter(|_| keeps_records);
                 if std::mem::take(&mut state.needs_new_copy) && has_version_2(view) {
                     match state.accepts_loss_at {
                         Some(_) => state.replaced_losses = partition.history.lost_offsets.to_vec(),

@@ -285,6 +285,7 @@ impl MirrorFetcher {
                 self.progress.update(work.id, |progress| {
                     progress.stop = Some(stop);
                     progress.remedy = None;
+                    progress.accepted_loss = (work.accepts_loss_at, work.skips_until);
                 });
                 return;
             }

@@ -246,6 +246,7 @@ impl CopiedPartition {
                 (self.copy, self.due_at) = (None, None);
                 shared.progress.update(self.work.id, |progress| {
                     progress.stop = Some(stop);
+                    progress.accepted_loss = (self.work.accepts_loss_at, self.work.skips_until);
                     progress.remedy = remedy.map(|remedy| (remedy, self.work.leader_epoch));
                 });
             }

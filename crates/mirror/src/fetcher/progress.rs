@@ -42,6 +42,8 @@ pub struct PartitionProgress {
     pub stop: Option<MirrorStop>,
     /// How the copy may continue despite that stop, and the leader epoch in which it stopped.
     pub remedy: Option<(Remedy, LeaderEpoch)>,
+    /// The `accepts_loss_at` and `skips_until` under which the copy has stopped.
+    pub accepted_loss: (Option<Offset>, Option<Offset>),
     /// Since when this leader has copied without a gap.
     pub dense_since: Instant,
     /// The offset up to which a standby's failover point allows deletions.
@@ -87,6 +89,7 @@ impl PartitionProgress {
             error: None,
             stop: None,
             remedy: None,
+            accepted_loss: (None, None),
             dense_since: Instant::now(),
             start_limit: None,
         }
