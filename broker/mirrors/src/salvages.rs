@@ -7,6 +7,7 @@ use std::ops::Range;
 use trimaran_broker_coordinators::runtime::partition_of_key;
 use trimaran_broker_ops::OpResult;
 use trimaran_metadata::record::{GroupPoint, Mirror};
+use trimaran_metadata::{MirroredTopic, TopicImage};
 use trimaran_mirror::rules::compare::first_missing;
 use trimaran_mirror::rules::failover_points::SourceCut;
 use trimaran_mirror::source::Boundary;
@@ -153,17 +154,22 @@ impl MirrorOps {
         cut: &mut SourceCut,
     ) -> OpResult<Option<String>> {
         let coordinators = cut.salvaged_coordinators.clone();
-        if !coordinators.contains(&true) {
+        let image = self.metadata.image();
+        // A source whose brokers have returned to snapshots records no loss, but its logs show one.
+        let has_truncated_topic = image
+            .mirrored_topics(&mirror.name)
+            .any(|(topic, state)| is_truncated_in_source(topic, state, cut));
+        if !coordinators.contains(&true) && !has_truncated_topic {
             return Ok(None);
         }
         let local = self.selected_local_groups(mirror).await?;
         let local: BTreeSet<(&str, bool)> = local.iter().map(|it| (it.0.as_str(), it.1)).collect();
         let may_be_lost = |group: &&GroupPoint| {
-            partition_of_key(&group.id, coordinators.len())
-                .is_some_and(|index| coordinators[index.0 as usize])
+            let coordinator = partition_of_key(&group.id, coordinators.len());
+            (has_truncated_topic || coordinator.is_some_and(|index| coordinators[index.0 as usize]))
                 && local.contains(&(group.id.as_str(), group.is_queue))
         };
-        let (image, mut kept) = (self.metadata.image(), BTreeSet::new());
+        let mut kept = BTreeSet::new();
         for (topic, _) in image.mirrored_topics(&mirror.name) {
             let Some((point, origin)) = topic.point.as_ref().zip(topic.link.source_topic_id) else {
                 continue;
@@ -177,9 +183,30 @@ impl MirrorOps {
         let names: Vec<&str> = kept.into_iter().take(NAMES_MAX).collect();
         Ok((!names.is_empty()).then(|| {
             format!(
-                "the removal of positions that a salvage or an unclean election in the source may have lost; if these groups are obsolete, delete them here: {}",
+                "the removal of positions that the source may have lost; if these groups are obsolete, delete them here: {}",
                 names.join(", ")
             )
         }))
     }
+}
+
+/// Returns whether a partition has stopped because its source's log differs, or ends in `cut` before its failover point.
+fn is_truncated_in_source(topic: &MirroredTopic, state: &TopicImage, cut: &SourceCut) -> bool {
+    // The cut lacks a topic that was deleted, or created again. That is no sign of a loss.
+    let Some(in_cut) = topic
+        .link
+        .source_topic_id
+        .and_then(|id| cut.topics.get(&id))
+    else {
+        return false;
+    };
+    state.partitions().any(|(index, _)| {
+        let stop = topic.partition(index).stop.as_ref();
+        let end = in_cut.partitions.get(index.0 as usize).copied().flatten();
+        let earlier = topic.point.as_ref().map(|point| point.partition(index));
+        stop.is_some_and(|it| !it.is_skippable)
+            || end
+                .zip(earlier)
+                .is_some_and(|(now, earlier)| now.end < earlier.end)
+    })
 }

@@ -13,9 +13,7 @@ use trimaran_broker_coordinators::runtime::OFFSETS_TOPIC;
 use trimaran_broker_ops::{OpError, OpResult, RequestContext};
 use trimaran_metadata::record::SourceHistory;
 use trimaran_metadata::settings::backs_up_all_topics;
-use trimaran_metadata::{
-    MetadataImage, MetadataRecord, TopicImage, catalog_records, has_same_catalog,
-};
+use trimaran_metadata::{MetadataImage, MetadataRecord, catalog_records, has_same_catalog};
 use trimaran_mirror::rules::failover_points::SourceCut;
 use trimaran_mirror::source::{Source, SourceError};
 use trimaran_security::acl::{Acl, Operation, Resource};
@@ -232,16 +230,25 @@ impl MirrorOps {
         }
         // The groups' offsets in a deleted topic are gone, but the standby keeps its own.
         cut.topics.retain(|id, _| after.topics.get(*id).is_some());
-        let coordinators = after
+        if let Some(topic) = after
             .topics
             .iter()
-            .filter(|topic| topic.name.as_str() == OFFSETS_TOPIC);
-        cut.salvaged_coordinators = coordinators
-            .flat_map(TopicImage::partitions)
-            .map(|(_, state)| {
-                state.history.may_lack_commits || !state.history.lost_offsets.is_empty()
-            })
-            .collect();
+            .find(|it| it.name.as_str() == OFFSETS_TOPIC)
+        {
+            let may_lack_commits = topic.partitions().map(|(partition, state)| {
+                // Only a sole replica serves without its oldest segments, as in a cluster of one broker.
+                let topic_id = topic.topic_id;
+                let replica = self.router.local().get(TopicIdPartition {
+                    topic_id,
+                    partition,
+                });
+                let has_lost_start = replica.is_some_and(|it| it.status().lost_from.is_some());
+                has_lost_start
+                    || state.history.may_lack_commits
+                    || !state.history.lost_offsets.is_empty()
+            });
+            cut.salvaged_coordinators = may_lack_commits.collect();
+        }
         Ok(cut)
     }
 

@@ -10,6 +10,7 @@ use super::mirrors::{
     TIMEOUT, expect_offset, expect_records, identical, post, run, wait_for_status,
     with_two_clusters,
 };
+use super::outdated_disk::{copy_disk, restart_from_the_copy};
 use super::standbys::{create, reverse, wait_for_cut};
 
 const BROKER: NodeName = NodeName::Broker(1);
@@ -162,6 +163,29 @@ fn a_copy_continues_with_its_last_batch_although_the_source_has_lost_that() {
     });
 }
 
+#[test]
+fn accepting_a_lost_last_batch_does_not_accept_a_later_deletion() {
+    with_two_clusters((1, 1), async |main, standby| {
+        start_standby(main, standby, "", "--standby").await?;
+        salvage(main, "orders", &[0xd3, 0x4d, 0x37]).await?;
+        wait_for_status(standby, |it| it.state == MirrorState::Stopped).await?;
+        // The source deletes records that no group has read, before the copy continues.
+        write(main, 4..8).await?;
+        run(main, "topic delete-records orders -p 0 --before 6").await?;
+        run(standby, "mirror resume m --accept-loss").await?;
+        wait_for_status(standby, |status| {
+            let problem = &status.topics[0].partitions[0].problem;
+            status.state == MirrorState::Stopped
+                && problem
+                    .as_ref()
+                    .is_some_and(|it| it.contains("deleted offsets 4 to 5"))
+        })
+        .await?;
+        run(standby, "mirror resume m --accept-loss").await?;
+        expect_offsets(standby, 6..8).await
+    });
+}
+
 /// Writes four records in a segment each, and waits until the standby has them.
 async fn copy_four_segments(main: &Cluster, standby: &Cluster, mirror: &str) -> Result<()> {
     run(main, "topic create orders -p 1 -c segment.ms=1").await?;
@@ -280,12 +304,14 @@ fn a_second_copy_does_not_replace_the_oldest_segments_that_the_source_has_lost()
 
         // Now only the second copy has offset 2.
         main.kill_all()?;
-        let request = json!({ "accept_loss": true });
-        let response = post(standby, "/v1/mirrors/m/resume", request).await?;
-        ensure!(
-            response.to_string().contains("would delete a second copy"),
-            "{response}"
-        );
+        for accepts_loss in [true, false] {
+            let request = json!({ "accept_loss": accepts_loss });
+            let response = post(standby, "/v1/mirrors/m/resume", request).await?;
+            ensure!(
+                response.to_string().contains("would delete a second copy"),
+                "{response}"
+            );
+        }
         run(standby, "mirror failover m --yes").await?;
         ensure!(read_second_copy(standby).await? == "2,3,");
         main.restart_all().await
@@ -364,6 +390,65 @@ fn a_standby_keeps_the_positions_that_an_unclean_election_in_the_source_has_lost
             })
             .await?;
         }
+        wait_for_status(standby, names_kept_group).await?;
+        expect_kept_position(main, standby, "").await
+    });
+}
+
+#[test]
+fn a_standby_keeps_the_positions_that_a_snapshot_of_the_sources_broker_lacks() {
+    with_two_clusters((1, 1), async |main, standby| {
+        run(main, "topic create orders -p 1").await?;
+        write(main, 0..1).await?;
+        run(main, "group seek audit --topic orders --to 1").await?;
+        copy_disk(main)?;
+        write(main, 1..4).await?;
+        run(main, "group seek billing --topic orders --to 3").await?;
+        create(main, standby, "--standby").await?;
+        expect_records(standby, "orders", identical(0..4)).await?;
+        expect_offset(standby, 3).await?;
+        wait_for_cut(standby).await?;
+        restart_from_the_copy(main).await?;
+        wait_for_status(standby, names_kept_group).await?;
+        expect_kept_position(main, standby, "").await
+    });
+}
+
+#[test]
+fn a_topic_that_was_created_again_does_not_keep_deleted_groups() {
+    with_two_clusters((1, 1), async |main, standby| {
+        run(main, "topic create scratch -p 1").await?;
+        start_standby(main, standby, "", "--standby").await?;
+        wait_for_cut(standby).await?;
+        run(main, "topic delete scratch --yes").await?;
+        run(main, "topic create scratch -p 1").await?;
+        wait_for_status(standby, |it| it.state == MirrorState::Stopped).await?;
+        run(main, "group delete billing").await?;
+        until("the deletion of the group", TIMEOUT, async || {
+            let groups = run(standby, "group list").await?;
+            Ok((!groups.contains("billing")).then_some(()))
+        })
+        .await
+    });
+}
+
+#[test]
+fn a_standby_keeps_the_positions_that_the_source_has_lost_with_its_oldest_segment() {
+    with_two_clusters((1, 1), async |main, standby| {
+        start_standby(main, standby, "", "--standby").await?;
+        wait_for_cut(standby).await?;
+        run(main, "topic alter __consumer_offsets --set segment.ms=1").await?;
+        let dir = main.replica_dir(BROKER, "__consumer_offsets", 0)?;
+        until("a second segment", TIMEOUT, async || {
+            run(main, "group seek audit --topic orders --to 1").await?;
+            let files = std::fs::read_dir(&dir)?.flatten();
+            let segments = files.filter(|it| it.path().extension().is_some_and(|it| it == "log"));
+            Ok((segments.count() > 1).then_some(()))
+        })
+        .await?;
+        main.node_mut(BROKER)?.terminate(TIMEOUT).await?;
+        std::fs::remove_file(dir.join(format!("{:020}.log", 0)))?;
+        main.restart(BROKER).await?;
         wait_for_status(standby, names_kept_group).await?;
         expect_kept_position(main, standby, "").await
     });
