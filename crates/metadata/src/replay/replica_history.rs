@@ -92,9 +92,7 @@ pub(super) fn after_change(
     if image.metadata_version() >= MetadataVersion::V12 {
         track_doubtful_logs(&mut history, old, change, leader_epoch);
         history.holders = holders_after(image, &history, old, change, leader_epoch);
-        let lost = old.history.lost_offsets.iter().chain(&change.lost_offsets);
-        history.lost_offsets = merged(lost.cloned(), LOST_RANGES_MAX).into();
-        history.may_lack_commits = old.history.may_lack_commits || gives_up_commits(image, change);
+        track_losses(&mut history, image, old, change);
     }
     history.removed.shrink_to_fit();
     history
@@ -258,10 +256,19 @@ fn has_manifest(image: &MetadataImage, change: &PartitionChange) -> bool {
     topic.is_some_and(|topic| topic.remote_state(change.partition).is_some())
 }
 
-fn gives_up_commits(image: &MetadataImage, change: &PartitionChange) -> bool {
+/// Adds what `change` gives up to the losses of the partition `old`.
+fn track_losses(
+    history: &mut ReplicaHistory,
+    image: &MetadataImage,
+    old: &PartitionState,
+    change: &PartitionChange,
+) {
+    let lost = old.history.lost_offsets.iter().chain(&change.lost_offsets);
+    history.lost_offsets = merged(lost.cloned(), LOST_RANGES_MAX).into();
     let topic = image.topics.get(change.topic_id);
-    change.reason == ChangeReason::ElectedUncleanly
-        && topic.is_some_and(|topic| topic.name.as_str() == "__consumer_offsets")
+    let gives_up_commits = change.reason == ChangeReason::ElectedUncleanly
+        && topic.is_some_and(|topic| topic.name.as_str() == "__consumer_offsets");
+    history.may_lack_commits = old.history.may_lack_commits || gives_up_commits;
 }
 
 fn acks_survive_crash(image: &MetadataImage, change: &PartitionChange) -> bool {
